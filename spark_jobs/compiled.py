@@ -20,7 +20,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 try:
     # The pass builder came with the LLVM that has pointers without a type, which the text for it uses.
-    from llvmlite.binding import create_pass_builder as _  # noqa: F401
+    from llvmlite.binding import create_pass_builder  # noqa: F401
 
     COMPILED = True
 except (ImportError, OSError):  # pragma: no cover - exercised by the tests that hide llvmlite

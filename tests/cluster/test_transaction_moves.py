@@ -1,4 +1,4 @@
-"""The coordinator of transactional ids moves in every state of a transaction: all end as they were meant to. A minute and a half.
+"""The coordinator of transactional ids moves in every state of a transaction: all end as they were meant to. 90 s.
 
 All ids lie in one partition of `__transaction_state`, so that one move moves them all. Topic `held` lives on broker 3
 alone, which keeps no internal topic: while it is down, what was decided about its transactions stays in a Prepare

@@ -145,8 +145,9 @@ def configs(
     broker: Broker, kind: int, name: str, keys: list[str] | None = None, version: int = 4, **options: Any
 ) -> DescribeConfigsResult:
     resource = DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=keys)
-    result: DescribeConfigsResult
-    (result,) = wire.call(broker, DescribeConfigsRequest(resources=[resource], **options), version).results
+    request = DescribeConfigsRequest(resources=[resource], **options)
+    results: list[DescribeConfigsResult] = wire.call(broker, request, version).results
+    (result,) = results
     return result
 
 
