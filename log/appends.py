@@ -166,7 +166,10 @@ def _write(
                 if duplicate is not None:
                     _answer_duplicate(log, info, duplicate)
                     return
-        local.append(info.first_offset, info.last_offset, info.max_timestamp, info.offset_of_max_timestamp, data)
+        try:
+            local.append(info.first_offset, info.last_offset, info.max_timestamp, info.offset_of_max_timestamp, data)
+        except OSError as error:
+            raise log.access_error(f"appending to {log.topic_partition}", error) from error
         log.after_append(info.last_offset, updates, completed)
     except OSError as error:
         raise log.storage_error(f"appending to {log.topic_partition}", error) from error

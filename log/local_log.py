@@ -17,9 +17,9 @@ from log.config import LogConfig
 from log.errors import LogError, OffsetOutOfRangeError
 from log.fetch_data import EMPTY_RANGE, FetchDataInfo
 from log.files.checkpoint import fsync_directory
-from log.files.file_range import DEFAULT_OPEN_FILES, OpenFileBound
 from log.files.names import DELETED_SUFFIX
 from log.files.offset_index import OffsetPosition
+from log.files.open_file_bound import DEFAULT_OPEN_FILES, OpenFileBound
 from log.files.segment import LogSegment, delete_segment_files
 from log.files.segments import LogSegments
 from log.files.txn_index import AbortedTxn

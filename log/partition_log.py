@@ -10,7 +10,6 @@ Changes happen under `lock`; reads do not take it. An `OSError` anywhere takes t
 
 from __future__ import annotations
 
-import errno
 import logging
 import os
 from collections.abc import Callable, Iterator, Sequence
@@ -24,6 +23,7 @@ from log.errors import InconsistentTopicIdError, LogError, OffsetOutOfRangeError
 from log.fetch_data import FetchDataInfo, FetchIsolation
 from log.files.checkpoint import CheckpointFile, fsync_directory
 from log.files.names import DirectoryKind, parse_dir_name
+from log.files.open_file_bound import NO_DESCRIPTOR
 from log.files.partition_metadata import PartitionMetadataFile
 from log.files.txn_index import AbortedTxn
 from log.leader_epoch import LEADER_EPOCH_CHECKPOINT, EpochEntry, LeaderEpochCache
@@ -365,7 +365,7 @@ class PartitionLog:
                 )
             )
         except OSError as error:
-            raise self._read_error(f"reading {self.topic_partition} from {start_offset}", error) from error
+            raise self.access_error(f"reading {self.topic_partition} from {start_offset}", error) from error
 
     def reading(self, work: Callable[[], T]) -> T:
         """Run `work`, which reads without the lock.
@@ -380,11 +380,11 @@ class PartitionLog:
             if self.offline:
                 raise self.offline_error() from None
         except OSError as error:
-            raise self._read_error(f"reading {self.topic_partition}", error) from error
+            raise self.access_error(f"reading {self.topic_partition}", error) from error
         try:
             return work()
         except OSError as error:
-            raise self._read_error(f"reading {self.topic_partition}", error) from error
+            raise self.access_error(f"reading {self.topic_partition}", error) from error
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
         """(epoch, end offset) of the greatest known epoch <= `epoch`; (-1, -1) if unknown."""
@@ -524,7 +524,15 @@ class PartitionLog:
             if not self.name_is_durable:
                 fsync_directory(self.parent_dir)
                 self.name_is_durable = True
-            self.local.flush(offset)
+            try:
+                self.local.flush(offset)
+            except FileNotFoundError:
+                # The directory is being renamed, for a deletion or a move: the disk is well.
+                with self.lock:
+                    if self.offline:
+                        return
+                    self.local.flush(offset)
+                    fsync_directory(self.directory)
             with self.lock:
                 self.local.mark_flushed(recovery_point)
 
@@ -600,10 +608,10 @@ class PartitionLog:
         self.local.io_error(what, error)
         return StorageError(f"I/O error while {what}: {error}", self.parent_dir)
 
-    def _read_error(self, what: str, error: OSError) -> StorageError:
-        """As `storage_error`; but where the broker has no descriptor left, the disk is well, and a read, unlike an
-        append, leaves nothing half done."""
-        if error.errno in (errno.EMFILE, errno.ENFILE):
+    def access_error(self, what: str, error: OSError) -> StorageError:
+        """As `storage_error`, for work that leaves nothing half done: where the broker has no descriptor left, the
+        disk is well and stays in use."""
+        if error.errno in NO_DESCRIPTOR:
             if self.env.faults.is_new("descriptors"):
                 logger.error("%s: no descriptor is left while %s: %s", self.parent_dir, what, error)
             return StorageError(f"I/O error while {what}: {error}", self.parent_dir)

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable
 
 from log.cleaner.swap import replace_segments
 from log.config import LogConfig
-from log.files.file_range import OpenFileBound
 from log.files.names import CLEANED_SUFFIX
+from log.files.open_file_bound import OpenFileBound
 from log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError, delete_segment_files
 from log.local_log import LocalLog
 from log.partition_log import PartitionLog

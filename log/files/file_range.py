@@ -7,9 +7,6 @@ descriptor closes when the segment has let go of it and the last range is releas
 from __future__ import annotations
 
 import os
-from collections import OrderedDict
-from threading import Lock
-from typing import Protocol
 
 from log.files.handles import pread_fully
 
@@ -69,50 +66,3 @@ class LogFileRange:
 
     def __repr__(self) -> str:
         return f"LogFileRange(fd={self.fd}, position={self.position}, size={self.size})"
-
-
-class Closable(Protocol):
-    """What the open-file bound may close when another file needs the place."""
-
-    def close_idle(self) -> bool:
-        """Close if nobody is using it right now; False if it is in use. Never blocks."""
-        ...
-
-
-class OpenFileBound:
-    """Keeps at most `limit` sealed files and mappings open; the least recently used one is closed first.
-
-    Only files that can be opened again at any time are registered: active segments are not. One bound serves all logs
-    of a broker.
-    """
-
-    def __init__(self, limit: int) -> None:
-        if limit < 1:
-            raise ValueError("the bound on open files must be at least 1")
-        self.limit = limit
-        self._lock = Lock()
-        self._open: OrderedDict[int, Closable] = OrderedDict()
-
-    def touch(self, file: Closable) -> None:
-        """`file` has just been opened or used."""
-        with self._lock:
-            self._open[id(file)] = file
-            self._open.move_to_end(id(file))
-            if len(self._open) <= self.limit:
-                return
-            victim = self._open.popitem(last=False)[1]
-        # Outside of the lock: closing takes the file's own lock, whose holder may be in touch() or forget().
-        if not victim.close_idle():
-            with self._lock:
-                self._open[id(victim)] = victim
-
-    def forget(self, file: Closable) -> None:
-        """`file` is closed or pinned."""
-        with self._lock:
-            self._open.pop(id(file), None)
-
-    def __len__(self) -> int:
-        return len(self._open)
-
-
-DEFAULT_OPEN_FILES = 4096

@@ -14,8 +14,9 @@ from threading import Lock
 from typing import NamedTuple
 
 from log.errors import CorruptRecordError
-from log.files.file_range import LogFileRange, OpenFile, OpenFileBound
+from log.files.file_range import LogFileRange, OpenFile
 from log.files.handles import MovableFile, pwrite_fully, unlink_if_exists
+from log.files.open_file_bound import OpenFileBound, open_within
 from log.records.batch import MAGIC_OFFSET, RecordBatch
 from log.records.old_formats import LegacyBatch
 
@@ -43,10 +44,10 @@ class FileRecords(MovableFile):
     """Batches back to back in a file of logical length `size`.
 
     The file may be longer than `size` (preallocated). Appends, truncation and flushing are the log's, under its lock;
-    ranges and walks may be asked for from any thread. Sealed files open on first use and close within `bound`.
+    ranges and walks may be asked for from any thread. The file opens on first use and closes within `bound`.
     """
 
-    __slots__ = ("_bound", "_file", "_pinned", "dirty", "size", "unused")
+    __slots__ = ("_bound", "_file", "dirty", "size", "unused")
 
     def __init__(
         self,
@@ -60,19 +61,18 @@ class FileRecords(MovableFile):
         self._lock = Lock()
         self._file: OpenFile | None = None
         self._bound = bound
-        self._pinned = False
         # Whether something was written that no fsync has covered. What lies there at a start is known to be durable,
         # or is recovered and marked.
         self.dirty = create
         # Whether nothing was ever written to it, nor to one in its place.
         self.unused = create
         if create:
-            self._file = OpenFile(os.open(path, os.O_RDWR | os.O_CREAT, 0o644))
-            self._pinned = True
-            self.size = os.fstat(self._file.fd).st_size
+            # Not kept open: most logs that are made together, by the thousand, are not written to soon.
+            file = OpenFile(open_within(bound, self, path, os.O_RDWR | os.O_CREAT))
+            self.size = os.fstat(file.fd).st_size
             self.unused = self.size == 0
             if preallocate and self.size == 0:
-                os.ftruncate(self._file.fd, preallocate)
+                os.ftruncate(file.fd, preallocate)
         else:
             self.size = os.stat(path).st_size
         if self.size > MAX_FILE_SIZE:
@@ -101,10 +101,8 @@ class FileRecords(MovableFile):
     def undo_append(self, size: int) -> None:
         """Forget what was appended behind `size`, after a failure; the disk may be beyond help, so never raises."""
         self.size = size
-        file = self._file
-        if file is not None:
-            with contextlib.suppress(OSError):
-                os.ftruncate(file.fd, size)
+        with contextlib.suppress(OSError):
+            os.truncate(self.path, size)
 
     def truncate(self, size: int) -> int:
         """Cut the file to `size` bytes; returns the bytes cut. Raises `ValueError` if `size` is beyond the end."""
@@ -248,33 +246,19 @@ class FileRecords(MovableFile):
         with self._lock:
             file = self._file
             if file is None:
-                file = self._file = OpenFile(os.open(self.path, os.O_RDWR))
-            pinned = self._pinned
-        if not pinned and self._bound is not None:
-            self._bound.touch(self)
+                file = self._file = OpenFile(open_within(self._bound, self, self.path, os.O_RDWR))
+        if self._bound is not None:
+            self._bound.add(self)
         return file
 
-    def pin(self) -> None:
-        """Keep the file open: it is the active segment's."""
-        self._pinned = True
-        if self._bound is not None:
-            self._bound.forget(self)
-
-    def unpin(self) -> None:
-        """The segment is sealed: the bound may close the file."""
-        self._pinned = False
-        if self._bound is not None and self._file is not None:
-            self._bound.touch(self)
-
     def close_idle(self) -> bool:
-        if not self._pinned:
-            self._file = None
+        # Lock-free: whoever uses the file has taken a reference of its own, in one step.
+        self._file = None
         return True
 
     def close(self) -> None:
         """Let go of the file. Ranges that are out keep it open."""
         self._file = None
-        self._pinned = False
         if self._bound is not None:
             self._bound.forget(self)
 

@@ -5,7 +5,7 @@ process with SIGBUS when the disk is full; a failed `pwrite` is an error that th
 file is replaced under the index's lock before the file is cut, so a lookup never touches a page that is gone.
 
 The active segment's index has its full length from the start (zeros behind the entries) and is cut to its entries when
-the segment is sealed, closed or recovered. Sealed indexes are opened on first use, within an `OpenFileBound`.
+the segment is sealed, closed or recovered. An index is opened on first use, within an `OpenFileBound`.
 A torn or wrong index is found here and built anew by `log/management/loader.py` and `recovery.py`.
 """
 
@@ -18,8 +18,8 @@ from threading import RLock
 from typing import ClassVar
 
 from log.errors import CorruptIndexError, LogError
-from log.files.file_range import OpenFileBound
 from log.files.handles import MovableFile, pread_fully, pwrite_fully, unlink_if_exists
+from log.files.open_file_bound import OpenFileBound, open_within
 
 WARM_BYTES = 8192
 
@@ -93,12 +93,10 @@ class IndexFile(MovableFile):
         self.resize(self.used_bytes)
 
     def seal(self) -> None:
-        """No more entries will come: cut the tail and let the bound close the file when it likes."""
+        """No more entries will come: cut the tail and close the file."""
         with self._lock:
             self.trim_to_entries()
-            self._close_fd()
-            if self._map is not None and self._bound is not None:
-                self._bound.touch(self)
+            self.close_handles()
 
     def truncate(self) -> None:
         """Drop all entries; the file keeps its length."""
@@ -114,11 +112,11 @@ class IndexFile(MovableFile):
     # ---- life
 
     def flush(self) -> None:
-        """fsync what was written since the last time. A sealed, closed index is synced through a fresh descriptor."""
+        """fsync what was written since the last time. A closed index is synced through a fresh descriptor."""
         with self._lock:
             if not self._dirty:
                 return
-            fd = self._fd if self._fd >= 0 else os.open(self.path, os.O_RDWR)
+            fd = self._fd if self._fd >= 0 else self._open(os.O_RDWR)
             try:
                 os.fsync(fd)
             finally:
@@ -145,9 +143,8 @@ class IndexFile(MovableFile):
         if not self._lock.acquire(blocking=False):
             return False
         try:
-            if self._fd >= 0:
-                return True  # active again: not ours to close, and pinned from now on
             self._unmap()
+            self._close_fd()
             return True
         finally:
             self._lock.release()
@@ -170,7 +167,7 @@ class IndexFile(MovableFile):
         """The bytes of one entry, without a mapping: start-up looks at one entry of very many files."""
         if self._map is not None:
             return self._map[slot * self.ENTRY_SIZE : (slot + 1) * self.ENTRY_SIZE]
-        fd = self._fd if self._fd >= 0 else os.open(self.path, os.O_RDONLY)
+        fd = self._fd if self._fd >= 0 else self._open(os.O_RDONLY)
         try:
             return pread_fully(fd, self.ENTRY_SIZE, slot * self.ENTRY_SIZE)
         except EOFError as error:
@@ -188,7 +185,7 @@ class IndexFile(MovableFile):
         fd = self._fd
         opened = fd < 0
         if opened:
-            fd = os.open(self.path, os.O_RDONLY)
+            fd = self._open(os.O_RDONLY)
         try:
             actual = os.fstat(fd).st_size
             if actual < self._length:
@@ -201,8 +198,8 @@ class IndexFile(MovableFile):
             if opened:
                 os.close(fd)
         self._map = mapping
-        if opened and self._bound is not None:
-            self._bound.touch(self)
+        if self._bound is not None:
+            self._bound.add(self)
         return mapping
 
     def _write_entry(self, entry: bytes) -> None:
@@ -229,15 +226,18 @@ class IndexFile(MovableFile):
 
     def _open_for_writing(self) -> None:
         if self._fd < 0:
-            self._fd = os.open(self.path, os.O_RDWR)
+            self._fd = self._open(os.O_RDWR)
             if self._bound is not None:
-                self._bound.forget(self)
+                self._bound.add(self)
+
+    def _open(self, flags: int) -> int:
+        return open_within(self._bound, self, self.path, flags)
 
     def _create(self) -> None:
         # Not dirty by this: an empty index that is not there after a crash is made anew. Nor is it kept open: most logs
         # that are made together, by the thousand, are not written to soon.
         size, _ = self._sizes(self.max_size)
-        fd = os.open(self.path, os.O_RDWR | os.O_CREAT, 0o644)
+        fd = self._open(os.O_RDWR | os.O_CREAT)
         try:
             os.ftruncate(fd, size)
         finally:

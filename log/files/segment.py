@@ -11,11 +11,12 @@ from dataclasses import dataclass
 
 from log.config import LogConfig
 from log.errors import CorruptIndexError, LogError
-from log.files.file_range import LogFileRange, OpenFileBound
+from log.files.file_range import LogFileRange
 from log.files.file_records import BatchPosition, FileRecords
 from log.files.handles import unlink_if_exists
 from log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, offset_file
 from log.files.offset_index import OffsetIndex, OffsetPosition
+from log.files.open_file_bound import OpenFileBound
 from log.files.time_index import TimeIndex, TimestampOffset
 from log.files.txn_index import AbortedTxn, TransactionIndex
 from log.records.batch import MAGIC_OFFSET
@@ -206,20 +207,19 @@ class LogSegment:
             raise SegmentOffsetOverflowError(self.base_offset, last_offset)
         position = self.records.append(records)
         try:
-            if position == 0:
-                self._rolling_timestamp = max_timestamp
             largest = self._max_timestamp
             if largest is None:
                 largest = self.max_timestamp
             if max_timestamp > largest.timestamp:
-                largest = self._max_timestamp = TimestampOffset(max_timestamp, offset_of_max_timestamp)
+                largest = TimestampOffset(max_timestamp, offset_of_max_timestamp)
             if self.bytes_since_last_index_entry > self.config.index_interval_bytes:
-                self.offset_index.append(last_offset, position)
-                self.time_index.maybe_append(largest.timestamp, largest.offset)
-                self.bytes_since_last_index_entry = 0
+                self._index(last_offset, position, largest)
         except BaseException:
             self.records.undo_append(position)
             raise
+        self._max_timestamp = largest
+        if position == 0:
+            self._rolling_timestamp = max_timestamp
         self.bytes_since_last_index_entry += len(records)
         # A reader at the tail asks for an offset where an append or the log ends: no search for it.
         recent = self._recent
@@ -228,6 +228,16 @@ class LogSegment:
             recent = self._recent = {}
         recent[first_offset] = position
         return position
+
+    def _index(self, last_offset: int, position: int, largest: TimestampOffset) -> None:
+        """An entry in both indexes, or in none."""
+        self.offset_index.append(last_offset, position)
+        try:
+            self.time_index.maybe_append(largest.timestamp, largest.offset)
+        except OSError:
+            self.offset_index.drop_last()
+            raise
+        self.bytes_since_last_index_entry = 0
 
     # ---- reading
 
@@ -347,10 +357,9 @@ class LogSegment:
             raise CorruptIndexError(f"{self.time_index.path} is empty, but the log has timestamps")
 
     def become_active(self) -> None:
-        """Appends will come: preallocate the indexes, keep the file open."""
+        """Appends will come: preallocate the indexes."""
         self.offset_index.grow_to_maximum()
         self.time_index.grow_to_maximum()
-        self.records.pin()
 
     def become_inactive(self) -> None:
         """Closing time index entry; indexes and log cut to what they hold. The segment is sealed."""
@@ -358,7 +367,6 @@ class LogSegment:
         self.offset_index.seal()
         self.time_index.seal()
         self.records.trim()
-        self.records.unpin()
         self._recent = None
 
     def add_closing_time_entry(self) -> None:
@@ -384,14 +392,13 @@ class LogSegment:
         if not self.is_blank:
             self.records.flush()
         self.records.close()
-        self.txn_index.close()
+        self.txn_index.flush()
 
     def close_handles(self) -> None:
         """Let go of all files without touching them."""
         self.offset_index.close_handles()
         self.time_index.close_handles()
         self.records.close()
-        self.txn_index.close()
 
     def change_suffix(self, new: str) -> None:
         """Rename all files to end in `new`: '', '.deleted', '.cleaned' or '.swap'. Missing ones are no error."""

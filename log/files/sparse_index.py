@@ -5,8 +5,8 @@ from __future__ import annotations
 from struct import Struct
 from typing import ClassVar, Generic, TypeVar
 
-from log.files.file_range import OpenFileBound
 from log.files.index_file import WARM_BYTES, IndexFile
+from log.files.open_file_bound import OpenFileBound
 
 E = TypeVar("E")
 
@@ -50,6 +50,12 @@ class SparseIndex(IndexFile, Generic[E]):
                 last = self._peek_entry(self.entries - 1) if self.entries else self._none()
                 self._last = last
         return last
+
+    def drop_last(self) -> None:
+        """Take the last entry back, without I/O: the next entry or the cut of the tail removes its bytes."""
+        with self._lock:
+            self.entries -= 1
+            self._last = None
 
     # ---- for subclasses, under the lock
 

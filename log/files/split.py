@@ -53,7 +53,8 @@ def _copy(source: FileRecords, start: int, end: int, path: str) -> None:
     try:
         position = start
         while position < end:
-            data = os.pread(source.open().fd, min(_COPY_BYTES, end - position), position)
+            file = source.open()  # Held: the descriptor closes with its last reference.
+            data = os.pread(file.fd, min(_COPY_BYTES, end - position), position)
             write_fully(fd, data)
             position += len(data)
         os.fsync(fd)

@@ -6,7 +6,6 @@ last stable offset when the marker was written (8). Last offsets rise strictly. 
 
 from __future__ import annotations
 
-import contextlib
 import os
 import struct
 from collections.abc import Iterator
@@ -14,7 +13,8 @@ from threading import Lock
 from typing import NamedTuple, Protocol
 
 from log.errors import CorruptIndexError, InconsistentMetadataError
-from log.files.handles import NamedFile
+from log.files.file_range import OpenFile
+from log.files.handles import MovableFile, unlink_if_exists
 
 ENTRY = struct.Struct(">hqqqq")
 ENTRY_SIZE = ENTRY.size
@@ -41,17 +41,18 @@ class CompletedTransaction(Protocol):
     def last_offset(self) -> int: ...
 
 
-class TransactionIndex(NamedFile):
-    """The index of one segment, opened on first use. Appends and truncation happen under the log's lock; reads from any
-    thread. Raises OSError from file operations."""
+class TransactionIndex(MovableFile):
+    """The index of one segment, open only during a call. Appends and truncation happen under the log's lock; reads from
+    any thread. Raises OSError from file operations."""
 
-    __slots__ = ("_fd", "_last_offset", "_loaded", "_lock", "base_offset")
+    __slots__ = ("_dirty", "_last_offset", "_loaded", "_seen", "base_offset")
 
     def __init__(self, path: str | os.PathLike[str], base_offset: int) -> None:
         self.path = os.fspath(path)
         self.base_offset = base_offset
         self._lock = Lock()
-        self._fd = -1
+        self._dirty = False  # whether something was written that no fsync has covered
+        self._seen = False  # whether the file is known to exist
         self._last_offset: int | None = None
         self._loaded = False
 
@@ -61,14 +62,14 @@ class TransactionIndex(NamedFile):
             last = self._read_last()
             if last is not None and txn.last_offset <= last:
                 raise ValueError(f"{self.path}: last offset {txn.last_offset} does not follow {last}")
-            if self._fd < 0:
-                self._fd = os.open(self.path, os.O_RDWR | os.O_CREAT, 0o644)
+            file = self._open(os.O_RDWR | os.O_CREAT)
+            self._seen = self._dirty = True
             # A partial entry, left by a crash, is overwritten.
-            end = os.fstat(self._fd).st_size // ENTRY_SIZE * ENTRY_SIZE
+            end = os.fstat(file.fd).st_size // ENTRY_SIZE * ENTRY_SIZE
             data = ENTRY.pack(VERSION, *txn)
-            written = os.pwrite(self._fd, data, end)
+            written = os.pwrite(file.fd, data, end)
             if written < ENTRY_SIZE:
-                os.ftruncate(self._fd, end)
+                os.ftruncate(file.fd, end)
                 raise OSError(f"{self.path}: only {written} of {ENTRY_SIZE} bytes could be written")
             self._last_offset = txn.last_offset
 
@@ -100,7 +101,7 @@ class TransactionIndex(NamedFile):
             last: int | None = None
             for position, txn in self._iterate():
                 if txn.last_offset >= offset:
-                    os.ftruncate(self._open(), position)
+                    self._cut(position)
                     self._last_offset = last
                     self._loaded = True
                     return
@@ -110,7 +111,7 @@ class TransactionIndex(NamedFile):
         """Drops all entries; the file stays if it is there."""
         with self._lock:
             if self._exists():
-                os.ftruncate(self._open(), 0)
+                self._cut(0)
             self._last_offset = None
             self._loaded = True
 
@@ -130,44 +131,23 @@ class TransactionIndex(NamedFile):
     def flush(self) -> None:
         """Makes the entries durable."""
         with self._lock:
-            if self._fd >= 0:
-                os.fsync(self._fd)
-
-    def close(self) -> None:
-        """Closes the file; a later call opens it again."""
-        with self._lock:
-            self._close()
-
-    def close_handles(self) -> None:
-        """As `close`: there is nothing to write."""
-        self.close()
-
-    def rename(self, path: str | os.PathLike[str]) -> None:
-        """Renames the file, if there is one; an open descriptor stays valid."""
-        path = os.fspath(path)
-        with self._lock:
-            with contextlib.suppress(FileNotFoundError):
-                os.replace(self.path, path)
-            self.path = path
-
-    def moved(self, path: str | os.PathLike[str]) -> None:
-        """The directory has been renamed: the file is now at `path`."""
-        with self._lock:
-            self.path = os.fspath(path)
+            if self._dirty:
+                file = self._open(os.O_RDWR)
+                os.fsync(file.fd)
+                self._dirty = False
 
     def delete(self) -> None:
         """Removes the file, if there is one."""
         with self._lock:
-            self._close()
+            self._seen = self._dirty = False
             self._last_offset = None
-            with contextlib.suppress(FileNotFoundError):
-                os.unlink(self.path)
+            unlink_if_exists(self.path)
 
     def _iterate(self) -> Iterator[tuple[int, AbortedTxn]]:
         if not self._exists():
             return
-        fd = self._open()
-        data = os.pread(fd, os.fstat(fd).st_size, 0)
+        file = self._open(os.O_RDONLY)
+        data = os.pread(file.fd, os.fstat(file.fd).st_size, 0)
         whole = len(data) // ENTRY_SIZE * ENTRY_SIZE
         for position in range(0, whole, ENTRY_SIZE):
             # Kafka's reader looks at the first byte of the version only.
@@ -183,17 +163,16 @@ class TransactionIndex(NamedFile):
         return self._last_offset
 
     def _exists(self) -> bool:
-        return self._fd >= 0 or os.path.exists(self.path)
+        # Remembered: while its directory is being renamed a reader must fail, not hear that nothing was aborted.
+        self._seen = self._seen or os.path.exists(self.path)
+        return self._seen
 
-    def _open(self) -> int:
-        if self._fd < 0:
-            self._fd = os.open(self.path, os.O_RDWR)
-        return self._fd
+    def _open(self, flags: int) -> OpenFile:
+        return OpenFile(os.open(self.path, flags, 0o644))
 
-    def _close(self) -> None:
-        if self._fd >= 0:
-            os.close(self._fd)
-            self._fd = -1
+    def _cut(self, size: int) -> None:
+        self._dirty = True
+        os.truncate(self.path, size)
 
 
 class _FutureVersion(CorruptIndexError):

@@ -21,7 +21,6 @@ from log.cleaner.cleaner_threads import CleanerConfig, LogCleaner
 from log.config import LogConfig
 from log.errors import InconsistentTopicIdError, StorageError
 from log.files.checkpoint import OffsetCheckpoint
-from log.files.file_range import OpenFileBound
 from log.files.handles import raise_descriptor_limit
 from log.files.meta_properties import (
     MetaProperties,
@@ -30,6 +29,7 @@ from log.files.meta_properties import (
     write_meta_properties,
 )
 from log.files.names import DirectoryKind, current_dir_name, parse_dir_name, renamed_dir_name
+from log.files.open_file_bound import OpenFileBound, open_files_for
 from log.local_log import LogEnvironment
 from log.management.deletion import DeletionQueue
 from log.management.loader import LoadOptions, open_log
@@ -85,7 +85,7 @@ class LogManager:
             clock,
             scheduler,
             chance=chance,
-            bound=OpenFileBound(settings.open_files),
+            bound=OpenFileBound(open_files_for(raise_descriptor_limit())),
             on_io_error=lambda directory, message, error: self.report_failure(directory, f"{message}: {error}"),
             metrics=metrics,
         )
@@ -139,7 +139,6 @@ class LogManager:
         `LogError` for a foreign sub-directory or a partition found twice, `InconsistentMetadataError` if a
         `meta.properties` belongs to another broker, and `StorageError` if no directory is left.
         """
-        raise_descriptor_limit()
         for path, log_dir in self._dirs.items():
             try:
                 log_dir.prepare()

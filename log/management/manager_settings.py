@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from log.config import MAX_INT64
-from log.files.file_range import DEFAULT_OPEN_FILES
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,7 +20,6 @@ class LogManagerSettings:
     file_delete_delay_ms: int = 60_000
     producer_expiration_check_ms: int = 600_000
     cleaner_enabled: bool = True
-    open_files: int = DEFAULT_OPEN_FILES
 
 
 DEFAULT_SETTINGS = LogManagerSettings()

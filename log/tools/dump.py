@@ -307,20 +307,17 @@ def _sanity(path: Path, size: int, entry_size: int, below: bool, last_offset: in
 
 def _dump_txn_index(path: Path, options: DumpOptions) -> Iterator[Item]:
     index = TransactionIndex(path, _base_offset(path))
-    try:
-        for txn in index.entries():
-            yield Item(
-                "aborted_txn",
-                {
-                    "version": 0,
-                    "producerId": txn.producer_id,
-                    "firstOffset": txn.first_offset,
-                    "lastOffset": txn.last_offset,
-                    "lastStableOffset": txn.last_stable_offset,
-                },
-            )
-    finally:
-        index.close()
+    for txn in index.entries():
+        yield Item(
+            "aborted_txn",
+            {
+                "version": 0,
+                "producerId": txn.producer_id,
+                "firstOffset": txn.first_offset,
+                "lastOffset": txn.last_offset,
+                "lastStableOffset": txn.last_stable_offset,
+            },
+        )
 
 
 def _dump_snapshot(path: Path, options: DumpOptions) -> Iterator[Item]:

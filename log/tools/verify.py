@@ -350,8 +350,6 @@ class Verifier:
                     yield Finding(Severity.ERROR, str(path), text)
         except LogError as error:
             yield Finding(Severity.ERROR, str(path), str(error))
-        finally:
-            index.close()
 
     def _small_files(self, directory: Path, segments: list[_Segment]) -> Iterator[Finding]:
         for offset in list_snapshots(directory):

@@ -155,13 +155,10 @@ def _time_index(path: Path) -> None:
 
 def _aborted(path: Path) -> None:
     index = TransactionIndex(path, 0)
-    try:
-        index.check()
-        for offset in (0, 20, 2**62):
-            index.collect(offset, offset + 50)
-        index.truncate_to(50)
-    finally:
-        index.close()
+    index.check()
+    for offset in (0, 20, 2**62):
+        index.collect(offset, offset + 50)
+    index.truncate_to(50)
 
 
 # -- what the broker keeps in its own topics

@@ -29,7 +29,7 @@ from broker.replication.follower.fetcher import FailedPartitions, FollowerSide, 
 from broker.replication.metrics import ReplicaMetrics
 from log.config import LogConfig
 from log.fetch_data import FetchIsolation
-from log.files.file_range import OpenFileBound
+from log.files.open_file_bound import OpenFileBound
 from log.records.record import iter_records
 from log.records.validation import check_for_follower
 from log.topic_partition import TopicPartition

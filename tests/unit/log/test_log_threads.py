@@ -10,7 +10,7 @@ from pathlib import Path
 from log.config import LogConfig
 from log.errors import OffsetOutOfRangeError
 from log.fetch_data import FetchIsolation
-from log.files.file_range import OpenFileBound
+from log.files.open_file_bound import OpenFileBound
 from log.management.retention import delete_old_segments
 from log.offset_lookup import fetch_offset_by_timestamp
 from log.records.record import iter_records

@@ -357,7 +357,6 @@ def test_transaction_index(tmp_path: Path) -> None:
     assert index.collect(21, 26) == ([txns[1]], True)
     assert index.collect(41, 50) == ([], False)
     index.flush()
-    index.close()
     with path.open("ab") as file:
         file.write(b"\x00partial")
     again = TransactionIndex(path, 10)
@@ -370,7 +369,7 @@ def test_transaction_index(tmp_path: Path) -> None:
     again.append(AbortedTxn(5, 21, 22, 23))
     with pytest.raises(CorruptIndexError):
         TransactionIndex(path, 21).check()
-    again.rename(tmp_path / "x.txnindex.swap")
+    again.rename(str(tmp_path / "x.txnindex.swap"))
     assert len(again.entries()) == 2
     again.reset()
     assert again.entries() == []

@@ -1,0 +1,92 @@
+"""The bound on the files that logs keep open, so that the limit on descriptors is no limit on partitions.
+
+Every segment and index is opened when it is first used and can be closed at any time, written to or not: a write stays
+in the page cache, and an fsync through a later descriptor covers it.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections import OrderedDict
+from threading import Lock
+from typing import Protocol
+
+DEFAULT_OPEN_FILES = 4096
+"""For logs outside of a broker, which asks `open_files_for`."""
+MAX_OPEN_FILES = 60_000
+"""Indexes are mapped, and Linux gives a process 65,530 mappings by default."""
+NO_DESCRIPTOR = (errno.EMFILE, errno.ENFILE)
+"""Errors that say nothing about the disk."""
+
+
+def open_files_for(descriptors: int) -> int:
+    """How many files logs may keep open in a process that may have so many descriptors (negative: any number).
+
+    A mapped index takes two, so at least a third of them are left for connections.
+    """
+    return MAX_OPEN_FILES if descriptors < 0 else max(1, min(descriptors // 3, MAX_OPEN_FILES))
+
+
+class Closable(Protocol):
+    """What the bound may close when another file needs the place."""
+
+    def close_idle(self) -> bool:
+        """Close if nobody is using it right now; False if it is in use. Never blocks."""
+        ...
+
+
+class OpenFileBound:
+    """Keeps at most `limit` files open, for all logs of a broker. Thread-safe.
+
+    The one that was opened first is closed first. Uses are not noted: that would cost every append a lock, to save a
+    busy file one `open` in `limit`.
+    """
+
+    def __init__(self, limit: int) -> None:
+        if limit < 1:
+            raise ValueError("the bound on open files must be at least 1")
+        self.limit = limit
+        self._lock = Lock()
+        self._open: OrderedDict[Closable, None] = OrderedDict()
+
+    def add(self, file: Closable) -> None:
+        """`file` has just been opened. Others are closed for it, never it."""
+        with self._lock:
+            self._open[file] = None
+            self._open.move_to_end(file)
+        for _ in range(len(self._open) - self.limit):
+            self.close_oldest(but=file)
+
+    def close_oldest(self, but: Closable) -> None:
+        """Close one file other than `but`; one that is in use goes to the end of the line instead."""
+        with self._lock:
+            oldest = next((each for each in self._open if each is not but), None)
+            if oldest is None:
+                return
+            del self._open[oldest]
+        # Outside of the lock: closing takes the file's own lock, whose holder may be in add() or forget().
+        if not oldest.close_idle():
+            with self._lock:
+                self._open[oldest] = None
+
+    def forget(self, file: Closable) -> None:
+        """`file` is closed."""
+        with self._lock:
+            self._open.pop(file, None)
+
+    def __len__(self) -> int:
+        return len(self._open)
+
+
+def open_within(bound: OpenFileBound | None, file: Closable, path: str, flags: int) -> int:
+    """A descriptor for `file`; where connections have taken the last one, other files give theirs. Raises OSError."""
+    if bound is not None:
+        for _ in range(len(bound)):
+            try:
+                return os.open(path, flags, 0o644)
+            except OSError as error:
+                if error.errno not in NO_DESCRIPTOR:
+                    raise
+            bound.close_oldest(but=file)
+    return os.open(path, flags, 0o644)
