@@ -198,6 +198,7 @@ class BrokerServer:
         self.log_dir_failures.start()
         self._parts.add("replica manager", self.replica_manager.shutdown)
         self._parts.add("log directory failures", self.log_dir_failures.shutdown)
+        self._start_conversions()
 
         self._register()
         self.controller = self._make_controller()
@@ -377,11 +378,17 @@ class BrokerServer:
         slots = self.config.get_int("max.incremental.fetch.session.cache.slots")
         context.fetch_manager = FetchManager(FetchSessionCache(slots, self.clock, self.chance, self.metrics))
         context.fetch_max_bytes = self.config.get_int("fetch.max.bytes")
+        return manager
+
+    def _start_conversions(self) -> None:
+        """Two queues, or producers would time out behind consumers that catch up. They stop before the replicas."""
+        context = self.context
         if IS_POSSIBLE and self.config.get_bool("odradek.log.message.downconversion.process"):
             conversions = ConversionQueue(self.clock, context.workers)
             context.run_conversion = conversions.run
             self._parts.add("down-conversion", conversions.shutdown)
-        return manager
+            context.up_conversions = ConversionQueue(self.clock, context.workers, name="up-conversion")
+            self._parts.add("up-conversion", context.up_conversions.shutdown)
 
     def _register(self) -> None:
         config = self.config

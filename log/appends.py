@@ -22,14 +22,14 @@ from log.partition_log import PartitionLog
 from log.producer_state import BatchMetadata, CompletedTxn, ProducerAppendInfo, VerificationGuard
 from log.records.batch import Buffer, RecordBatch
 from log.records.old_formats import LegacyBatch
-from log.records.validation import AppendOrigin, check_for_follower, validate_for_leader
+from log.records.validation import AppendOrigin, UpConverted, check_for_follower, validate_for_leader
 
 logger = logging.getLogger(__name__)
 
 
 def append_as_leader(
     log: PartitionLog,
-    records: Buffer,
+    records: Buffer | UpConverted,
     leader_epoch: int,
     origin: AppendOrigin = AppendOrigin.CLIENT,
     verification_guard: VerificationGuard | None = None,

@@ -13,6 +13,7 @@ errors and an error message (KIP-467); 9 flexible; 10 the current leader and its
 
 from __future__ import annotations
 
+from functools import partial
 from struct import Struct
 from typing import Any
 
@@ -21,6 +22,7 @@ from broker.replication.results import PartitionAppendResult
 from broker.replication.waiting.delayed_produce import ProduceCallback
 from broker.requests.authorization import Operation, ResourceType
 from broker.requests.leader_hints import current_leader, endpoints
+from broker.requests.old_producers import convert_and_append
 from broker.requests.registry import Call, api
 from broker.transactions.verifier import producer_error
 from log.records.batch import ATTRIBUTES_OFFSET, HEADER_SIZE, MAGIC_OFFSET
@@ -111,6 +113,8 @@ def handle(call: Call[ProduceRequest]) -> None:
     elif transactional:
         batches = {tp: entries[tp] for tp in transactional if tp in entries}
         _verify_and_append(call, entries, batches, failed, respond)
+    elif version < 3:
+        convert_and_append(call, entries, partial(_append, call, respond))
     else:
         _append(call, respond, entries)
 

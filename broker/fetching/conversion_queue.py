@@ -4,6 +4,8 @@ A worker takes one answer after the other and has a process convert its records,
 answer. Until its turn an answer is a few ranges of log files, without a byte in memory. While a process can't be had,
 the worker converts by itself. At the bound a job is refused, and its client gets an answer without those records, for
 which it asks again: whoever has the answer may be a producer's thread or a listener's, and conversion takes seconds.
+
+Old producers have a second queue of this kind (`broker/requests/old_producers.py`).
 """
 
 from __future__ import annotations
@@ -12,10 +14,14 @@ import logging
 import threading
 from collections import deque
 from collections.abc import Callable
+from typing import TypeVar
 
+from log.config import LogConfig
+from log.records.batch import Buffer
 from log.records.conversion_process import ConversionProcess, ConversionProcessDiedError
 from log.records.down_conversion import Convert, Converted, Source, convert_here
 from log.records.old_formats import iter_entries
+from log.records.validation import UpConverted
 from timer.clock import Clock
 from timer.worker import Worker, Workers
 
@@ -29,6 +35,7 @@ IDLE_MS = 180_000
 BACKOFF_MS, MAX_BACKOFF_MS = 1_000, 60_000
 STOP_MS = 5_000
 
+T = TypeVar("T")
 Job = Callable[[Convert], None]
 """Gives an answer, once its records are converted by the function that it is given."""
 Failed = Callable[[Exception], None]
@@ -42,7 +49,7 @@ def run_at_once(job: Job, failed: Failed) -> bool:
     try:
         job(convert_here)
     except Exception as error:
-        logger.exception("an answer for an old consumer failed")
+        logger.exception("a conversion for an old client failed")
         failed(error)
     return True
 
@@ -51,7 +58,9 @@ class ConversionQueue:
     """`run` is called by any thread. Thread and process begin with the first job; the process ends when there has been
     none for some minutes."""
 
-    def __init__(self, clock: Clock, workers: Workers | None = None, limit: int = MAX_WAITING) -> None:
+    def __init__(
+        self, clock: Clock, workers: Workers | None = None, limit: int = MAX_WAITING, name: str = "down-conversion"
+    ) -> None:
         self._clock = clock
         self._limit = limit
         self._lock = threading.Lock()
@@ -63,7 +72,7 @@ class ConversionQueue:
         self._backoff_ms = 0.0
         self._not_before_ms = 0.0
         # Of all threads again.
-        self._worker = Worker("down-conversion", self.step, clock, interrupt=self._process.interrupt, workers=workers)
+        self._worker = Worker(name, self.step, clock, interrupt=self._process.interrupt, workers=workers)
 
     @property
     def pid(self) -> int | None:
@@ -101,7 +110,7 @@ class ConversionQueue:
             job(self._convert)
         except Exception as error:
             if not self._worker.is_stopping:
-                logger.exception("an answer for an old consumer failed")
+                logger.exception("a conversion for an old client failed")
             failed(error)
         self._used_ms = self._clock.monotonic_ms()
         return 0
@@ -118,9 +127,19 @@ class ConversionQueue:
     def _convert(self, source: Source, magic: int, first_offset: int) -> Converted | None:
         if source.size <= SMALL_BYTES and not any(entry.is_compressed for entry in iter_entries(source.read())):
             return convert_here(source, magic, first_offset)
+        return self._by_process(
+            lambda: self._process.convert(source, magic, first_offset),
+            lambda: convert_here(source, magic, first_offset),
+        )
+
+    def up_convert(self, sent: Buffer, config: LogConfig) -> UpConverted | None:
+        """For a job of this queue: an old producer's messages as one batch. None leaves the work to their append."""
+        return self._by_process(lambda: self._process.up_convert(sent, config, self._clock.wall_ms()), lambda: None)
+
+    def _by_process(self, work: Callable[[], T], otherwise: Callable[[], T]) -> T:
         if self._clock.monotonic_ms() >= self._not_before_ms:
             try:
-                converted = self._process.convert(source, magic, first_offset)
+                converted = work()
             except ConversionProcessDiedError as error:
                 if self._worker.is_stopping:
                     raise
@@ -128,7 +147,7 @@ class ConversionQueue:
             else:
                 self._backoff_ms = 0.0
                 return converted
-        return convert_here(source, magic, first_offset)
+        return otherwise()
 
     def _died(self, error: ConversionProcessDiedError) -> None:
         if not self._backoff_ms:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
-from broker.fetching.conversion_queue import RunConversion, run_at_once
+from broker.fetching.conversion_queue import ConversionQueue, RunConversion, run_at_once
 from broker.requests.action_queue import ActionQueue
 from broker.requests.start_gate import StartGate
 from timer.worker import Workers
@@ -110,6 +110,8 @@ class BrokerContext:
         self.features = Features()
         self.run_conversion: RunConversion = run_at_once
         """Where records are converted for old consumers."""
+        self.up_conversions: ConversionQueue | None = None
+        """Where those of old producers are; None if their appends do it."""
         self.coordinator_hooks: dict[str, CoordinatorHooks] = {}
         """By the name of the internal topic."""
         self.partition_deletion_listeners: list[Callable[[list[TopicPartition]], None]] = []

@@ -1,10 +1,13 @@
-"""A process that converts records for old readers, so that this has a core and an interpreter of its own.
+"""A process that converts records for old clients, so that this has a core and an interpreter of its own.
 
 Conversion builds every record anew, in a loop that in the broker holds the interpreter lock 5 ms at a time against
 every request. No record goes through the broker: it gives away the descriptor of the log file with position and size,
 and gets back that of a file in memory with what was made of them, which it sends like a range of a log. Such a file is
 a descriptor until a slow reader has had it, and descriptors are what logs need too: what is small, and what comes while
 there are many of them, is read into memory.
+
+The other way, an old producer's messages go there in a file in memory, behind the topic's settings, and come back as
+one batch.
 
 One range at a time: message and answer are one packet each, on a pair of sockets that is the process's standard input.
 It ends when the broker does.
@@ -13,6 +16,7 @@ It ends when the broker does.
 from __future__ import annotations
 
 import os
+import pickle
 import socket
 import struct
 import subprocess
@@ -20,10 +24,12 @@ import weakref
 from contextlib import suppress
 from enum import IntEnum
 
+from log.config import LogConfig
 from log.errors import (
     CorruptRecordError,
     DecompressionError,
     InvalidRecordError,
+    LogError,
     RecordTooLargeError,
     UnknownCompressionError,
     UnsupportedCompressionTypeError,
@@ -31,7 +37,10 @@ from log.errors import (
 from log.files.file_range import LogFileRange, OpenFile
 from log.files.handles import pread_fully, write_fully
 from log.helper_process import leave_signals_to_the_broker, reap, start_helper
+from log.records.batch import Buffer
 from log.records.down_conversion import Converted, Source, converted_pieces, is_too_new
+from log.records.validation import AppendOrigin, UpConverted, validate_for_leader
+from timer.clock import SystemClock
 
 ANSWER_S = 120.0
 """A process that takes longer is held to be stuck, and is killed."""
@@ -43,6 +52,8 @@ IS_POSSIBLE = all((hasattr(os, "memfd_create"), hasattr(socket, "SOCK_SEQPACKET"
 """Not everywhere is there a file in memory, or a way to hand one over."""
 
 _REQUEST = struct.Struct("=qqqb")  # position, size, first offset, magic
+_UP = 2
+"""The magic that is asked for with an old producer's messages."""
 _ANSWER = struct.Struct("=bqq")  # kind, records, bytes
 _TEXT_BYTES = 2000
 _ERRORS: dict[str, type[Exception]] = {
@@ -58,6 +69,8 @@ _ERRORS: dict[str, type[Exception]] = {
     )
 }
 """What records, or a log that was cut, can be at fault for, by the name under which it comes back."""
+_Made = tuple[OpenFile, int, int]
+"""A file in memory, the records that were rewritten for it, and its bytes."""
 
 
 class _Kind(IntEnum):
@@ -88,10 +101,32 @@ class ConversionProcess:
     def convert(self, source: Source, magic: int, first_offset: int) -> Converted | None:
         """What `convert_here` does. Raises ConversionProcessDiedError too, also for a fault that is the process's own:
         it has no memory left, or may not have a file there."""
+        made = self._ask(_REQUEST.pack(source.position, source.size, first_offset, magic), source.fd)
+        if made is None:
+            return None
+        file, count, size = made
+        return Converted(self._taken(file, size), count)
+
+    def up_convert(self, sent: Buffer, config: LogConfig, now_ms: int) -> UpConverted | None:
+        """Messages of magic 0 or 1, ready for their append; None if they are at fault, which the append will tell.
+
+        Raises ConversionProcessDiedError.
+        """
+        question = pickle.dumps((config, now_ms, bytes(sent)))
+        try:
+            given = _in_memory(question)
+        except OSError as error:
+            raise ConversionProcessDiedError(f"no file for the process for conversions: {error}") from error
+        made = self._ask(_REQUEST.pack(0, len(question), 0, _UP), given.fd)
+        if made is None:
+            return None
+        file, _, size = made
+        return UpConverted(sent, config, *pickle.loads(pread_fully(file.fd, size, 0)))
+
+    def _ask(self, request: bytes, fd: int) -> _Made | None:
         connection = self._socket or self._start()
         try:
-            request = _REQUEST.pack(source.position, source.size, first_offset, magic)
-            socket.send_fds(connection, [request], [source.fd])
+            socket.send_fds(connection, [request], [fd])
             answer, files, _, _ = socket.recv_fds(
                 connection, _ANSWER.size + _TEXT_BYTES, 1, getattr(socket, "MSG_CMSG_CLOEXEC", 0)
             )
@@ -103,7 +138,7 @@ class ConversionProcess:
         if kind == _Kind.CONVERTED:
             if not files:  # the broker has no place for another descriptor
                 raise self._died(kill=True)
-            return Converted(self._taken(OpenFile(files[0]), size), count)
+            return OpenFile(files[0]), count, size
         if kind == _Kind.AS_IT_IS:
             return None
         raise _error(answer[_ANSWER.size :].decode("utf-8", "replace"))
@@ -167,6 +202,12 @@ def _error(text: str) -> Exception:
     return kind(message)
 
 
+def _in_memory(data: bytes = b"") -> OpenFile:
+    file = OpenFile(os.memfd_create("converted", os.MFD_CLOEXEC))
+    write_fully(file.fd, data)
+    return file
+
+
 # In the process
 
 
@@ -175,41 +216,52 @@ def _serve(broker: socket.socket) -> None:
         request, files, _, _ = socket.recv_fds(broker, _REQUEST.size, 1)
         if len(request) < _REQUEST.size or not files:
             return
-        position, size, first_offset, magic = _REQUEST.unpack(request)
-        try:
-            made = _convert(files[0], position, size, first_offset, magic)
-        except Exception as error:
-            text = f"{type(error).__name__}\n{error}".encode()[:_TEXT_BYTES]
-            broker.send(_ANSWER.pack(_Kind.FAILED, 0, 0) + text)
-            continue
-        finally:
-            os.close(files[0])
-        if made is None:
-            broker.send(_ANSWER.pack(_Kind.AS_IT_IS, 0, 0))
-            continue
+        _answer(broker, request, OpenFile(files[0]))
+
+
+def _answer(broker: socket.socket, request: bytes, source: OpenFile) -> None:
+    position, size, first_offset, magic = _REQUEST.unpack(request)
+    try:
+        data = pread_fully(source.fd, size, position)
+        made = _up_convert(*pickle.loads(data)) if magic == _UP else _down_convert(data, first_offset, magic)
+    except Exception as error:
+        text = f"{type(error).__name__}\n{error}".encode()[:_TEXT_BYTES]
+        broker.send(_ANSWER.pack(_Kind.FAILED, 0, 0) + text)
+        return
+    if made is None:
+        broker.send(_ANSWER.pack(_Kind.AS_IT_IS, 0, 0))
+    else:
         file, count, size = made
-        try:
-            socket.send_fds(broker, [_ANSWER.pack(_Kind.CONVERTED, count, size)], [file])
-        finally:
-            os.close(file)
+        socket.send_fds(broker, [_ANSWER.pack(_Kind.CONVERTED, count, size)], [file.fd])
 
 
-def _convert(source: int, position: int, size: int, first_offset: int, magic: int) -> tuple[int, int, int] | None:
-    """(file in memory, records rewritten, bytes), or None."""
-    data = pread_fully(source, size, position)
+def _down_convert(data: bytes, first_offset: int, magic: int) -> _Made | None:
     if not is_too_new(data, magic):
         return None
-    file = os.memfd_create("converted", os.MFD_CLOEXEC)
-    try:
-        count = written = 0
-        for piece, records in converted_pieces(data, magic, first_offset):
-            write_fully(file, piece)
-            count += records
-            written += len(piece)
-    except BaseException:
-        os.close(file)
-        raise
+    file = _in_memory()
+    count = written = 0
+    for piece, records in converted_pieces(data, magic, first_offset):
+        write_fully(file.fd, piece)
+        count += records
+        written += len(piece)
     return file, count, written
+
+
+def _up_convert(config: LogConfig, now_ms: int, sent: bytes) -> _Made | None:
+    try:
+        made = validate_for_leader(
+            sent,
+            origin=AppendOrigin.CLIENT,
+            config=config,
+            next_offset=0,
+            leader_epoch=-1,
+            now_ms=now_ms,
+            now_ns=SystemClock().monotonic_ns,
+        )
+    except LogError:
+        return None
+    answer = pickle.dumps((bytearray(made.records), made.source_codec, made.conversion))
+    return _in_memory(answer), made.record_count, len(answer)
 
 
 def main() -> None:

@@ -104,12 +104,40 @@ class ValidatedRecords:
         return self.batch.record_count
 
 
+@dataclass(slots=True)
+class UpConverted:
+    """Messages of an old format, `sent`, with the batch that `validate_for_leader` has made of them under `config`.
+
+    It is appended in their place, so that the work is done before the log's lock and need not be the broker's own.
+    """
+
+    sent: Buffer
+    config: LogConfig
+    batch: bytearray
+    source_codec: int
+    conversion: Conversion
+
+    def __len__(self) -> int:
+        """Bytes as sent, which is what meters count."""
+        return len(self.sent)
+
+    def numbered(self, next_offset: int, leader_epoch: int, now_ms: int) -> ValidatedRecords:
+        """With what only the moment of the append tells."""
+        batch = RecordBatch(self.batch)
+        batch.assign(next_offset, leader_epoch)
+        append_ms = NO_TIMESTAMP
+        if batch.timestamp_type == LOG_APPEND_TIME:
+            append_ms = now_ms
+            batch.set_max_timestamp(LOG_APPEND_TIME, now_ms)
+        return ValidatedRecords(batch.view, batch, self.source_codec, append_ms, True, self.conversion)
+
+
 def _untimed() -> int:
     return 0
 
 
 def validate_for_leader(
-    records: Buffer,
+    records: Buffer | UpConverted,
     *,
     origin: AppendOrigin,
     config: LogConfig,
@@ -126,7 +154,14 @@ def validate_for_leader(
     RecordTooLargeError, UnknownCompressionError, DecompressionError; nothing has changed then. `now_ns` is a monotonic
     clock that tells how long conversions take.
     """
-    view = records if isinstance(records, memoryview) else memoryview(records)
+    if isinstance(records, memoryview):
+        view = records
+    elif not isinstance(records, UpConverted):
+        view = memoryview(records)
+    elif records.config is config:
+        return records.numbered(next_offset, leader_epoch, now_ms)
+    else:
+        view = memoryview(records.sent)  # the topic's settings have changed meanwhile
     if view.readonly:
         view = memoryview(bytearray(view))
     if config.stores_as_sent and origin is AppendOrigin.CLIENT:

@@ -178,7 +178,7 @@ def test_without_a_queue_a_job_that_fails_is_told(caplog: pytest.LogCaptureFixtu
 
     assert run_at_once(fails, told.append)
     assert told == [error]
-    assert "an answer for an old consumer failed" in caplog.text
+    assert "a conversion for an old client failed" in caplog.text
 
 
 def test_what_the_process_may_not_do_the_worker_does(
@@ -211,7 +211,7 @@ def test_a_job_that_fails_is_told_and_the_next_is_done(
     stepped.queue.run(fails, told.append)
     assert stepped.queue.step() == 0
     assert told == [error]
-    assert "an answer for an old consumer failed" in caplog.text
+    assert "a conversion for an old client failed" in caplog.text
     assert stepped.converted(_range(tmp_path, SMALL)) == _expected(tmp_path, SMALL)
 
 

@@ -7,8 +7,9 @@ import signal
 from pathlib import Path
 
 from benchmarks.targets import children
-from log.records.old_formats import iter_entries
+from log.records.old_formats import encode_message, iter_entries
 from log.records.record import iter_records
+from network.protocol.errors import ErrorCode
 from tests.support import wire
 from tests.support.cluster import running_cluster
 from tests.support.sockets import wait_until
@@ -46,3 +47,28 @@ def test_old_consumers_are_served_with_and_without_it(tmp_path: Path, zookeeper:
         (pid,) = children(broker_pid)
         assert broker.stop() == 0
         assert not Path(f"/proc/{pid}").exists()
+
+
+def test_old_producers_are_served_with_and_without_it(tmp_path: Path, chroot: str) -> None:
+    with running_cluster(["odradek"], tmp_path, chroot) as cluster:
+        (broker,) = cluster.brokers
+        assert broker.process is not None
+        topic = wire.create_topic(cluster)
+        messages = [encode_message(1, 0, wire.now_ms(), None, value) for value in VALUES]
+        large = b"".join(messages)
+
+        def produce(data: bytes) -> tuple[int, int]:
+            answer = wire.produce(broker, topic, data, version=2)
+            return answer.error_code, answer.base_offset
+
+        assert produce(messages[0]) == (0, 0)
+        assert children(broker.process.pid) == []
+        with wire.connected(broker) as waiting:
+            waiting.send_request(wire.fetch_request(topic, 1, max_wait_ms=600_000, min_bytes=1), wire.FETCH_VERSION)
+            assert produce(large) == (0, 1)
+            assert len(wire.records_of(waiting.receive_response().responses[0].partitions[0])) == len(VALUES)
+        assert produce(large[:-1] + b"?") == (ErrorCode.CORRUPT_MESSAGE, -1)
+        (pid,) = children(broker.process.pid)
+        os.kill(pid, signal.SIGKILL)
+        assert produce(large) == (0, 1 + len(VALUES))
+        assert [each.value for each in wire.records_of(wire.fetch(broker, topic, 1))] == VALUES * 2
