@@ -8,6 +8,9 @@ from typing import Generic, TypeVar
 
 T = TypeVar("T")
 
+_APART = "\0"
+"""Between the values of tags, which are kept as one string: half of a tuple of them. No topic's name has it."""
+
 
 class Reading(Generic[T]):
     """Reads all gauges of one object. Two that read the same of the same object are equal."""
@@ -45,19 +48,19 @@ class GaugeFamily(Generic[T]):
         self._read = read
         self._on_change = on_change
         self._lock = threading.Lock()
-        self._owners: dict[tuple[str, ...], T] = {}
+        self._owners: dict[str, T] = {}
 
     def add(self, owner: T, *values: str) -> None:
         """Register the gauges of `owner`, in place of those with the same tags."""
         assert len(values) == len(self._tags)
         with self._lock:
-            self._owners[values] = owner
+            self._owners[_APART.join(values)] = owner
         self._on_change()
 
     def remove(self, *values: str) -> None:
         """Forget the gauges with these tags; unknown ones are ignored."""
         with self._lock:
-            known = self._owners.pop(values, None) is not None
+            known = self._owners.pop(_APART.join(values), None) is not None
         if known:
             self._on_change()
 
@@ -69,9 +72,9 @@ class GaugeFamily(Generic[T]):
         with self._lock:
             owners = list(self._owners.items())
         for values, owner in owners:
-            yield tuple(zip(self._tags, values, strict=True)), Reading(self._read, owner)
+            yield tuple(zip(self._tags, values.split(_APART), strict=True)), Reading(self._read, owner)
 
     def get(self, *values: str) -> Reading[T] | None:
         """What reads all gauges of the object with these tags."""
-        owner = self._owners.get(values)
+        owner = self._owners.get(_APART.join(values))
         return None if owner is None else Reading(self._read, owner)

@@ -19,7 +19,7 @@ from broker.registration import StoppedAtStartError
 from broker.server import BrokerServer
 from broker.start_failures import config_explained, explain
 from broker.stop_signals import catch_stop_signals
-from network.allocator import keep_freed_memory
+from network.allocator import TRIM_CHECK_MS, QuietTrim, keep_freed_memory
 
 logger = logging.getLogger(__name__)
 
@@ -79,6 +79,7 @@ def _run(config: KafkaConfig) -> int:
         logger.critical("the broker could not be started: %s", why or error, exc_info=why is None)
         return WRONG_CONFIGURATION if isinstance(error, ConfigError) else 1
     _spare_the_collector()
+    server.scheduler.schedule("trim-memory", QuietTrim().check, 0, TRIM_CHECK_MS)
     stop.wait()
     logger.info("stopping")
     server.shutdown()

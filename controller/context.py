@@ -188,6 +188,8 @@ class ControllerContext:
             self.without_leader.add(partition)
         else:
             self.without_leader.discard(partition)
+            if not self.without_leader:
+                self.without_leader.clear()  # a set keeps the table of its largest size otherwise
         if status is PartitionStatus.OFFLINE and partition.topic not in self.topics_to_delete:
             self._offline.add(partition)
         else:

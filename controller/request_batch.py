@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from functools import lru_cache
 
 from controller import outgoing_requests
 from controller.broker_channels import BrokerChannels
@@ -92,11 +93,11 @@ class RequestBatch:
                 controller_epoch=state.controller_epoch,
                 leader=state.leader,
                 leader_epoch=state.leader_epoch,
-                isr=list(state.isr),
+                isr=_broker_ids(state.isr),
                 partition_epoch=state.partition_epoch,
-                replicas=list(assignment.replicas),
-                adding_replicas=list(assignment.adding),
-                removing_replicas=list(assignment.removing),
+                replicas=_broker_ids(assignment.replicas),
+                adding_replicas=_broker_ids(assignment.adding),
+                removing_replicas=_broker_ids(assignment.removing),
                 # Once true it stays true within a batch.
                 is_new=is_new or (before is not None and before.is_new),
                 leader_recovery_state=state.recovery_state,
@@ -132,6 +133,7 @@ class RequestBatch:
         if state is None:
             return None
         replicas = context.replicas(partition)
+        offline = tuple(item for item in replicas if not context.is_replica_online(item, partition))
         deleting = context.is_queued_for_deletion(partition.topic)
         return UpdateMetadataPartitionState(
             topic_name=partition.topic,
@@ -139,10 +141,10 @@ class RequestBatch:
             controller_epoch=state.controller_epoch,
             leader=LEADER_DURING_DELETE if deleting else state.leader,
             leader_epoch=0 if deleting else state.leader_epoch,
-            isr=list(state.isr),
+            isr=_broker_ids(state.isr),
             zk_version=0 if deleting else state.partition_epoch,
-            replicas=list(replicas),
-            offline_replicas=[item for item in replicas if not context.is_replica_online(item, partition)],
+            replicas=_broker_ids(replicas),
+            offline_replicas=_broker_ids(offline),
         )
 
     # -- sending -------------------------------------------------------------------------------------------------------
@@ -200,3 +202,9 @@ class RequestBatch:
         self._stop_replica = {}
         self._update_metadata_brokers = set()
         self._update_metadata = {}
+
+
+@lru_cache(maxsize=4096)
+def _broker_ids(ids: tuple[int, ...]) -> list[int]:
+    """As a message has them, and not to be changed: seven lists for each partition would be most of a large request."""
+    return list(ids)

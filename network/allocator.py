@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import ctypes
+import resource
+from collections.abc import Callable
 
 _M_TRIM_THRESHOLD = -1
 _M_MMAP_THRESHOLD = -3
@@ -10,6 +12,18 @@ _M_ARENA_MAX = -8
 _KEEP_BYTES = 64 << 20
 _MAP_ABOVE_BYTES = 16 << 20
 _ARENAS = 2
+
+TRIM_CHECK_MS = 1_000
+_QUIET_S = 0.1
+"""CPU between two checks below which the process counts as quiet."""
+
+
+def _glibc() -> ctypes.CDLL | None:
+    try:
+        library = ctypes.CDLL(None)
+    except OSError:
+        return None
+    return library if hasattr(library, "gnu_get_libc_version") else None  # musl has a mallopt that does nothing
 
 
 def keep_freed_memory() -> bool:
@@ -22,11 +36,35 @@ def keep_freed_memory() -> bool:
     It also has no more than two arenas for all threads. By itself glibc makes up to eight for each core, each of which
     fills and is left full of holes, while the interpreter lock lets hardly more than one thread allocate at a time.
     """
-    try:
-        library = ctypes.CDLL(None)
-        mallopt = library.mallopt
-        library.gnu_get_libc_version  # noqa: B018 (musl has a mallopt that does nothing)
-    except (OSError, AttributeError):
+    library = _glibc()
+    if library is None:
         return False
     options = {_M_TRIM_THRESHOLD: _KEEP_BYTES, _M_MMAP_THRESHOLD: _MAP_ABOVE_BYTES, _M_ARENA_MAX: _ARENAS}
-    return all(mallopt(option, value) for option, value in options.items())
+    return all(library.mallopt(option, value) for option, value in options.items())
+
+
+def _cpu_seconds() -> float:
+    usage = resource.getrusage(resource.RUSAGE_SELF)
+    return usage.ru_utime + usage.ru_stime
+
+
+class QuietTrim:
+    """Returns freed memory to the system when a busy process has become quiet; with glibc only.
+
+    One request about thousands of partitions leaves megabytes of holes among what lives on, which the allocator never
+    returns by itself.
+    """
+
+    def __init__(self, cpu_seconds: Callable[[], float] = _cpu_seconds) -> None:
+        self._library = _glibc()
+        self._cpu_seconds = cpu_seconds
+        self._seen_s = 0.0
+        self._was_busy = False
+
+    def check(self) -> None:
+        """To be called every `TRIM_CHECK_MS`."""
+        used_s = self._cpu_seconds()
+        is_busy = used_s - self._seen_s >= _QUIET_S
+        if self._was_busy and not is_busy and self._library is not None:
+            self._library.malloc_trim(ctypes.c_size_t(0))
+        self._seen_s, self._was_busy = used_s, is_busy

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import sys
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
@@ -14,6 +13,7 @@ from typing import Generic, TypeVar
 from log.errors import CorruptCheckpointError, StorageError
 from log.files.handles import NamedFile, write_fully
 from log.topic_partition import TopicPartition
+from timer.sharing import shared
 
 T = TypeVar("T")
 _NUMBER = re.compile(r"[+-]?[0-9]{1,20}")
@@ -82,7 +82,7 @@ class CheckpointFile(NamedFile, Generic[T]):
         self.path = os.fspath(path)
         self._format = format_entry
         self._parse = parse_entry
-        self._log_directory = sys.intern(log_directory or os.path.dirname(self.path))
+        self._log_directory = shared(log_directory or os.path.dirname(self.path))
         self._lock = threading.Lock()
 
     def create_if_absent(self) -> None:

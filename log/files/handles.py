@@ -6,8 +6,9 @@ import errno
 import logging
 import os
 import resource
-import sys
 from threading import Lock, RLock
+
+from timer.sharing import shared
 
 logger = logging.getLogger(__name__)
 
@@ -56,7 +57,7 @@ def file_names(directory: str | os.PathLike[str]) -> list[str]:
 
 
 class NamedFile:
-    """A file whose path is kept as directory and name, which are interned.
+    """A file whose path is kept as directory and name, which are shared.
 
     A log has half a dozen files of one directory, and most logs have files of the same names: whole paths would be some
     six hundred bytes of a partition that nobody uses.
@@ -72,8 +73,8 @@ class NamedFile:
     def path(self, path: str) -> None:
         directory, _, name = path.rpartition("/")
         # Without a directory, or in the root, the path is all name.
-        self._name = sys.intern(name if directory else path)
-        self._directory = sys.intern(directory)
+        self._name = shared(name if directory else path)
+        self._directory = shared(directory)
 
 
 class MovableFile(NamedFile):

@@ -35,12 +35,20 @@ class IndexFile(MovableFile):
 
     ENTRY_SIZE: ClassVar[int]
 
-    def __init__(self, path: str, base_offset: int, max_size: int, *, bound: OpenFileBound | None = None) -> None:
+    def __init__(
+        self,
+        path: str,
+        base_offset: int,
+        max_size: int,
+        *,
+        bound: OpenFileBound | None = None,
+        lock: RLock | None = None,
+    ) -> None:
         self.path = path
         self.base_offset = base_offset
         self.max_size = max_size
         self.entries = 0
-        self._lock = RLock()
+        self._lock = lock or RLock()
         self._bound = bound
         self._fd = -1
         self._map: mmap.mmap | None = None

@@ -1,6 +1,6 @@
 """The segments of a log, ordered by base offset.
 
-Readers take a snapshot and need no lock; a change (under the log's lock) builds new lists. So a lookup costs one binary
+Readers take a snapshot and need no lock; a change (under the log's lock) builds new tuples. A lookup costs one binary
 search, and an append none: the active segment is at hand.
 """
 
@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from log.errors import LogError
 from log.files.segment import LogSegment
 
-_NONE: tuple[list[int], list[LogSegment]] = ([], [])  # never changed, like any that is published
+_NONE: tuple[tuple[int, ...], tuple[LogSegment, ...]] = ((), ())
 _UNCOUNTED = (_NONE[0], 0)
 
 
@@ -22,7 +22,7 @@ class LogSegments:
     __slots__ = ("_active", "_sealed", "_state")
 
     def __init__(self) -> None:
-        # Both lists, replaced together; never changed once published, so reading them is lock-free.
+        # Base offsets and segments, replaced together, so reading them is lock-free.
         self._state = _NONE
         self._active: LogSegment | None = None
         self._sealed = _UNCOUNTED
@@ -34,7 +34,7 @@ class LogSegments:
         at = bisect_left(bases, segment.base_offset)
         replaced = segments[at] if at < len(bases) and bases[at] == segment.base_offset else None
         after = at if replaced is None else at + 1
-        self._publish([*bases[:at], segment.base_offset, *bases[after:]], [*segments[:at], segment, *segments[after:]])
+        self._publish((*bases[:at], segment.base_offset, *bases[after:]), (*segments[:at], segment, *segments[after:]))
         return replaced
 
     def remove(self, base_offset: int) -> LogSegment | None:
@@ -47,9 +47,9 @@ class LogSegments:
         return segments[at]
 
     def clear(self) -> None:
-        self._publish([], [])
+        self._publish((), ())
 
-    def _publish(self, bases: list[int], segments: list[LogSegment]) -> None:
+    def _publish(self, bases: tuple[int, ...], segments: tuple[LogSegment, ...]) -> None:
         self._state = (bases, segments)
         self._active = segments[-1] if segments else None
 
@@ -99,12 +99,12 @@ class LogSegments:
     def from_floor(self, offset: int) -> list[LogSegment]:
         """The floor segment of `offset` and all later ones; all of them if there is no floor."""
         bases, segments = self._state
-        return segments[max(0, bisect_right(bases, offset) - 1) :]
+        return list(segments[max(0, bisect_right(bases, offset) - 1) :])
 
     def between(self, start: int, end: int) -> list[LogSegment]:
         """Segments that may hold offsets in [start, end): from the floor of `start` to those with base < `end`."""
         bases, segments = self._state
-        return segments[max(0, bisect_right(bases, start) - 1) : bisect_left(bases, end)]
+        return list(segments[max(0, bisect_right(bases, start) - 1) : bisect_left(bases, end)])
 
     def base_offsets(self) -> list[int]:
         return list(self._state[0])

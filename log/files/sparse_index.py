@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from struct import Struct
+from threading import RLock
 from typing import ClassVar, Generic, TypeVar
 
 from log.files.index_file import WARM_BYTES, IndexFile
@@ -25,9 +26,17 @@ class SparseIndex(IndexFile, Generic[E]):
 
     _last: E | None
 
-    def __init__(self, path: str, base_offset: int, max_size: int, *, bound: OpenFileBound | None = None) -> None:
+    def __init__(
+        self,
+        path: str,
+        base_offset: int,
+        max_size: int,
+        *,
+        bound: OpenFileBound | None = None,
+        lock: RLock | None = None,
+    ) -> None:
         self._last = None
-        super().__init__(path, base_offset, max_size, bound=bound)
+        super().__init__(path, base_offset, max_size, bound=bound, lock=lock)
 
     def _made(self, first: int, second: int) -> E:
         raise NotImplementedError

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import struct
 from collections.abc import Iterator
-from threading import Lock
+from threading import RLock
 from typing import NamedTuple, Protocol
 
 from log.errors import CorruptIndexError, InconsistentMetadataError
@@ -47,10 +47,10 @@ class TransactionIndex(MovableFile):
 
     __slots__ = ("_dirty", "_last_offset", "_loaded", "_seen", "base_offset")
 
-    def __init__(self, path: str | os.PathLike[str], base_offset: int) -> None:
+    def __init__(self, path: str | os.PathLike[str], base_offset: int, *, lock: RLock | None = None) -> None:
         self.path = os.fspath(path)
         self.base_offset = base_offset
-        self._lock = Lock()
+        self._lock = lock or RLock()
         self._dirty = False  # whether something was written that no fsync has covered
         self._seen = False  # whether the file is known to exist
         self._last_offset: int | None = None

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 import os
-import sys
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from itertools import zip_longest
@@ -75,7 +74,7 @@ def open_log(
 
     Raises `OSError`, `StorageError` (a corrupt checkpoint), `LogError`.
     """
-    directory, parent = sys.intern(directory), sys.intern(os.path.dirname(directory))
+    directory, parent = shared(directory), shared(os.path.dirname(directory))
     is_new = not os.path.isdir(directory)
     if is_new:
         os.makedirs(directory)

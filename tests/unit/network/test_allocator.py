@@ -42,6 +42,26 @@ if kept:
     libc.fflush(out)
 """
 
+HOLES = """
+from network.allocator import QuietTrim, keep_freed_memory
+print(keep_freed_memory())
+trim = QuietTrim(iter([1.0, 2.0, 2.01]).__next__)
+blocks = [b"x" * size for size in [100_000] * 400]
+del blocks[::2]
+for _ in range(3):
+    trim.check()
+    print(open("/proc/self/statm").read().split()[1])
+"""
+
+
+def test_holes_are_returned_when_the_process_is_quiet_and_not_before() -> None:
+    done = subprocess.run([sys.executable, "-c", HOLES], cwd=ROOT, capture_output=True, text=True, timeout=60)
+    kept, *pages = done.stdout.split()
+    if kept == "False":
+        pytest.skip("not glibc")
+    busy, still_busy, quiet = (int(each) * resource.getpagesize() for each in pages)
+    assert still_busy >= busy > quiet + 15_000_000
+
 
 def test_large_buffers_are_made_of_kept_memory() -> None:
     done = subprocess.run([sys.executable, "-c", PROGRAM], cwd=ROOT, capture_output=True, text=True, timeout=60)
