@@ -136,7 +136,7 @@ class LogManager:
         """Lock the directories, load all logs and start the background tasks.
 
         A directory that cannot be read or written goes offline. Raises `LogDirLockedError` if another broker has one,
-        `LogError` for a foreign sub-directory or a partition found twice, `InconsistentMetadataError` if a
+        `LogError` for a foreign sub-directory or two different logs of a partition, `InconsistentMetadataError` if a
         `meta.properties` belongs to another broker, and `StorageError` if no directory is left.
         """
         for path, log_dir in self._dirs.items():
@@ -207,8 +207,7 @@ class LogManager:
             self._table.strays[tp] = log
             logger.warning("%s: a stray replica in %s is left alone", tp, log.directory)
         else:
-            self._table.add(log)
-            self._metrics.add_log(log)
+            self.moves.add_found(log)
 
     def shutdown(self) -> None:
         """Clean stop: every log is flushed and closed, checkpoints are written, and last the clean-shutdown markers.

@@ -93,14 +93,17 @@ class LogMoves:
         """The future log has caught up: it becomes the log, and the old one is deleted. Returns the new log.
 
         The caller sees to it that nothing is appended meanwhile. The new name is durable before the old log goes, so
-        that no crash leaves the partition without a log; one in between leaves it with two. Raises `StorageError`: if
-        the new directory fails nothing has changed, if the old one fails the exchange has happened.
+        that no crash leaves the partition without a log; one in between leaves it with two (`add_found`). Raises
+        `StorageError`: if the new directory fails nothing has changed, if the old one fails the exchange has happened.
         """
         with self._table.lock:
             source = self._table.current.get(tp)
             future = self._table.future.get(tp)
             if future is None:
                 raise StorageError(f"{tp}: there is no future log")
+            future.maybe_flush_metadata_file()
+            if source is not None and source.recovery_point > future.recovery_point:
+                future.flush()  # what was durable stays so
             future_tags = self._metrics.tags_of(future)
             future.rename_dir(current_dir_name(tp))
             self._metrics.remove_tags(future_tags)
@@ -130,3 +133,47 @@ class LogMoves:
             source.close_handles()
         self._deletions.add(source)
         self._maintenance.checkpoint(source.parent_dir)
+
+    # ---- an exchange that a crash has interrupted
+
+    def add_found(self, log: PartitionLog) -> None:
+        """Take in a current or future log at the start. Raises `LogError` for a second one that is no copy.
+
+        Of two copies the longer one is used. The other is set aside as a stray, not deleted: somebody may have put it
+        there by hand.
+        """
+        tp = log.topic_partition
+        other = None if log.is_future else self._table.get(tp)
+        if other is not None:
+            spare, kept = sorted((log, other), key=lambda each: (each.log_end_offset, each.size))
+            if _continues(kept, spare):
+                self._table.pop(tp, is_future=False)
+                self._metrics.remove_log(other)
+                self._set_aside(spare, kept)
+                log = kept
+        self._table.add(log)
+        self._metrics.add_log(log)
+
+    def _set_aside(self, spare: PartitionLog, kept: PartitionLog) -> None:
+        tp = spare.topic_partition
+        kept.flush()
+        spare.rename_dir(renamed_dir_name(tp, DirectoryKind.STRAY, self._chance))
+        spare.close_handles()
+        self._table.strays[tp] = spare
+        logger.warning(
+            "%s: found twice; %s is used, and its copy %s can be removed", tp, kept.directory, spare.directory
+        )
+
+
+def _continues(longer: PartitionLog, shorter: PartitionLog) -> bool:
+    """Whether both are of one topic, and the same leader wrote the offset with which `shorter` ends (KIP-101)."""
+    end = shorter.log_end_offset
+    if end == 0:
+        return True  # a loss of power may have left nothing of it, not even its topic's id
+    if longer.topic_id is None or longer.topic_id != shorter.topic_id:
+        return False
+    written = [entry.epoch for entry in shorter.leader_epoch_cache.entries if entry.start_offset < end]
+    if not written:
+        return end == shorter.log_start_offset
+    epoch, epoch_end = longer.end_offset_for_epoch(written[-1])
+    return epoch == written[-1] and epoch_end >= end

@@ -100,13 +100,6 @@ def test_foreign_directory_stops_the_start(tmp_path: Path) -> None:
         Broker(tmp_path).start()
 
 
-def test_a_partition_in_two_directories_stops_the_start(tmp_path: Path) -> None:
-    for name in ("x", "y"):
-        (tmp_path / name / "a-0").mkdir(parents=True)
-    with pytest.raises(LogError, match="is in both"):
-        Broker(tmp_path / "x", tmp_path / "y").start()
-
-
 def test_meta_properties_of_another_broker(tmp_path: Path) -> None:
     (tmp_path / "meta.properties").write_text("version=0\nbroker.id=2\ncluster.id=cluster\n")
     with pytest.raises(InconsistentMetadataError):

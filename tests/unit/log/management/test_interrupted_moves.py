@@ -1,0 +1,68 @@
+"""The exchange of a log for its copy in another directory, and a start that finds a partition twice."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from log.errors import LogError
+from log.management.manager import LogManager
+from log.partition_log import PartitionLog
+from tests.unit.log.harness import append, contents
+from tests.unit.log.management.manager_harness import A0, Broker, crash
+
+ID = b"i" * 16
+
+
+def two_logs(
+    root: Path, epochs: list[int], copy_epochs: list[int], copy_id: bytes | None = ID
+) -> tuple[LogManager, PartitionLog, PartitionLog]:
+    """A log in `x` and a future one in `y`, with a record for each of their leader epochs."""
+    manager = Broker(root / "x", root / "y").start()
+    logs = []
+    for name, topic_id, written in (("x", ID, epochs), ("y", copy_id, copy_epochs)):
+        manager.moves.prefer(A0, str(root / name))
+        logs.append(manager.get_or_create_log(A0, is_future=name == "y", topic_id=topic_id))
+        for epoch in written:
+            append(logs[-1], b"v", epoch=epoch)
+    return manager, logs[0], logs[1]
+
+
+def start_after_first_rename(root: Path, manager: LogManager, future: PartitionLog) -> LogManager:
+    future.rename_dir("a-0")
+    crash(manager)
+    return Broker(root / "x", root / "y").start()
+
+
+@pytest.mark.parametrize(
+    ("epochs", "copy_epochs", "copy_id", "used"),
+    [([1, 2], [1, 2], ID, "x"), ([1], [1, 2], ID, "y"), ([1, 2], [1], ID, "x"), ([1, 2], [], None, "x")],
+    ids=["equal", "the copy went on", "the copy lost its end", "the copy lost everything"],
+)
+def test_of_two_copies_the_longer_is_used_and_the_other_kept_aside(
+    tmp_path: Path, epochs: list[int], copy_epochs: list[int], copy_id: bytes | None, used: str
+) -> None:
+    manager, _, future = two_logs(tmp_path, epochs, copy_epochs, copy_id)
+    (log,) = start_after_first_rename(tmp_path, manager, future).all_logs()
+    assert list(tmp_path.glob("*/a-0")) == [Path(log.directory)] == [tmp_path / used / "a-0"]
+    assert contents(log) == [(0, b"v"), (1, b"v")]
+    assert len(list(tmp_path.glob("*/a-0.*-stray"))) == 1
+
+
+@pytest.mark.parametrize(
+    ("copy_epochs", "copy_id"),
+    [([1], b"j" * 16), ([1], None), ([1, 1], ID), ([2], ID)],
+    ids=["another topic", "no topic id", "more of an old leader", "another leader"],
+)
+def test_two_different_logs_stop_the_start(tmp_path: Path, copy_epochs: list[int], copy_id: bytes | None) -> None:
+    manager, _, future = two_logs(tmp_path, [1, 3, 3], copy_epochs, copy_id)
+    with pytest.raises(LogError, match="is in both"):
+        start_after_first_rename(tmp_path, manager, future)
+    assert len(list(tmp_path.glob("*/a-0"))) == 2
+
+
+def test_what_was_durable_is_so_after_the_exchange(tmp_path: Path) -> None:
+    manager, log, _ = two_logs(tmp_path, [1, 1], [1, 1])
+    log.flush()
+    assert manager.moves.replace_current(A0).recovery_point == 2
