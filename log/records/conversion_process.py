@@ -20,6 +20,8 @@ import pickle
 import socket
 import struct
 import subprocess
+import sys
+import tempfile
 import weakref
 from contextlib import suppress
 from enum import IntEnum
@@ -48,8 +50,8 @@ SMALL_BYTES = 256 << 10
 """So much is handed back as bytes, not as a file."""
 MAX_FILES = 256
 """Files in memory that may be out at a time; beyond them everything is handed back as bytes."""
-IS_POSSIBLE = all((hasattr(os, "memfd_create"), hasattr(socket, "SOCK_SEQPACKET"), hasattr(socket, "send_fds")))
-"""Not everywhere is there a file in memory, or a way to hand one over."""
+IS_POSSIBLE = sys.platform == "linux"
+"""Not everywhere is there a pair of sockets that hands files over in packets."""
 
 _REQUEST = struct.Struct("=qqqb")  # position, size, first offset, magic
 _UP = 2
@@ -203,7 +205,11 @@ def _error(text: str) -> Exception:
 
 
 def _in_memory(data: bytes = b"") -> OpenFile:
-    file = OpenFile(os.memfd_create("converted", os.MFD_CLOEXEC))
+    if hasattr(os, "memfd_create"):
+        file = OpenFile(os.memfd_create("converted", os.MFD_CLOEXEC))
+    else:  # a Python that is built for an old C library, as conda's is: the page cache is the memory
+        with tempfile.TemporaryFile() as nameless:
+            file = OpenFile(os.dup(nameless.fileno()))
     write_fully(file.fd, data)
     return file
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 from pathlib import Path
+from typing import Any
 
 from benchmarks.targets import children
 from log.records.old_formats import encode_message, iter_entries
@@ -66,7 +67,8 @@ def test_old_producers_are_served_with_and_without_it(tmp_path: Path, chroot: st
         with wire.connected(broker) as waiting:
             waiting.send_request(wire.fetch_request(topic, 1, max_wait_ms=600_000, min_bytes=1), wire.FETCH_VERSION)
             assert produce(large) == (0, 1)
-            assert len(wire.records_of(waiting.receive_response().responses[0].partitions[0])) == len(VALUES)
+            woken: Any = waiting.receive_response()
+            assert len(wire.records_of(woken.responses[0].partitions[0])) == len(VALUES)
         assert produce(large[:-1] + b"?") == (ErrorCode.CORRUPT_MESSAGE, -1)
         (pid,) = children(broker.process.pid)
         os.kill(pid, signal.SIGKILL)

@@ -64,3 +64,8 @@ def test_settings_that_changed_meanwhile_hold(process: ConversionProcess) -> Non
     assert made is not None
     with pytest.raises(InvalidRecordError, match="needs a key"):
         validated(made, COMPACTED)
+
+
+def test_a_python_without_files_in_memory(process: ConversionProcess, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr("os.memfd_create", raising=False)
+    assert process.up_convert(messages(), LogConfig(), NOW) is not None
