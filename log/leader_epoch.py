@@ -98,11 +98,10 @@ class LeaderEpochCache:
         with self._lock:
             return EpochEntry(self._epochs[0], self._starts[0]) if self._epochs else None
 
-    def assign(self, epoch: int, start_offset: int, *, flush: bool = True) -> bool:
+    def assign(self, epoch: int, start_offset: int) -> bool:
         """Notes that `epoch` begins at `start_offset`; True when the map changed.
 
         Later epochs, and those that start at or after the offset, were written by leaders that lost them and go away.
-        `flush=False` leaves the file alone (recovery notes many batches and calls `flush` once).
         Raises ValueError on a negative argument.
         """
         if self._epochs and epoch == self._epochs[-1] and start_offset >= self._starts[-1]:
@@ -110,9 +109,31 @@ class LeaderEpochCache:
         with self._lock:
             if not self._put(epoch, start_offset):
                 return False
-            if flush:
-                self._write_later()
+            self._write_later()
             return True
+
+    def confirm(self, epoch: int, offset: int) -> bool:
+        """For recovery: a batch of `epoch` is at `offset`, whatever the file has said. True when the map changed.
+
+        File and segments reach the disk each by itself, so after a crash they may be of either side of a truncation.
+        The file is left alone until `flush`.
+        """
+        with self._lock:
+            at = bisect_right(self._starts, offset)
+            is_before_all = at == 0 and not self.is_empty and epoch <= self._epochs[0]
+            if is_before_all or (at > 0 and self._epochs[at - 1] == epoch):
+                return False
+            keep = bisect_right(self._epochs, epoch)
+            del self._epochs[keep:], self._starts[keep:]
+            self._put(epoch, offset)
+            self.is_dirty, self.is_durable = True, False
+            return True
+
+    def next_start(self, offset: int) -> int | None:
+        """The first offset above `offset` at which an epoch begins."""
+        with self._lock:
+            at = bisect_right(self._starts, offset)
+            return self._starts[at] if at < len(self._starts) else None
 
     def _put(self, epoch: int, start_offset: int) -> bool:
         if epoch < 0 or start_offset < 0:

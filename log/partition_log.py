@@ -49,6 +49,7 @@ class PartitionLog:
         "_high_watermark",
         "_kind",
         "env",
+        "gap_offset",
         "leader_epoch_cache",
         "local",
         "lock",
@@ -80,6 +81,9 @@ class PartitionLog:
         self.metadata_dirty = False
         self.name_is_durable = True
         """False for a directory that is not known to have been synced: its name is, before anything in it."""
+        self.gap_offset: int | None = None
+        """Where recovery found offsets missing between segments that were not flushed: a loss of power may have kept a
+        segment without the end of the one before. Compaction leaves the same, so only who can copy again cuts there."""
         epochs.defer = self._flush_leader_epochs_later
         self._high_watermark = LogOffsetMetadata(log_start_offset)
         self._first_unstable: LogOffsetMetadata | None = None

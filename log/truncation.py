@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable
 
+from log.files.checkpoint import fsync_directory
 from log.files.segment import LogSegment
 from log.management.recovery import rebuild_producer_state
 from log.partition_log import PartitionLog
@@ -33,9 +34,10 @@ def truncate_to(log: PartitionLog, offset: int) -> bool:
             return True
         doomed = local.truncate_to(offset)
         delete_producer_snapshots(log, doomed)
-        log.leader_epoch_cache.truncate_from_end(offset)
         log.log_start_offset = min(offset, log.log_start_offset)
         rebuild_producer_state(log.producers, local.segments, log.log_start_offset, offset, log.env.clock.wall_ms())
+        _sync_cut(log)
+        log.leader_epoch_cache.truncate_from_end(offset)
         if log.high_watermark >= local.log_end_offset:
             log.update_high_watermark(local.end)
         else:
@@ -55,12 +57,20 @@ def truncate_fully_and_start_at(log: PartitionLog, offset: int, log_start_offset
 def _start_over(log: PartitionLog, offset: int, log_start_offset: int | None) -> None:
     logger.info("%s: truncating fully and starting at %d", log.topic_partition, offset)
     log.local.truncate_fully_and_start_at(offset)
-    log.leader_epoch_cache.clear()
     log.producers.truncate_fully_and_start_at(offset)
+    _sync_cut(log)
+    log.leader_epoch_cache.clear()
     log.log_start_offset = offset if log_start_offset is None else log_start_offset
     if log_start_offset is not None:
         rebuild_producer_state(log.producers, log.local.segments, log_start_offset, offset, log.env.clock.wall_ms())
     log.update_high_watermark(log.local.end)
+
+
+def _sync_cut(log: PartitionLog) -> None:
+    """Before anything takes the place of what was cut: after a loss of power, old records and snapshots that came back
+    would pass for those of the new leader, which have the same offsets."""
+    log.active_segment.flush()
+    fsync_directory(log.directory)
 
 
 def delete_producer_snapshots(log: PartitionLog, segments: Iterable[LogSegment]) -> None:

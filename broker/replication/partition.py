@@ -149,6 +149,7 @@ class Partition:
                 if broker_id != local and broker_id not in self.remote_replicas:
                     self.remote_replicas[broker_id] = RemoteReplica(broker_id)
             log = self._ensure_log(topic_id, is_new=state.is_new)
+            log.gap_offset = None  # what a leader does not have, nobody is to have
             if is_new_epoch:
                 epoch_start = log.log_end_offset
                 self.leader_epoch_start_offset = epoch_start
@@ -183,6 +184,7 @@ class Partition:
             self.take(IsrEvent.FOLLOWS, _told(state, LeaderRecoveryState(state.leader_recovery_state)))
             self.remote_replicas.clear()
             log = self._ensure_log(topic_id, is_new=state.is_new)
+            self._cut_at_gap(log, in_isr=self.environment.broker_id in state.isr)
             if is_new_epoch:
                 logger.info(
                     "%s: follower of %d in epoch %d, log end %d, high watermark %d, partition epoch %d",
@@ -194,6 +196,15 @@ class Partition:
             self.leader_epoch_start_offset = None
             self.partition_epoch = state.partition_epoch
             return is_new_epoch
+
+    def _cut_at_gap(self, log: PartitionLog, *, in_isr: bool) -> None:
+        """A follower fetches again from where its recovery found offsets missing: no leader epoch would tell of them.
+
+        Not a compacted log in the ISR: its gap is most likely the cleaner's, and it may be elected at any moment.
+        """
+        gap, log.gap_offset = log.gap_offset, None
+        if gap is not None and not (log.config.compact and in_isr):
+            self.truncate_to(gap)
 
     def ensure_log(self, state: LeaderAndIsrPartitionState, topic_id: bytes) -> None:
         """Only create the log, for a follower whose leader is not known yet."""

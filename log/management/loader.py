@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from log.config import LogConfig
 from log.errors import CorruptIndexError, OffsetsOutOfOrderError
+from log.files.checkpoint import fsync_directory
 from log.files.file_records import FileRecords
 from log.files.handles import file_names, unlink_if_exists
 from log.files.names import (
@@ -94,6 +95,7 @@ def open_log(
     # One that a process left behind, which was killed before it flushed anything, may never have been synced. The
     # checkpoints of a clean stop have synced the names of all.
     log.name_is_durable = not is_new and (options.clean or options.recovery_point > log_start)
+    log.gap_offset = loader.gap_offset
     if topic_id is not None:
         log.assign_topic_id(topic_id)
     return log
@@ -131,6 +133,7 @@ class _Loader:
         self.producer_config = producer_config
         self.deleting = False
         self.rebuilt_segment = False
+        self.gap_offset: int | None = None
 
     def load(self) -> tuple[int, int, LogOffsetMetadata]:
         """(log start offset, recovery point, log end offset)."""
@@ -291,8 +294,17 @@ class _Loader:
             if cut:
                 self._delete_later(pending[number + 1 :])
                 break
+            if self.gap_offset is None and number + 1 < len(pending):
+                self._look_for_gap(segment, pending[number + 1])
         if self.options.on_progress is not None:
             self.options.on_progress(0, done)
+
+    def _look_for_gap(self, segment: LogSegment, following: LogSegment) -> None:
+        end = segment.read_next_offset()
+        if end >= self.options.recovery_point and max(end, self.options.log_start_offset) < following.base_offset:
+            self.gap_offset = end
+            if not self.config.compact:
+                logger.warning("%s: offsets %d to %d are missing", self.tp, end, following.base_offset - 1)
 
     def _recover_segment(self, segment: LogSegment) -> int:
         self.rebuilt_segment = True
@@ -336,6 +348,7 @@ class _Loader:
                 segment.delete_files()
 
         if doomed:
+            fsync_directory(self.directory)  # or they could come back behind what is written in their place
             self.env.scheduler.schedule_once("delete-file", delete, self.config.file_delete_delay_ms)
 
     def _in_dir(self, name: str) -> str:

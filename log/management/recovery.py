@@ -7,6 +7,7 @@ import os
 from struct import Struct
 from typing import TYPE_CHECKING
 
+from log.config import MAX_INT64
 from log.errors import CorruptRecordError, InvalidRecordError
 from log.files.file_records import parse_batch
 from log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
@@ -76,8 +77,8 @@ class _Scan:
         self.offset_of_max_timestamp = segment.base_offset
         self.new_epochs = False
         self._indexed = 0
-        latest = None if epochs is None else epochs.latest_epoch
-        self._latest_epoch = -1 if latest is None else latest
+        # Batches of this leader epoch below this offset agree with what is known of epochs.
+        self._epoch, self._epoch_end = -1, MAX_INT64
 
     def run(self) -> None:
         """Go over all batches. Raises `CorruptRecordError` at the first bad one."""
@@ -119,7 +120,7 @@ class _Scan:
                 if first <= self.previous:
                     raise CorruptRecordError(f"offset {first} does not follow offset {self.previous}")
                 if last - base_offset <= MAX_RELATIVE_OFFSET:
-                    if epoch > self._latest_epoch:
+                    if epoch != self._epoch or first >= self._epoch_end:
                         self._note_epoch(epoch, first)
                     if producer_id >= 0 and self.producers is not None:
                         self._producer(RecordBatch(chunk, at), self.producers)
@@ -150,9 +151,10 @@ class _Scan:
         self._indexed = position
 
     def _note_epoch(self, epoch: int, first_offset: int) -> None:
-        self._latest_epoch = epoch
-        if self.epochs is not None:
-            self.new_epochs |= self.epochs.assign(epoch, first_offset, flush=False)
+        self._epoch = epoch
+        if self.epochs is not None and epoch >= 0:
+            self.new_epochs |= self.epochs.confirm(epoch, first_offset)
+            self._epoch_end = self.epochs.next_start(first_offset) or MAX_INT64
 
     def _producer(self, batch: RecordBatch, producers: ProducerStateManager) -> None:
         update = producers.prepare_update(batch.producer_id, AppendOrigin.REPLICATION)

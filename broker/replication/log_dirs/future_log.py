@@ -50,6 +50,9 @@ def begin(partition: Partition, log_manager: LogManager, directory: str) -> bool
         if partition.future_log is None:
             future = log_manager.get_or_create_log(partition.topic_partition, is_future=True, topic_id=current.topic_id)
             partition.future_log = future
+            gap, future.gap_offset = future.gap_offset, None
+            if gap is not None:
+                partition.truncate_to(gap, is_future=True)
             if future.latest_epoch is None and future.log_end_offset > current.high_watermark:
                 # Without leader epochs only what is committed is known to be the same.
                 partition.truncate_to(current.high_watermark, is_future=True)

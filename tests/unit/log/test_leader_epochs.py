@@ -210,8 +210,8 @@ def test_a_log_that_was_emptied_is_not_one_of_these(
     log = harness.open()
     if used:
         append(log, b"a", epoch=4)
-    empty(log, end)
     synced = syncs(monkeypatch)
+    empty(log, end)
     harness.stop(log)
     assert f"{end:020}.log" in synced
     assert harness.open().log_end_offset == end

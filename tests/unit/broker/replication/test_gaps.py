@@ -1,0 +1,37 @@
+"""Who cuts a log in which recovery has found offsets missing."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from log.config import LogConfig
+from tests.unit.broker.harness import TOPIC_ID, TP, LeadingBroker
+from tests.unit.log.harness import append
+
+
+@pytest.mark.parametrize(
+    ("leader", "isr", "policy", "end"),
+    [
+        (2, [2], "delete", 1),
+        (2, [2], "compact", 1),
+        (2, [1, 2], "delete", 1),
+        (2, [1, 2], "compact", 3),
+        (1, [1], "delete", 3),
+    ],
+)
+def test_a_follower_fetches_again_from_a_gap(
+    tmp_path: Path, leader: int, isr: list[int], policy: str, end: int
+) -> None:
+    broker = LeadingBroker(tmp_path)
+    log = broker.manager.log_manager.get_or_create_log(TP, topic_id=TOPIC_ID)
+    log.update_config(LogConfig(cleanup_policy=frozenset({policy})))
+    for _ in range(3):
+        append(log, b"v")
+    log.gap_offset = 1
+    broker.obey(leader, isr, epoch=1)
+    assert log.log_end_offset == end
+    append(log, b"later", epoch=1)
+    broker.obey(2, [2], epoch=2)
+    assert log.log_end_offset == end + 1, "only the first role decides"

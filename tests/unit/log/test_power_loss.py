@@ -1,0 +1,65 @@
+"""What a loss of power can leave of a log, whose files reach the disk each by itself."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from log.leader_epoch import LEADER_EPOCH_CHECKPOINT
+from log.partition_log import PartitionLog
+from log.truncation import truncate_fully_and_start_at, truncate_to
+from tests.unit.log.harness import Harness, append, batch, contents
+
+
+@pytest.mark.parametrize("cut", [truncate_to, truncate_fully_and_start_at])
+def test_a_truncation_is_synced(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cut: Callable[[PartitionLog, int], object]
+) -> None:
+    log = Harness(tmp_path).open()
+    for _ in range(3):
+        append(log, b"old")
+    log.flush()
+    synced: set[str] = set()
+    monkeypatch.setattr(os, "fsync", lambda fd: synced.add(os.readlink(f"/proc/self/fd/{fd}")))
+    cut(log, 2)
+    assert synced >= {log.active_segment.path, log.directory}
+
+
+@pytest.mark.parametrize(
+    "stored",
+    ["1 0", "1 0,2 1", "1 0,3 1", "1 0,3 3", "1 0,5 2", "1 0,2 2", "1 0,3 2,4 3", "2 0", "1 0,3 2"],
+)
+def test_batches_correct_the_file_of_leader_epochs(tmp_path: Path, stored: str) -> None:
+    harness = Harness(tmp_path)
+    log = harness.open()
+    for epoch in (1, 1, 3, 3):
+        append(log, b"v", epoch=epoch)
+    log.close_handles()
+    lines = stored.split(",")
+    file = harness.partition_dir / LEADER_EPOCH_CHECKPOINT
+    file.write_text("\n".join(["0", str(len(lines)), *lines, ""]))
+    assert harness.open(clean=False).leader_epoch_cache.entries == [(1, 0), (3, 2)]
+    assert file.read_text() == "0\n2\n1 0\n3 2\n"
+
+
+@pytest.mark.parametrize(
+    ("kept", "recovery_point", "log_start", "gap"),
+    [(1, 0, 0, 1), (0, 0, 0, 0), (1, 1, 0, 1), (3, 0, 0, None), (1, 3, 0, None), (1, 0, 3, None)],
+)
+def test_a_segment_without_its_end_is_noticed_and_nothing_is_dropped(
+    tmp_path: Path, kept: int, recovery_point: int, log_start: int, gap: int | None
+) -> None:
+    harness = Harness(tmp_path)
+    log = harness.open()
+    for _ in range(3):
+        append(log, b"v")
+    log.roll()
+    append(log, b"last")
+    log.close_handles()
+    os.truncate(log.segments[0].path, kept * len(batch(b"v")))
+    found = harness.open(clean=False, recovery_point=recovery_point, log_start_offset=log_start)
+    assert found.gap_offset == gap
+    assert contents(found)[-1] == (3, b"last")
