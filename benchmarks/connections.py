@@ -52,11 +52,12 @@ def idle(target: Target, count: int, first: Found) -> Found:
     return found | first
 
 
-def busy(target: Target, topic: str, count: int, seconds: float) -> Found:
-    target.create_topic(topic)
+def busy(target: Target, topic: str, count: int, seconds: float, partitions: int = 1) -> Found:
+    target.create_topic(topic, partitions)
     try:
-        frames = [produce_frame(topic)] * count
-        wait_answered(target.address, frames[0], PRODUCE_ERROR_AT)
+        frames = [produce_frame(topic, partition=number % partitions) for number in range(count)]
+        for frame in frames[:partitions]:
+            wait_answered(target.address, frame, PRODUCE_ERROR_AT)
         used = cpu_seconds(target.pid)
         done = exchange(target.address, frames, PRODUCE_ERROR_AT, seconds)
         used = cpu_seconds(target.pid) - used
