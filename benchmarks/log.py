@@ -367,7 +367,7 @@ def cleaner_lock_holds(base: Path, megabytes: int) -> dict[str, float]:
             manager.cleaner.step()
         finally:
             sys.setprofile(None)
-        assert manager.cleaner.manager.positions([str(directory)])
+        assert manager.cleaner.manager.positions(str(directory))
         found[f"{codec.name.lower()}: {longest.name}, ms"] = longest.ns / 1e6
         log.close_handles()
         shutil.rmtree(directory)

@@ -68,22 +68,23 @@ class CleanerManager:
                 self._checkpoints[log_dir] = found
             return found
 
-    def positions(self, log_dirs: Iterable[str]) -> dict[TopicPartition, int]:
-        """Up to where logs are clean, over all directories; one that fails is reported and left out."""
-        result: dict[TopicPartition, int] = {}
-        for log_dir in log_dirs:
-            try:
-                result |= self.checkpoint_of(log_dir).read()
-            except StorageError as error:
-                self._on_io_error(log_dir, str(error))
-        return result
+    def positions(self, log_dir: str) -> dict[TopicPartition, int]:
+        """Up to where the logs of a directory are clean; none if it fails, which is reported.
+
+        Only a log's own directory counts: a crash in a move leaves an old position in the other.
+        """
+        try:
+            return self.checkpoint_of(log_dir).read()
+        except StorageError as error:
+            self._on_io_error(log_dir, str(error))
+            return {}
 
     def update_position(self, log_dir: str, tp: TopicPartition, offset: int | None) -> None:
         """Stores a position, or removes it (None). Positions of partitions that are gone are dropped."""
         with self._changed:
             try:
                 checkpoint = self.checkpoint_of(log_dir)
-                known = {log.topic_partition for log in self._logs()}
+                known = {log.topic_partition for log in self._logs() if log.parent_dir == log_dir}
                 positions = {other: o for other, o in checkpoint.read().items() if other in known and other != tp}
                 if offset is not None:
                     positions[tp] = offset
@@ -94,21 +95,16 @@ class CleanerManager:
     def maybe_truncate_position(self, log_dir: str, tp: TopicPartition, offset: int) -> None:
         """A truncation to a segment that begins at `offset`: nothing above it is clean any more."""
         with self._changed:
-            try:
-                position = self.checkpoint_of(log_dir).read().get(tp)
-            except StorageError as error:
-                self._on_io_error(log_dir, str(error))
-                return
+            position = self.positions(log_dir).get(tp)
             if position is not None and position > offset:
                 self.update_position(log_dir, tp, offset)
 
     def move_position(self, tp: TopicPartition, source: str, target: str) -> None:
         """A log has moved between directories."""
         with self._changed:
-            position = self.positions([source]).get(tp)
+            position = self.positions(source).get(tp)
             self.update_position(source, tp, None)
-            if position is not None:
-                self.update_position(target, tp, position)
+            self.update_position(target, tp, position)
             if tp in self._uncleanable.get(source, ()):
                 self._uncleanable[source].discard(tp)
                 self._uncleanable.setdefault(target, set()).add(tp)
@@ -218,7 +214,7 @@ class CleanerManager:
         tps = self._uncleanable.get(log_dir)
         if not tps:
             return 0
-        now, positions = self._clock.wall_ms(), self.positions([log_dir])
+        now, positions = self._clock.wall_ms(), self.positions(log_dir)
         total = 0
         for log in self._logs():
             if log.topic_partition in tps and log.parent_dir == log_dir:
@@ -234,14 +230,14 @@ class CleanerManager:
         with self._changed:
             self.facts = SelectionFacts(last_run_ms=now)
             logs = [log for log in self._logs() if log.config.compact and not log.is_future and not log.offline]
-            positions = self.positions(sorted({log.parent_dir for log in logs}))
+            positions = {path: self.positions(path) for path in sorted({log.parent_dir for log in logs})}
             best: LogToClean | None = None
             for log in logs:
                 tp = log.topic_partition
                 if tp in self._states or self.is_uncleanable(log):
                     continue
                 try:
-                    offsets = cleanable_offsets(log, positions.get(tp), now)
+                    offsets = cleanable_offsets(log, positions[log.parent_dir].get(tp), now)
                     if offsets.reset_checkpoint:
                         self.update_position(log.parent_dir, tp, offsets.first_dirty_offset)
                     target = log_to_clean(log, offsets, now)

@@ -430,7 +430,7 @@ def test_a_paused_log_is_not_chosen(harness: Harness) -> None:
         manager.check_not_aborted(TP)
     manager.done_cleaning(log, 5)
     assert manager.state_of(TP) == 1
-    assert manager.positions([str(harness.directory)]) == {}
+    assert manager.positions(str(harness.directory)) == {}
 
 
 def test_a_corrupt_batch_makes_the_log_uncleanable(harness: Harness) -> None:
@@ -521,7 +521,7 @@ def test_an_io_error_takes_the_directory_offline_and_loses_nothing(harness: Harn
     assert cleaner.step() == cleaner.config.backoff_ms
     assert len(harness.failures) == 1
     assert "No space left" in harness.failures[0]
-    assert cleaner.manager.positions([str(harness.directory)]) == {}
+    assert cleaner.manager.positions(str(harness.directory)) == {}
     assert not list(harness.partition_dir.glob("*.cleaned"))
     log.close_handles()
     again = _open(Harness(harness.directory, COMPACT), clean=False)

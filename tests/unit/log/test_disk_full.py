@@ -130,7 +130,7 @@ def test_full_while_compacting(small_disk: Path, tmp_path: Path, leave: int) -> 
     assert manager.get_log(A0) is None
     good = manager.get_log(b0)
     assert good is not None
-    assert cleaner.manager.positions([y]) == {b0: 300}
+    assert cleaner.manager.positions(y) == {b0: 300}
     assert len(contents(good)) == len(newest)
     append(good, b"goes on")
     crash(manager)

@@ -113,13 +113,13 @@ def test_the_cleaner_works_beside_truncation_and_deletion(tmp_path: Path) -> Non
     cleaner = broker.manager.cleaner
     assert cleaner is not None
     cleaner.step()
-    position = cleaner.manager.positions([log.parent_dir])[log.topic_partition]
+    position = cleaner.manager.positions(log.parent_dir)[log.topic_partition]
     assert position == log.active_segment.base_offset
     broker.manager.truncate_to({log.topic_partition: 10})
-    assert cleaner.manager.positions([log.parent_dir])[log.topic_partition] <= 10
+    assert cleaner.manager.positions(log.parent_dir)[log.topic_partition] <= 10
     assert cleaner.manager.state_of(log.topic_partition) is None
     broker.manager.async_delete(log.topic_partition)
-    assert cleaner.manager.positions([log.parent_dir]) == {}
+    assert cleaner.manager.positions(log.parent_dir) == {}
 
 
 def test_a_deleted_log_goes_without_the_garbage_collector(tmp_path: Path) -> None:

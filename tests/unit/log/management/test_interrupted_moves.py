@@ -6,11 +6,14 @@ from pathlib import Path
 
 import pytest
 
+from log.cleaner.manager import CleanerManager
+from log.config import LogConfig
 from log.errors import LogError
 from log.management.manager import LogManager
+from log.management.manager_settings import LogManagerSettings
 from log.partition_log import PartitionLog
 from tests.unit.log.harness import append, contents
-from tests.unit.log.management.manager_harness import A0, Broker, crash
+from tests.unit.log.management.manager_harness import A0, A1, Broker, crash, new
 
 ID = b"i" * 16
 
@@ -66,3 +69,21 @@ def test_what_was_durable_is_so_after_the_exchange(tmp_path: Path) -> None:
     manager, log, _ = two_logs(tmp_path, [1, 1], [1, 1])
     log.flush()
     assert manager.moves.replace_current(A0).recovery_point == 2
+
+
+def test_a_position_of_the_cleaner_in_the_other_directory_does_not_count(tmp_path: Path) -> None:
+    """With it the log would be as dirty after each cleaning as before, and the cleaner would never rest."""
+    compacted = LogConfig(cleanup_policy=frozenset({"compact"}))
+    broker = Broker(
+        tmp_path / "x", tmp_path / "y", config=compacted, settings=LogManagerSettings(cleaner_enabled=False)
+    )
+    manager = broker.start()
+    log, neighbour = new(manager, A0), new(manager, A1)
+    append(log, b"v")
+    log.roll()
+    log.update_high_watermark(1)
+    cleaner = CleanerManager(manager.all_logs, broker.clock, manager.report_failure)
+    cleaner.checkpoint_of(neighbour.parent_dir).write({A0: 0})
+    assert cleaner.grab_filthiest() is not None
+    cleaner.done_cleaning(log, 1)
+    assert cleaner.grab_filthiest() is None
