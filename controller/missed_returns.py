@@ -46,7 +46,7 @@ def _write(
     """Those that are not as they were read, read again; it may be that only the answer to our own write was lost."""
     if not changes:
         return {}
-    logger.warning("%d partitions have members that were away unnoticed; the others go on without them", len(changes))
+    logger.warning("%d partitions have members that were away unnoticed; those that stayed go on", len(changes))
     other: list[TopicPartition] = []
     for partition, result in zk.set_partition_states(changes, context.epoch_zk_version).items():
         if isinstance(result, PartitionState):
@@ -66,10 +66,13 @@ def without_returned(
 ) -> PartitionState | None:
     """The leadership of those in the ISR who have been there since it was written; None if that changes nothing.
 
-    It changes nothing either where nobody has been there since: then all are as good. `epochs` are of live brokers.
+    Where all of several have been away, all are as good and stay. They get a new leader epoch all the same: without a
+    write, the next controller could not tell who of them has been away once more. `epochs` are of live brokers.
     """
     if not any(epochs.get(broker, -1) > zxid for broker in state.isr):
         return None
+    if len(state.isr) > 1 and all(epochs.get(broker, -1) > zxid for broker in state.isr):
+        return replace(state, leader_epoch=state.leader_epoch + 1)
     stayed = tuple(broker for broker in state.isr if epochs.get(broker, zxid + 1) <= zxid)
     leader = state.leader if state.leader in stayed else next((each for each in replicas if each in stayed), None)
     if leader is None:

@@ -203,6 +203,10 @@ class Harness:
         self.register(self.config.broker_id)
         for broker_id in other_brokers:
             self.register(broker_id)
+        self.become_controller()
+
+    def become_controller(self) -> None:
+        """Of the brokers that are registered already."""
         self.controller.startup(own_thread=False)
         self.run_until(lambda: self.controller.is_active, "election")
         self.settle()

@@ -73,6 +73,10 @@ class Loaded:
             creates.append((path, data, znode["version"]))
         session = self.harness.zk.session
         session.submit([Create(path, None) for path, _, _ in creates])
+        # Before the states are written, as it was: who registers later has been away.
+        self.live = sorted(int(path.rpartition("/")[2]) for path in self.znodes if path.startswith("/brokers/ids/"))
+        for broker in self.live:
+            self.harness.register(broker)
         # As many writes as there were, so that versions (partition epochs) are those of the dump.
         writes = []
         for path, data, version in creates:
@@ -81,13 +85,9 @@ class Loaded:
                     writes.append(SetData(path, data))
         for start in range(0, len(writes), 100):
             assert session.submit([Multi(tuple(writes[start : start + 100]))])[0].ok
-        if strip:
-            self.live = sorted(int(path.rpartition("/")[2]) for path in self.znodes if path.startswith("/brokers/ids/"))
 
     def fail_over(self) -> None:
-        for broker in self.live[1:]:
-            self.harness.register(broker)
-        self.harness.start()
+        self.harness.become_controller()
 
     def golden_state(self, partition: TopicPartition) -> payloads.PartitionState:
         znode = self.znodes[f"/brokers/topics/{partition.topic}/partitions/{partition.partition}/state"]

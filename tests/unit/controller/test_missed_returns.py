@@ -28,7 +28,7 @@ def state(leader: int, *isr: int) -> PartitionState:
         pytest.param(state(3, 3, 1, 2), {1: 5, 2: 60, 3: 7}, (3, (3, 1)), id="a follower has been away"),
         pytest.param(state(3, 3, 1, 2), {1: 60, 2: 6}, (2, (2,)), id="one has been away and the leader is"),
         pytest.param(state(3, 3, 1, 2), {1: 5, 2: 6}, None, id="who is away is for the election"),
-        pytest.param(state(3, 3, 1, 2), {1: 60, 2: 70, 3: 80}, None, id="nobody has stayed"),
+        pytest.param(state(3, 3, 1, 2), {1: 60, 2: 70, 3: 80}, (3, (3, 1, 2)), id="nobody has stayed"),
         pytest.param(state(3, 3, 1), {2: 6, 3: 80}, None, id="nobody of the ISR has stayed"),
         pytest.param(state(3, 3), {1: 5, 3: 80}, None, id="an ISR of one"),
         pytest.param(state(-1, 3, 1), {1: 5, 3: 80}, (1, (1,)), id="there was no leader"),
@@ -55,17 +55,11 @@ def _three_brokers(cluster: Harness, assigned: dict[TopicPartition, list[int]]) 
     cluster.register(3)
 
 
-def _become_controller(cluster: Harness) -> None:
-    cluster.controller.startup(own_thread=False)
-    cluster.run_until(lambda: cluster.controller.is_active, "election")
-    cluster.settle()
-
-
 def test_a_leader_that_came_back_before_there_was_a_controller_does_not_lead_on(make: Callable[..., Harness]) -> None:
     cluster = make()
     led, followed, alone = tp("t-0"), tp("t-1"), tp("t-2")
     _three_brokers(cluster, {led: [3, 1, 2], followed: [2, 3, 1], alone: [3]})
-    _become_controller(cluster)
+    cluster.become_controller()
     assert cluster.leader_isr(led) == (1, (1, 2), 5)
     assert cluster.leader_isr(followed) == (2, (2, 1), 5)
     assert cluster.leader_isr(alone) == (3, (3,), 4)
@@ -76,6 +70,20 @@ def test_a_leader_that_came_back_before_there_was_a_controller_does_not_lead_on(
         for topic in sent.request.topic_states:
             for each in topic.partition_states:
                 assert each.partition_index == alone.partition or each.leader != 3
+
+
+def test_a_return_is_noticed_after_all_have_been_away(make: Callable[..., Harness]) -> None:
+    cluster = make()
+    led = tp("t-0")
+    _three_brokers(cluster, {led: [3, 2]})
+    cluster.kill(2)
+    cluster.register(2)
+    cluster.become_controller()
+    found, written = cluster.zk.partition_states_written([led])[led]
+    assert (found.leader, found.isr) == (3, (3, 2))
+    after = without_returned(found, (3, 2), written, {2: cluster.context.brokers[2].epoch, 3: written + 1})
+    assert after is not None
+    assert (after.leader, after.isr) == (2, (2,))
 
 
 def test_a_write_whose_answer_was_lost_is_read_again(
@@ -91,5 +99,5 @@ def test_a_write_whose_answer_was_lost_is_read_again(
         return real(states, fence)  # as the session sends it again
 
     monkeypatch.setattr(cluster.zk, "set_partition_states", loses_its_answer)
-    _become_controller(cluster)
+    cluster.become_controller()
     assert cluster.leader_isr(led) == (1, (1, 2), 5)
