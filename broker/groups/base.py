@@ -47,6 +47,9 @@ class GroupBase(ABC):
     def __init__(self, group_id: str, successor_of: GroupBase | None = None) -> None:
         self.group_id = group_id
         self.is_replaced = False
+        self.is_unsettled = False
+        """Whether the next coordinator may be without its last records: members hear of their partitions only when a
+        later write is acknowledged, and with it those."""
         if successor_of is None:
             self.lock = new_lock()
             self.offsets = GroupOffsets(group_id)
@@ -60,10 +63,6 @@ class GroupBase(ABC):
         """An empty group; `successor_of` is one of the other protocol, in whose place it comes."""
 
     # --- life ---
-
-    @abstractmethod
-    def on_loaded_uncommitted(self) -> None:
-        """It was loaded from records of which the next coordinator may be without the last."""
 
     @property
     @abstractmethod

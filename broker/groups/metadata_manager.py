@@ -173,7 +173,7 @@ class GroupMetadataManager:
             logger.exception("%s-%d could not be loaded", OFFSETS_TOPIC, partition)
         if not self._log.is_committed(partition):
             for group in loaded.groups.values():
-                group.on_loaded_uncommitted()
+                group.is_unsettled = True
         if not self._ownership.finish_load(partition, epoch, loaded.groups):
             return ()
         spent_ms = self._clock.monotonic_ms() - started

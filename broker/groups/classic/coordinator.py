@@ -91,6 +91,9 @@ class ClassicGroupCoordinator:
                 callback(SyncResult(error))
                 return
             member = group.members[request.member_id]
+            if group.is_in(GroupState.STABLE) and group.is_unsettled:
+                self._settle_and_sync(group, request, callback)
+                return
             if group.is_in(GroupState.STABLE):
                 self._rebalancer.received_sync(group, request.member_id)
                 callback(SyncResult(ErrorCode.NONE, member.assignment, group.protocol_type, group.protocol_name))
@@ -100,6 +103,20 @@ class ClassicGroupCoordinator:
             self._rebalancer.received_sync(group, request.member_id)
             if group.is_leader(request.member_id):
                 self._store_assignment(group, request)
+
+    def _settle_and_sync(self, group: ClassicGroup, request: SyncRequest, callback: SyncCallback) -> None:
+        """Store the assignment again: a coordinator without it would make another one of the same generation."""
+
+        def stored(error: ErrorCode) -> None:
+            if error is not ErrorCode.NONE:
+                callback(SyncResult(error))
+                return
+            with group.lock:
+                group.is_unsettled = False
+            self.sync_group(request, callback)
+
+        self._rebalancer.restart_session(group, group.members[request.member_id])
+        self._writer.store_group(group, {member.member_id: member.assignment for member in group}, stored)
 
     def _store_assignment(self, group: ClassicGroup, request: SyncRequest) -> None:
         generation_id = group.generation_id
@@ -111,6 +128,7 @@ class ClassicGroupCoordinator:
                 if not group.is_in(GroupState.COMPLETING_REBALANCE) or group.generation_id != generation_id:
                     return
                 if error is ErrorCode.NONE:
+                    group.is_unsettled = False
                     self._rebalancer.fire(group, Event.ASSIGNED, Occasion(assignment=complete))
                 else:
                     reason = f"the assignment was not stored: {error.name}"

@@ -63,7 +63,6 @@ class ConsumerGroup(GroupBase):
         self.sessions: dict[str, DelayedOperation] = {}
         self.deadlines: dict[str, DelayedOperation] = {}
         self.pending: PendingWrite | None = None
-        self.is_unsettled = False
         self._current: dict[str, CurrentAssignment] = {}
         self._subscribers: Counter[str] = Counter()
         self._regex_users: Counter[str] = Counter()
@@ -72,10 +71,6 @@ class ConsumerGroup(GroupBase):
     @classmethod
     def make(cls, group_id: str, clock: Clock, successor_of: GroupBase | None = None) -> ConsumerGroup:
         return cls(group_id, successor_of)
-
-    def on_loaded_uncommitted(self) -> None:
-        """Heartbeats are answered when a later write is acknowledged, and with it what was loaded."""
-        self.is_unsettled = True
 
     # --- what is stored ---
 

@@ -23,6 +23,20 @@ def test_heartbeats_keep_a_session_alive(coordinator: Coordinator) -> None:
     assert coordinator.state() == "Empty"
 
 
+def test_an_assignment_that_is_not_committed_is_told_once_a_later_batch_is(coordinator: Coordinator) -> None:
+    _, member = coordinator.stable(2)
+    log = coordinator.log
+    log.committed = False
+    successor = Coordinator(log, coordinator.clock)
+    log.hold()
+    sync = successor.sync(member)
+    assert not sync.done, "the next coordinator may give the same partitions to others, in the same generation"
+    log.acknowledge()
+    assert (sync.value.error, sync.value.assignment) == (E.NONE, b"a1")
+    log.hold()
+    assert successor.sync(member).done
+
+
 def test_the_last_to_leave_empties_the_group(coordinator: Coordinator) -> None:
     members = coordinator.stable(3)
     errors = coordinator.leave(*(LeavingMember(member.member_id) for member in members), LeavingMember("nobody"))
