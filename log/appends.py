@@ -13,6 +13,7 @@ from log.append_info import LogAppendInfo
 from log.earlier_batches import recall_earlier_batches
 from log.errors import (
     InvalidTxnStateError,
+    NoDescriptorError,
     OffsetsOutOfOrderError,
     RecordBatchTooLargeError,
     UnexpectedAppendOffsetError,
@@ -118,7 +119,11 @@ def append_as_follower(log: PartitionLog, records: Buffer) -> LogAppendInfo:
                 found.last_offset,
             )
         _note_epochs(log, found.batches)
-        _write(log, info, data, found.batches, AppendOrigin.REPLICATION, None, log.env.clock.wall_ms())
+        try:
+            _write(log, info, data, found.batches, AppendOrigin.REPLICATION, None, log.env.clock.wall_ms())
+        except NoDescriptorError:
+            log.leader_epoch_cache.truncate_from_end(log.log_end_offset)
+            raise
     if log.local.unflushed_messages >= log.local.config.flush_messages:
         log.flush()
     return info

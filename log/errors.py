@@ -167,6 +167,10 @@ class StorageError(LogError):
         self.directory = directory
 
 
+class NoDescriptorError(StorageError):
+    """A file could not be opened for want of a descriptor. Nothing has changed, and the directory stays in use."""
+
+
 class CorruptCheckpointError(StorageError):
     """A checkpoint file does not parse. The message names the file, the line and what was expected."""
 

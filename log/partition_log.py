@@ -19,7 +19,7 @@ from threading import RLock
 from typing import TYPE_CHECKING, TypeVar
 
 from log.config import LogConfig
-from log.errors import InconsistentTopicIdError, LogError, OffsetOutOfRangeError, StorageError
+from log.errors import InconsistentTopicIdError, LogError, NoDescriptorError, OffsetOutOfRangeError, StorageError
 from log.fetch_data import FetchDataInfo, FetchIsolation
 from log.files.checkpoint import CheckpointFile, fsync_directory
 from log.files.names import DirectoryKind, parse_dir_name
@@ -538,7 +538,8 @@ class PartitionLog:
                     self.local.flush(offset)
                     fsync_directory(self.directory)
             with self.lock:
-                self.local.mark_flushed(recovery_point)
+                gap = self.gap_offset  # the next start has to find it again, until it is dealt with
+                self.local.mark_flushed(recovery_point if gap is None else min(recovery_point, gap))
 
     def take_producer_snapshot(self) -> None:
         """Write a producer snapshot at the log end offset, durably.
@@ -618,7 +619,7 @@ class PartitionLog:
         if error.errno in NO_DESCRIPTOR:
             if self.env.faults.is_new("descriptors"):
                 logger.error("%s: no descriptor is left while %s: %s", self.parent_dir, what, error)
-            return StorageError(f"I/O error while {what}: {error}", self.parent_dir)
+            return NoDescriptorError(f"I/O error while {what}: {error}", self.parent_dir)
         return self.storage_error(what, error)
 
     def offline_error(self) -> StorageError:

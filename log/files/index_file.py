@@ -19,7 +19,7 @@ from typing import ClassVar
 
 from log.errors import CorruptIndexError, LogError
 from log.files.handles import MovableFile, pread_fully, pwrite_fully, unlink_if_exists
-from log.files.open_file_bound import OpenFileBound, open_within
+from log.files.open_file_bound import OpenFileBound, open_within, with_descriptor
 
 WARM_BYTES = 8192
 
@@ -201,7 +201,7 @@ class IndexFile(MovableFile):
             # Start reading before the first page fault, which would stop every thread of the interpreter.
             if hasattr(os, "posix_fadvise"):  # not on macOS
                 os.posix_fadvise(fd, 0, self.used_bytes, os.POSIX_FADV_WILLNEED)
-            mapping = mmap.mmap(fd, self._length, access=mmap.ACCESS_READ)
+            mapping = with_descriptor(self._bound, self, lambda: mmap.mmap(fd, self._length, access=mmap.ACCESS_READ))
         finally:
             if opened:
                 os.close(fd)

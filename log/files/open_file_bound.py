@@ -9,8 +9,11 @@ from __future__ import annotations
 import errno
 import os
 from collections import OrderedDict
+from collections.abc import Callable
 from threading import Lock
-from typing import Protocol
+from typing import Protocol, TypeVar
+
+T = TypeVar("T")
 
 DEFAULT_OPEN_FILES = 4096
 """For logs outside of a broker, which asks `open_files_for`."""
@@ -58,7 +61,7 @@ class OpenFileBound:
         for _ in range(len(self._open) - self.limit):
             self.close_oldest(but=file)
 
-    def close_oldest(self, but: Closable) -> None:
+    def close_oldest(self, but: object) -> None:
         """Close one file other than `but`; one that is in use goes to the end of the line instead."""
         with self._lock:
             oldest = next((each for each in self._open if each is not but), None)
@@ -79,14 +82,22 @@ class OpenFileBound:
         return len(self._open)
 
 
-def open_within(bound: OpenFileBound | None, file: Closable, path: str, flags: int) -> int:
-    """A descriptor for `file`; where connections have taken the last one, other files give theirs. Raises OSError."""
+def open_within(bound: OpenFileBound | None, file: object, path: str, flags: int) -> int:
+    """A descriptor for `file`, by `with_descriptor`."""
+    return with_descriptor(bound, file, lambda: os.open(path, flags, 0o644))
+
+
+def with_descriptor(bound: OpenFileBound | None, file: object, work: Callable[[], T]) -> T:
+    """Do what needs a new descriptor for `file`; where connections have taken the last one, other files give theirs.
+
+    Raises OSError.
+    """
     if bound is not None:
         for _ in range(len(bound)):
             try:
-                return os.open(path, flags, 0o644)
+                return work()
             except OSError as error:
                 if error.errno not in NO_DESCRIPTOR:
                     raise
             bound.close_oldest(but=file)
-    return os.open(path, flags, 0o644)
+    return work()

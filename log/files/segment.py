@@ -95,7 +95,7 @@ class LogSegment:
         lock = RLock()  # one for the three: a lock takes as much memory as an index
         self.offset_index = OffsetIndex(self._path(INDEX_SUFFIX), base_offset, index_bytes, bound=bound, lock=lock)
         self.time_index = TimeIndex(self._path(TIME_INDEX_SUFFIX), base_offset, index_bytes, bound=bound, lock=lock)
-        self.txn_index = TransactionIndex(self._path(TXN_INDEX_SUFFIX), base_offset, lock=lock)
+        self.txn_index = TransactionIndex(self._path(TXN_INDEX_SUFFIX), base_offset, bound=bound, lock=lock)
         self.bytes_since_last_index_entry = 0
         self._max_timestamp: TimestampOffset | None = None
         self._rolling_timestamp: int | None = None

@@ -15,6 +15,7 @@ from typing import NamedTuple, Protocol
 from log.errors import CorruptIndexError, InconsistentMetadataError
 from log.files.file_range import OpenFile
 from log.files.handles import MovableFile, unlink_if_exists
+from log.files.open_file_bound import OpenFileBound, open_within
 
 ENTRY = struct.Struct(">hqqqq")
 ENTRY_SIZE = ENTRY.size
@@ -45,11 +46,19 @@ class TransactionIndex(MovableFile):
     """The index of one segment, open only during a call. Appends and truncation happen under the log's lock; reads from
     any thread. Raises OSError from file operations."""
 
-    __slots__ = ("_dirty", "_last_offset", "_loaded", "_seen", "base_offset")
+    __slots__ = ("_bound", "_dirty", "_last_offset", "_loaded", "_seen", "base_offset")
 
-    def __init__(self, path: str | os.PathLike[str], base_offset: int, *, lock: RLock | None = None) -> None:
+    def __init__(
+        self,
+        path: str | os.PathLike[str],
+        base_offset: int,
+        *,
+        bound: OpenFileBound | None = None,
+        lock: RLock | None = None,
+    ) -> None:
         self.path = os.fspath(path)
         self.base_offset = base_offset
+        self._bound = bound
         self._lock = lock or RLock()
         self._dirty = False  # whether something was written that no fsync has covered
         self._seen = False  # whether the file is known to exist
@@ -168,7 +177,7 @@ class TransactionIndex(MovableFile):
         return self._seen
 
     def _open(self, flags: int) -> OpenFile:
-        return OpenFile(os.open(self.path, flags, 0o644))
+        return OpenFile(open_within(self._bound, self, self.path, flags))
 
     def _cut(self, size: int) -> None:
         self._dirty = True

@@ -237,7 +237,7 @@ class _Loader:
             if not self.options.clean and (end_offset is None or end_offset > self.options.recovery_point):
                 return segment  # It will be recovered anyway.
             logger.warning("%s: rebuilding the indexes of segment %d: %s", self.tp, base_offset, error)
-            self._recover_segment(segment)
+            self._recover_segment(segment, is_in_tail=False)
         return segment
 
     def _open_segment(self, base_offset: int) -> LogSegment:
@@ -287,7 +287,7 @@ class _Loader:
                 self.options.on_progress(len(pending) - number, done)
             done += segment.size
             try:
-                cut = self._recover_segment(segment)
+                cut = self._recover_segment(segment, is_in_tail=True)
             except OffsetsOutOfOrderError as error:
                 logger.warning("%s: emptying segment %d: %s", self.tp, segment.base_offset, error)
                 cut = segment.truncate_to(segment.base_offset)
@@ -306,7 +306,7 @@ class _Loader:
             if not self.config.compact:
                 logger.warning("%s: offsets %d to %d are missing", self.tp, end, following.base_offset - 1)
 
-    def _recover_segment(self, segment: LogSegment) -> int:
+    def _recover_segment(self, segment: LogSegment, *, is_in_tail: bool) -> int:
         self.rebuilt_segment = True
         producers = _new_producer_state(self.tp, self.directory, self.env, self.producer_config)
         rebuild_producer_state(
@@ -316,7 +316,7 @@ class _Loader:
             segment.base_offset,
             self.env.clock.wall_ms(),
         )
-        cut = recover_segment(segment, producers, self.epochs)
+        cut = recover_segment(segment, producers, self.epochs, is_in_tail=is_in_tail)
         # Not synced: if it is lost or torn at another crash, this is done again.
         producers.take_snapshot(sync=False)
         return cut

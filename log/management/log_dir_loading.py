@@ -123,7 +123,7 @@ def load_log_dir(log_dir: LogDir, threads: int, open_one: Open, progress: LoadPr
 
 
 def close_logs(logs: Sequence[PartitionLog], threads: int) -> bool:
-    """Flush and close all logs, as a clean stop does; False if one failed."""
+    """Flush and close all logs, as a clean stop does; False if one failed, or has to be recovered again."""
     if threads == 1:
         closed = [_close_log(log) for log in logs]
     else:
@@ -140,7 +140,7 @@ def _close_log(log: PartitionLog) -> bool:
     except (LogError, OSError):
         logger.exception("%s: could not be closed cleanly", log.topic_partition)
         return False
-    return True
+    return log.gap_offset is None
 
 
 def _log_bytes(directory: str) -> int:

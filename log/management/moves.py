@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Callable
+from contextlib import suppress
 
 from log.cleaner.manager import CleanerManager
 from log.errors import LogDirNotFoundError, StorageError
@@ -145,7 +146,9 @@ class LogMoves:
         tp = log.topic_partition
         other = None if log.is_future else self._table.get(tp)
         if other is not None:
-            spare, kept = sorted((log, other), key=lambda each: (each.log_end_offset, each.size))
+            spare, kept = sorted(
+                (log, other), key=lambda each: (_whole_up_to(each), each.size, each.topic_id is not None)
+            )
             if _continues(kept, spare):
                 self._table.pop(tp, is_future=False)
                 self._metrics.remove_log(other)
@@ -156,8 +159,9 @@ class LogMoves:
 
     def _set_aside(self, spare: PartitionLog, kept: PartitionLog) -> None:
         tp = spare.topic_partition
-        kept.flush()
-        spare.rename_dir(renamed_dir_name(tp, DirectoryKind.STRAY, self._chance))
+        with suppress(StorageError):  # reported: that directory goes offline, and the broker starts without it
+            kept.flush()
+            spare.rename_dir(renamed_dir_name(tp, DirectoryKind.STRAY, self._chance))
         spare.close_handles()
         self._table.strays[tp] = spare
         logger.warning(
@@ -165,10 +169,14 @@ class LogMoves:
         )
 
 
+def _whole_up_to(log: PartitionLog) -> int:
+    return log.log_end_offset if log.gap_offset is None or log.config.compact else log.gap_offset
+
+
 def _continues(longer: PartitionLog, shorter: PartitionLog) -> bool:
     """Whether both are of one topic, and the same leader wrote the offset with which `shorter` ends (KIP-101)."""
-    end = shorter.log_end_offset
-    if end == 0:
+    end = _whole_up_to(shorter)
+    if end == 0 and shorter.topic_id is None:
         return True  # a loss of power may have left nothing of it, not even its topic's id
     if longer.topic_id is None or longer.topic_id != shorter.topic_id:
         return False

@@ -39,16 +39,22 @@ _INT = Struct(">i")
 
 
 def recover_segment(
-    segment: LogSegment, producers: ProducerStateManager | None, epochs: LeaderEpochCache | None
+    segment: LogSegment,
+    producers: ProducerStateManager | None,
+    epochs: LeaderEpochCache | None,
+    *,
+    is_in_tail: bool = True,
 ) -> int:
     """Check every batch, cut the log behind the last good one, and rebuild the three indexes. Returns the bytes cut.
 
     `producers` must stand at the segment's base offset and ends at its end. A batch is good if it is whole, its
     checksum is right and its offsets follow the one before. (Kafka empties the whole segment if offsets do not
     increase; here what stands before the fault is kept.) Raises `SegmentOffsetOverflowError`, `OSError`.
+
+    `is_in_tail`: all later segments will be recovered too. Only then are `epochs` corrected, which drops later ones.
     """
     segment.prepare_recovery()
-    scan = _Scan(segment, producers, epochs)
+    scan = _Scan(segment, producers, epochs, is_in_tail)
     try:
         scan.run()
     except (CorruptRecordError, InvalidRecordError) as error:
@@ -66,8 +72,13 @@ class _Scan:
     """One pass over a segment. What has been found good so far is in the attributes, also after an error."""
 
     def __init__(
-        self, segment: LogSegment, producers: ProducerStateManager | None, epochs: LeaderEpochCache | None
+        self,
+        segment: LogSegment,
+        producers: ProducerStateManager | None,
+        epochs: LeaderEpochCache | None,
+        is_in_tail: bool,
     ) -> None:
+        self._is_in_tail = is_in_tail
         self.segment = segment
         self.producers = producers
         self.epochs = epochs
@@ -152,7 +163,10 @@ class _Scan:
 
     def _note_epoch(self, epoch: int, first_offset: int) -> None:
         self._epoch = epoch
-        if self.epochs is not None and epoch >= 0:
+        if self.epochs is None or epoch < 0:
+            return
+        latest = self.epochs.latest_epoch
+        if self._is_in_tail or latest is None or epoch > latest:
             self.new_epochs |= self.epochs.confirm(epoch, first_offset)
             self._epoch_end = self.epochs.next_start(first_offset) or MAX_INT64
 

@@ -23,7 +23,7 @@ from broker.replication.partition import Partition
 from broker.replication.partitions import Partitions
 from broker.replication.replica_traffic import ReplicaTraffic
 from broker.replication.results import EpochEndOffset, FetchPartitionData
-from log.errors import CorruptRecordError, InvalidRecordError, LogError
+from log.errors import CorruptRecordError, InvalidRecordError, LogError, NoDescriptorError
 from log.partition_log import PartitionLog
 from log.topic_partition import TopicPartition
 from network.protocol.errors import ApiError, ErrorCode, ProtocolError
@@ -299,6 +299,8 @@ class ReplicaFetcher:
         except (CorruptRecordError, InvalidRecordError) as error:
             if self._failures.is_new(tp, (asked.fetch_offset, str(error))):
                 logger.error("%s: bad data at offset %d: %s", tp, asked.fetch_offset, error)
+            self._delay(tp)
+        except NoDescriptorError:
             self._delay(tp)
         except Exception:
             logger.exception("%s: cannot apply what was fetched at offset %d", tp, asked.fetch_offset)

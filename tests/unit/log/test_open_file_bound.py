@@ -11,13 +11,14 @@ from typing import Any
 import pytest
 
 from log import partition_log
-from log.errors import StorageError
+from log.appends import append_as_follower
+from log.errors import NoDescriptorError
 from log.files.open_file_bound import MAX_OPEN_FILES, OpenFileBound, open_files_for
 from log.files.txn_index import AbortedTxn, TransactionIndex
 from log.management.loader import open_log
 from log.partition_log import PartitionLog
 from tests.support.left_open import open_files
-from tests.unit.log.harness import SMALL, Harness, append, contents, index_entries
+from tests.unit.log.harness import SMALL, Harness, append, batch, contents, index_entries
 
 VALUE = bytes(150)
 """Every append but a segment's first makes index entries."""
@@ -76,6 +77,7 @@ def test_other_files_give_their_descriptors_when_none_is_left(tmp_path: Path, mo
     allow_descriptors(monkeypatch, tmp_path, 3)
     for log in logs * 3:
         append(log, VALUE)
+    logs[0].active_segment.txn_index.append(AbortedTxn(7, 0, 1, 2))
     assert [len(contents(log)) for log in logs] == [3] * 5
 
 
@@ -87,13 +89,23 @@ def test_an_append_without_a_descriptor_changes_nothing(tmp_path: Path, suffix: 
         append(log, VALUE, timestamp=1)
     with pytest.MonkeyPatch.context() as patch:
         allow_descriptors(patch, tmp_path, 0, suffix)
-        with pytest.raises(StorageError):
+        with pytest.raises(NoDescriptorError):
             append(refused, VALUE, VALUE, timestamp=9)
     assert harness.failures == []
     for log in (refused, other):
         append(log, VALUE, timestamp=2)
     assert Path(refused.active_segment.path).read_bytes() == Path(other.active_segment.path).read_bytes()
     assert index_entries(refused.active_segment) == index_entries(other.active_segment)
+
+
+def test_a_follower_without_a_descriptor_keeps_no_epoch_of_what_it_could_not_write(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    log = Harness(tmp_path).open()
+    allow_descriptors(monkeypatch, tmp_path, 0)
+    with pytest.raises(NoDescriptorError):
+        append_as_follower(log, batch(VALUE, partition_leader_epoch=5))
+    assert log.latest_epoch is None
 
 
 def test_a_flush_beside_a_rename_is_no_failure_of_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

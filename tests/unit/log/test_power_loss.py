@@ -12,6 +12,7 @@ from log.leader_epoch import LEADER_EPOCH_CHECKPOINT
 from log.partition_log import PartitionLog
 from log.truncation import truncate_fully_and_start_at, truncate_to
 from tests.unit.log.harness import Harness, append, batch, contents
+from tests.unit.log.management.manager_harness import A0, Broker, crash, new
 
 
 @pytest.mark.parametrize("cut", [truncate_to, truncate_fully_and_start_at])
@@ -63,3 +64,29 @@ def test_a_segment_without_its_end_is_noticed_and_nothing_is_dropped(
     found = harness.open(clean=False, recovery_point=recovery_point, log_start_offset=log_start)
     assert found.gap_offset == gap
     assert contents(found)[-1] == (3, b"last")
+
+
+def test_a_gap_is_found_again_after_a_stop_in_good_order(tmp_path: Path) -> None:
+    manager = Broker(tmp_path).start()
+    log = new(manager, A0)
+    append(log, b"lost")
+    log.roll()
+    append(log, b"kept")
+    crash(manager)
+    os.truncate(log.segments[0].path, 0)
+    for _ in range(2):
+        manager = Broker(tmp_path).start()
+        assert [each.gap_offset for each in manager.all_logs()] == [0]
+        manager.shutdown()
+
+
+def test_an_old_segment_whose_index_is_rebuilt_drops_no_later_epochs(tmp_path: Path) -> None:
+    harness = Harness(tmp_path)
+    log = harness.open()
+    for epoch in (1, 3):
+        append(log, b"v", epoch=epoch)
+        log.roll()
+    harness.stop(log)
+    (harness.partition_dir / LEADER_EPOCH_CHECKPOINT).write_text("0\n2\n2 0\n3 1\n")
+    os.unlink(log.segments[0].offset_index.path)
+    assert harness.open().latest_epoch == 3

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import os
 from pathlib import Path
 
 import pytest
@@ -29,6 +31,7 @@ def two_logs(
         logs.append(manager.get_or_create_log(A0, is_future=name == "y", topic_id=topic_id))
         for epoch in written:
             append(logs[-1], b"v", epoch=epoch)
+        logs[-1].maybe_flush_metadata_file()
     return manager, logs[0], logs[1]
 
 
@@ -55,14 +58,37 @@ def test_of_two_copies_the_longer_is_used_and_the_other_kept_aside(
 
 @pytest.mark.parametrize(
     ("copy_epochs", "copy_id"),
-    [([1], b"j" * 16), ([1], None), ([1, 1], ID), ([2], ID)],
-    ids=["another topic", "no topic id", "more of an old leader", "another leader"],
+    [([1], b"j" * 16), ([], b"j" * 16), ([1], None), ([1, 1], ID), ([2], ID)],
+    ids=["another topic", "another topic, empty", "no topic id", "more of an old leader", "another leader"],
 )
 def test_two_different_logs_stop_the_start(tmp_path: Path, copy_epochs: list[int], copy_id: bytes | None) -> None:
     manager, _, future = two_logs(tmp_path, [1, 3, 3], copy_epochs, copy_id)
     with pytest.raises(LogError, match="is in both"):
         start_after_first_rename(tmp_path, manager, future)
     assert len(list(tmp_path.glob("*/a-0"))) == 2
+
+
+def test_a_copy_with_a_gap_is_as_long_as_its_beginning(tmp_path: Path) -> None:
+    manager, _, future = two_logs(tmp_path, [1, 1], [1, 1])
+    future.roll()
+    append(future, b"v", epoch=1)
+    os.truncate(future.segments[0].path, future.segments[0].size // 2)
+    (log,) = start_after_first_rename(tmp_path, manager, future).all_logs()
+    assert contents(log) == [(0, b"v"), (1, b"v")]
+
+
+def test_a_disk_that_fails_under_the_spare_copy_goes_offline(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    manager, _, future = two_logs(tmp_path, [1], [1, 2])
+    real = os.rename
+
+    def rename(source: str, target: str) -> None:
+        if target.endswith("-stray"):
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
+        real(source, target)
+
+    monkeypatch.setattr(os, "rename", rename)
+    again = start_after_first_rename(tmp_path, manager, future)
+    assert [log.parent_dir for log in again.all_logs()] == again.live_log_dirs == [str(tmp_path / "y")]
 
 
 def test_what_was_durable_is_so_after_the_exchange(tmp_path: Path) -> None:
