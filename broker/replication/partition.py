@@ -280,10 +280,13 @@ class Partition:
             self.end_rests()
             return info, self.maybe_advance_high_watermark()
 
-    def append_as_follower(self, records: Any, *, is_future: bool = False) -> LogAppendInfo | None:
+    def append_as_follower(
+        self, records: Any, *, source_start: int = 0, is_future: bool = False
+    ) -> LogAppendInfo | None:
         """Append records that were fetched from the leader (or, for a future log, from the current one).
 
-        A first batch that begins below an empty log's end but reaches past it restarts the log there.
+        A first batch that begins below the log's end but reaches past it restarts the log there, if that holds nothing
+        from `source_start` on: the log start offset of who sent it, which DeleteRecords may have put inside a batch.
         """
         with self.lock:
             log = self.future_log if is_future else self.log
@@ -292,7 +295,7 @@ class Partition:
             try:
                 return appends.append_as_follower(log, records)
             except UnexpectedAppendOffsetError as error:
-                empty = log.log_end_offset == log.log_start_offset
+                empty = log.log_end_offset <= max(log.log_start_offset, source_start)
                 if not (empty and error.first_offset < log.log_end_offset <= error.last_offset):
                     raise
                 logger.info("%s: restarting the empty log at offset %d", self.topic_partition, error.first_offset)

@@ -337,7 +337,7 @@ class ReplicaFetcher:
                 raise LogError(
                     f"{tp}: offset {state.fetch_offset} was fetched, but the log ends at {log.log_end_offset}"
                 )
-            info = partition.append_as_follower(records)
+            info = partition.append_as_follower(records, source_start=answer.log_start_offset)
             if info is not None and info.valid_bytes > 0:
                 next_offset = info.last_offset + 1
                 epoch = info.last_leader_epoch

@@ -153,7 +153,7 @@ def _read(log: PartitionLog, offset: int, max_bytes: int) -> bytes:
 
 def _append(partition: Partition, current: PartitionLog, future: PartitionLog, data: bytes) -> None:
     if data:
-        partition.append_as_follower(data, is_future=True)
+        partition.append_as_follower(data, source_start=current.log_start_offset, is_future=True)
     if future.high_watermark != current.high_watermark:
         future.update_high_watermark(current.high_watermark)
     if current.log_start_offset > future.log_start_offset and current.log_start_offset <= future.high_watermark:

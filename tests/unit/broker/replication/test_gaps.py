@@ -1,4 +1,4 @@
-"""Who cuts a log in which recovery has found offsets missing."""
+"""Followers whose log does not join up: recovery has found offsets missing, or it ends inside a batch."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from log.config import LogConfig
+from log.errors import UnexpectedAppendOffsetError
 from tests.unit.broker.harness import TOPIC_ID, TP, LeadingBroker
-from tests.unit.log.harness import append
+from tests.unit.log.harness import append, batch, contents
 
 
 @pytest.mark.parametrize(
@@ -35,3 +36,15 @@ def test_a_follower_fetches_again_from_a_gap(
     append(log, b"later", epoch=1)
     broker.obey(2, [2], epoch=2)
     assert log.log_end_offset == end + 1, "only the first role decides"
+
+
+def test_a_follower_that_ends_at_a_log_start_inside_a_batch_starts_over(tmp_path: Path) -> None:
+    broker = LeadingBroker(tmp_path)
+    broker.obey(2, [2], epoch=1)
+    partition, leaders = broker.partition, batch(b"deleted", b"kept")
+    partition.append_as_follower(batch(b"of an earlier leader"))
+    with pytest.raises(UnexpectedAppendOffsetError):
+        partition.append_as_follower(leaders, source_start=0)
+    partition.append_as_follower(leaders, source_start=1)
+    assert partition.log is not None
+    assert contents(partition.log, 1) == [(1, b"kept")]
