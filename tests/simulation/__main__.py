@@ -22,15 +22,19 @@ def main() -> int:
     parser.add_argument("--brokers", type=int, default=3)
     parser.add_argument("--minutes", type=float, help="go on for this long instead of COUNT seeds")
     parser.add_argument("--trace", action="store_true", help="print what happened, failed or not")
+    parser.add_argument("--keep-going", action="store_true", help="name a seed that fails, unshrunk, and go on")
     options = parser.parse_args()
     plan = ONE_BROKER if options.brokers == 1 else Plan(options.brokers)
     end = None if options.minutes is None else time.monotonic() + 60 * options.minutes
-    seed = options.first
+    seed, status = options.first, 0
     while time.monotonic() < end if end is not None else seed < options.first + options.count:
         outcome = run(seed, plan)
         if options.trace:
             print("\n".join(outcome.trace))
-        if outcome.problem is not None:
+        if outcome.problem is not None and options.keep_going:
+            print(f"seed {seed} fails: {outcome.problem}")
+            status = 1
+        elif outcome.problem is not None:
             print(f"seed {seed} fails: {outcome.problem}; is there less of it that fails?", flush=True)
             outcome = shrink(seed, plan, outcome)
             print(f"seed {seed} fails with {len(outcome.faults)} faults: {outcome.problem}")
@@ -42,7 +46,7 @@ def main() -> int:
             flush=True,
         )
         seed += 1
-    return 0
+    return status
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from broker.coordinator.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from network.client.connection import ConnectionFailed
 from network.protocol.errors import ErrorCode
 from network.protocol.messages.alter_partition_reassignments import (
@@ -12,15 +13,20 @@ from network.protocol.messages.alter_partition_reassignments import (
     ReassignablePartition,
     ReassignableTopic,
 )
+from network.protocol.messages.alter_replica_log_dirs import (
+    AlterReplicaLogDir,
+    AlterReplicaLogDirsRequest,
+    AlterReplicaLogDirTopic,
+)
 from network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from network.protocol.messages.elect_leaders import ElectLeadersRequest
+from tests.simulation.real import tables, trimming
 from tests.simulation.real.client import PARTITIONS, Client
-from tests.simulation.real.tables import CONFIG, TABLE
 
 ORDER_MS = 2_000
-TOPICS = ("queue", "bank", "work", TABLE)
+TOPICS = ("queue", "bank", trimming.TRIMMED, tables.TABLE)
 MOST_PARTITIONS = 4
 _AGAIN = (
     ErrorCode.NOT_CONTROLLER,
@@ -36,7 +42,10 @@ class Admin(Client):
 
     def work(self) -> None:
         replicas = min(3, len(self.cluster.brokers))
-        configs = {TABLE: [CreatableTopicConfig(name=name, value=value) for name, value in CONFIG.items()]}
+        configs = {
+            topic: [CreatableTopicConfig(name=name, value=value) for name, value in config.items()]
+            for topic, config in ((tables.TABLE, tables.CONFIG), (trimming.TRIMMED, trimming.CONFIG))
+        }
         topics = [
             CreatableTopic(
                 name=name, num_partitions=PARTITIONS, replication_factor=replicas, configs=configs.get(name, [])
@@ -50,6 +59,25 @@ class Admin(Client):
             return True if codes <= {ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS} else None
 
         self.until(attempt)
+
+
+class DiskMover(Client):
+    """Moves replicas between the log directories of their brokers (KIP-113), which nobody else may notice."""
+
+    def work(self) -> None:
+        while self.more():
+            self.pause(self.rng.randint(20, 800))
+            self.until(self._move)
+
+    def _move(self) -> bool:
+        broker = self.cluster.brokers[self.any_broker()]
+        topic, partition = self.rng.choice((*TOPICS, OFFSETS_TOPIC, TRANSACTION_TOPIC)), self.rng.randrange(PARTITIONS)
+        path = self.rng.choice(broker.log_dirs)
+        wanted = AlterReplicaLogDir(path=path, topics=[AlterReplicaLogDirTopic(name=topic, partitions=[partition])])
+        answer = self.ask(broker.id, AlterReplicaLogDirsRequest(dirs=[wanted]), 2)
+        code = ErrorCode.of(answer.results[0].partitions[0].error_code)
+        self.cluster.note(f"{topic}-{partition} shall move to {self.cluster.shown(path)}: {code.name}")
+        return True
 
 
 class Operator(Client):

@@ -15,6 +15,7 @@ from broker.coordinator.internal_topic_names import OFFSETS_TOPIC, partition_for
 from broker.server import BrokerServer
 from controller.zk import paths
 from controller.zk.payloads import decode_partition_state
+from log.management import manager as log_manager
 from log.topic_partition import TopicPartition
 from tests.simulation.real.disk import Disk
 from tests.simulation.real.network import Net, SimServer
@@ -47,6 +48,10 @@ CONFIG = {
     "log.index.size.max.bytes": "4096",
     "log.segment.bytes": "6000",
     "log.segment.delete.delay.ms": "500",
+    "log.initial.task.delay.ms": "500",
+    "log.retention.check.interval.ms": "1500",
+    "log.flush.offset.checkpoint.interval.ms": "3000",
+    "log.flush.start.offset.checkpoint.interval.ms": "4000",
     "replica.lag.time.max.ms": "1500",
     "replica.fetch.wait.max.ms": "200",
     "replica.fetch.backoff.ms": "200",
@@ -127,7 +132,7 @@ class SimBroker:
                 self.server.startup()
             except Exception as error:
                 self.failed = error
-                cluster.note(f"{self.host} could not start: {error}")
+                cluster.note(f"{self.host} could not start: {cluster.shown(str(error))}")
                 self.kill()
 
         cluster.runtime.spawn(process, run, "main")
@@ -164,10 +169,13 @@ class SimBroker:
         self.cluster.disk.lose(self.directory)
 
 
+def partition_of_group(group: str) -> TopicPartition:
+    return TopicPartition(OFFSETS_TOPIC, partition_for(group, int(CONFIG["offsets.topic.num.partitions"])))
+
+
 def state_of_group(group: str) -> str:
     """The znode that tells who leads the partition that keeps the group."""
-    kept = partition_for(group, int(CONFIG["offsets.topic.num.partitions"]))
-    return paths.partition_state(TopicPartition(OFFSETS_TOPIC, kept))
+    return paths.partition_state(partition_of_group(group))
 
 
 class Cluster:
@@ -186,6 +194,8 @@ class Cluster:
         self.trace: list[str] = []
         self.lossy_zookeeper = 0.0
         """How many of ZooKeeper's answers are lost."""
+        self.descriptors = 1_000
+        """How many a broker is told that it may have."""
         self.brokers = {number: SimBroker(self, number) for number in range(1, brokers + 1)}
         self._installed = installed(self.runtime, self.net, self.disk)
 
@@ -197,6 +207,7 @@ class Cluster:
         patch(SERVER, "KazooSession", self._session)
         patch(SERVER, "SocketServer", self._socket_server)
         patch(SERVER, "_halt", self._halt)
+        patch(log_manager, "raise_descriptor_limit", lambda: self.descriptors)
         return self
 
     def __exit__(self, *error: Any) -> None:
@@ -216,6 +227,10 @@ class Cluster:
         node = self.zookeeper.nodes.get(state_of_group(group))
         state = None if node is None else decode_partition_state(node.data, 0)
         return state is not None and state.leader == broker
+
+    def shown(self, text: str) -> str:
+        """Without the run's directory, which is another each time."""
+        return text.replace(f"{self.directory}/", "")
 
     def note(self, line: str) -> None:
         self.trace.append(f"{(self.runtime.now_ns - 1_000_000_000) / 1e6:10.2f}  {line}")

@@ -9,6 +9,7 @@ from typing import Any
 from network.client.connection import Connection, ConnectionFailed
 from network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from network.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
 from tests.simulation.real.brokers import PORT, Cluster
 from tests.simulation.real.history import History
 from tests.simulation.real.runtime import Process
@@ -129,6 +130,22 @@ class Client:
             raise ConnectionFailed("no coordinator")
         self._coordinators[(key, kind)] = int(answer.node_id)
         return int(answer.node_id)
+
+    def committed_offset(self, group: str, topic: str, partition: int, *, stable: bool = False) -> int:
+        """As the group's coordinator of now tells it; with `stable`, once no transaction is about to change it."""
+        topics = [OffsetFetchRequestTopics(name=topic, partition_indexes=[partition])]
+        groups = [OffsetFetchRequestGroup(group_id=group, topics=topics)]
+
+        def attempt() -> int | None:
+            coordinator = self.coordinator(group, GROUP)
+            answer = self.ask(coordinator, OffsetFetchRequest(groups=groups, require_stable=stable), 8).groups[0]
+            if answer.error_code or answer.topics[0].partitions[0].error_code:
+                return None
+            if not self.cluster.coordinates(group, coordinator):
+                return None
+            return int(answer.topics[0].partitions[0].committed_offset)
+
+        return int(self.until(attempt))
 
     def forget(self) -> None:
         self._leaders.clear()

@@ -6,6 +6,7 @@ import errno
 import os
 import shutil
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -20,6 +21,10 @@ _CALLS = (
     "fsync", "fdatasync", "ftruncate", "truncate", "pwrite", "write",
     "open", "rename", "replace", "unlink", "remove", "rmdir", "mkdir",
 )  # fmt: skip
+
+
+def _path_of(fd: int) -> str:
+    return os.readlink(f"/proc/self/fd/{fd}")
 
 
 class Disk:
@@ -40,11 +45,18 @@ class Disk:
         self.failing: dict[str, int] = {}
         """Directories that can be written no more, and why: ENOSPC or EIO."""
         self.lost_bytes = 0
+        self.before_call: Callable[[str], None] | None = None
+        """Told the name and the path of each call before it is made."""
 
     def install(self, patch: Callable[[Any, str, Any], None]) -> None:
         self._register(self._root, self._tree)
         for name in _CALLS:
-            patch(os, name, getattr(self, name))
+            patch(os, name, partial(self._call, name))
+
+    def _call(self, name: str, file: Any, *rest: Any, **named: Any) -> Any:
+        if self.before_call is not None:
+            self.before_call(f"{name} {_path_of(file) if isinstance(file, int) else file}")
+        return getattr(self, name)(file, *rest, **named)
 
     # -- contents ------------------------------------------------------------------------------------------------------
 
@@ -98,7 +110,7 @@ class Disk:
     def _failure(self, fd: int) -> int | None:
         if not self.failing:
             return None
-        path = os.readlink(f"/proc/self/fd/{fd}") + "/"
+        path = _path_of(fd) + "/"
         return next((code for directory, code in self.failing.items() if path.startswith(directory + "/")), None)
 
     # -- names ---------------------------------------------------------------------------------------------------------

@@ -10,10 +10,11 @@ import os
 from random import Random
 
 from tests.simulation.real.brokers import ZOOKEEPER, Cluster, SimBroker
+from tests.simulation.real.crash_points import crash_in_some_work, crash_in_start
 from tests.simulation.real.stories import LAST, STORIES, Stories, is_healthy
-from tests.simulation.real.znodes import Znodes
+from tests.simulation.real.znodes import Znodes, partition_of
 
-SINGLE = ("kill", "stop", "power", "pause", "cut", "cut zookeeper", "expire", "reset", "disk")
+SINGLE = ("kill", "stop", "power", "pause", "cut", "cut zookeeper", "expire", "reset", "disk", *["crash"] * 6)
 WAIT_MS = (50, 1_000)
 
 
@@ -37,7 +38,7 @@ class Faults:
         self._cluster.runtime.run_for(rng.randint(*WAIT_MS))
         several = len(self._cluster.brokers) >= 3
         stories = STORIES if several else ("no answer",)
-        kind = rng.choice(stories if rng.random() < 0.6 else SINGLE)
+        kind = rng.choice(stories if rng.random() < 0.5 else SINGLE)
         if rng.random() < 0.3 or (kind in STORIES and len(self._healthy()) < min(3, len(self._cluster.brokers))):
             self._repair(rng)
         elif self._is_planned() and (self._story if kind in STORIES else self._single)(kind, rng):
@@ -69,12 +70,14 @@ class Faults:
             return True
         if not is_healthy(broker) or self._is_fragile():
             return False
+        if kind == "crash":
+            return self._crash(rng)
         if kind == "power":
             return self._power(broker)
         if kind == "disk" and len(self._healthy()) == len(cluster.brokers) > 1:
             code = rng.choice((errno.ENOSPC, errno.EIO))
             which = rng.choice((broker.directory, *broker.log_dirs))
-            cluster.note(f"{which.removeprefix(f'{cluster.directory}/')}: {os.strerror(code)}")
+            cluster.note(f"{cluster.shown(which)}: {os.strerror(code)}")
             cluster.disk.failing[which] = code
             return True
         if kind == "disk":
@@ -86,6 +89,19 @@ class Faults:
             cluster.cut(broker.host, other.host)
             return True
         return self._take_away(kind, broker)
+
+    def _crash(self, rng: Random) -> bool:
+        """In the middle of work on its disk; at times the power goes with it, and at times its next start ends so."""
+        cluster = self._cluster
+        if len(self._healthy()) < min(2, len(cluster.brokers)):
+            return False
+        broker = crash_in_some_work(cluster, rng)
+        if broker is not None:
+            if rng.random() < 0.6:
+                self._power(broker)
+            if rng.random() < 0.3:
+                crash_in_start(cluster, broker, rng)
+        return True  # time has passed in any case
 
     def _take_away(self, kind: str, broker: SimBroker) -> bool:
         cluster = self._cluster
@@ -110,9 +126,9 @@ class Faults:
     def _power(self, broker: SimBroker) -> bool:
         """What was acknowledged is safe on others only if they are in sync: else losing it is allowed, and no fault."""
         cluster = self._cluster
-        for state in self._znodes.states.values():
+        for path, state in self._znodes.states.items():
             safe = [each for each in state.isr if each != broker.id and is_healthy(cluster.brokers[each])]
-            if broker.id in state.isr and len(safe) < len(cluster.brokers) - 1:
+            if broker.id in state.isr and len(safe) < len(self._znodes.replicas(*partition_of(path))) - 1:
                 return False
         if len(cluster.brokers) > 1 and cluster.net.cut:
             return False

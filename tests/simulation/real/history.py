@@ -29,6 +29,10 @@ class History:
         """The replicas that a partition shall have."""
         self.unsure: set[object] = set()
         """What orders without an answer were about: nothing certain can be said of it."""
+        self.kept_from: dict[tuple[str, int], int] = {}
+        """Records below this offset may be deleted."""
+        self.offsets: dict[int, bytes] = {}
+        """The transaction in which each offset was given to the group's coordinator."""
         self.acked = 0
 
     def broken(self, what: str) -> None:
@@ -74,6 +78,10 @@ class History:
         if place != offset:
             self.broken(f"{topic}-{partition} has {value!r} twice, at {place} and {offset}")
 
+    def deleting(self, topic: str, partition: int, offset: int) -> None:
+        self._note(f"{topic}-{partition} shall begin at {offset}")
+        self.kept_from[topic, partition] = max(offset, self.kept_from.get((topic, partition), 0))
+
     def out_of_range(self, where: str, offset: int, high_watermark: int) -> None:
         """A reader that has come to `offset` is told that there is no such place."""
         self.broken(f"{where} lost what a reader had read: no offset {offset}, high watermark {high_watermark}")
@@ -90,6 +98,16 @@ class History:
         self.transactions[value] = "committed" if commit else "aborted"
         self._note(f"transaction {value.decode()} is {self.transactions[value]}")
 
+    def stable_offset(self, offset: int, *, all_is_read: bool) -> None:
+        """The group's offset, asked for between transactions: it takes effect with the records, or not (KIP-447)."""
+        for number, value in self.offsets.items():
+            state = self.transactions[value]
+            is_committed = state == "committed" or value in self.visible
+            if number > offset and is_committed:
+                self.broken(f"the group is at {offset}, though {value!r} has committed {number}")
+            if number == offset and not is_committed and (all_is_read or state != "committing"):
+                self.broken(f"the group is at {offset} by {value!r} ({state}), whose records nobody sees")
+
     def _saw_transaction(self, partition: int, value: bytes) -> None:
         self.visible.setdefault(value, set()).add(partition)
         if self.transactions.get(value) not in ("committing", "committed"):
@@ -102,7 +120,8 @@ class History:
         for what, told in (("acknowledged records", self.acks), ("records that a reader had", self.seen)):
             for where, records in told.items():
                 there = self.last.get(where, {})
-                if missing := {offset: value for offset, value in records.items() if offset not in there}:
+                first = self.kept_from.get(where, 0)
+                if missing := {at: value for at, value in records.items() if at >= first and at not in there}:
                     self.broken(f"{where[0]}-{where[1]} lost {what}: {missing}")
         for (topic, partition), sent in self.sent_values.items():
             order: dict[bytes, list[int]] = {}

@@ -15,11 +15,6 @@ from network.protocol.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
-from network.protocol.messages.offset_fetch import (
-    OffsetFetchRequest,
-    OffsetFetchRequestGroup,
-    OffsetFetchRequestTopics,
-)
 from network.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import GROUP, PARTITIONS, Client
@@ -56,19 +51,7 @@ class Offsets(Client):
 
     def fetch(self, partition: int) -> None:
         began = self.groups.now()
-        topics = [OffsetFetchRequestTopics(name=TOPIC, partition_indexes=[partition])]
-        request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=self.group, topics=topics)])
-
-        def attempt() -> int | None:
-            coordinator = self.coordinator(self.group, GROUP)
-            answer = self.ask(coordinator, request, 8).groups[0]
-            if answer.error_code or answer.topics[0].partitions[0].error_code:
-                return None
-            if not self.cluster.coordinates(self.group, coordinator):
-                return None
-            return int(answer.topics[0].partitions[0].committed_offset)
-
-        self.groups.fetched(self.name, partition, self.until(attempt), began)
+        self.groups.fetched(self.name, partition, self.committed_offset(self.group, TOPIC, partition), began)
 
 
 class Member(Offsets):

@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 
+from broker.api import update_metadata
 from broker.coordinator.internal_topic import InternalTopic
 from broker.groups.classic.group import ClassicGroup
 from broker.groups.offsets.group_offsets import GroupOffsets
@@ -21,6 +22,7 @@ from broker.groups.records import loader
 from broker.groups.records.writer import GroupWriter
 from broker.replication import become_leader_or_follower
 from broker.replication.partition import Partition
+from broker.requests.handlers import import_handlers
 from broker.transactions import state_manager
 from broker.transactions.coordinator import TransactionCoordinator
 from log import appends, local_log, partition_log
@@ -31,7 +33,7 @@ from log.files import checkpoint
 from log.files.file_records import FileRecords
 from log.files.index_file import IndexFile
 from log.local_log import LocalLog
-from log.management import recovery
+from log.management import moves, recovery
 from log.partition_log import PartitionLog
 from log.producer_entry import ProducerAppendInfo, ProducerStateEntry
 from log.producer_state import ProducerStateManager
@@ -101,6 +103,16 @@ def a_clean_stop_does_not_sync(patch: Patch) -> None:
     patch.setattr(IndexFile, "flush", lambda self: None)
 
 
+@mutation(THREE_BROKERS)
+def a_partition_that_is_found_twice_stops_the_start(patch: Patch) -> None:
+    patch.setattr(moves, "_continues", lambda longer, shorter: False)
+
+
+@mutation(THREE_BROKERS)
+def followers_keep_the_gaps_of_a_power_cut(patch: Patch) -> None:
+    patch.setattr(Partition, "_cut_at_gap", lambda self, log, in_isr: None)
+
+
 # -- the cleaner -------------------------------------------------------------------------------------------------------
 
 
@@ -164,7 +176,8 @@ def acks_all_waits_for_nobody(patch: Patch) -> None:
 
 @mutation(THREE_BROKERS)
 def brokers_obey_old_controllers(patch: Patch) -> None:
-    patch.setattr(become_leader_or_follower, "is_of_older_controller", lambda request, known_epoch: False)
+    for module in (become_leader_or_follower, update_metadata):
+        patch.setattr(module, "is_of_older_controller", lambda request, known_epoch: False)
 
 
 @mutation(THREE_BROKERS)
@@ -224,6 +237,12 @@ def a_new_coordinator_forgets_the_transactions(patch: Patch) -> None:
 @mutation(THREE_BROKERS)
 def transactions_never_time_out(patch: Patch) -> None:
     patch.setattr(TransactionCoordinator, "abort_timed_out", lambda self: None)
+
+
+@mutation(THREE_BROKERS)
+def offsets_of_aborted_transactions_hold(patch: Patch) -> None:
+    real = GroupOffsets.complete_txn
+    patch.setattr(GroupOffsets, "complete_txn", lambda self, producer_id, commit: real(self, producer_id, True))
 
 
 # -- groups ------------------------------------------------------------------------------------------------------------
@@ -291,6 +310,7 @@ _add_others()
 def find(name: str, seeds: range) -> tuple[int, str] | None:
     """The first of `seeds` that shows the planted fault, and how it does."""
     plant, plan = MUTATIONS[name]
+    import_handlers()  # one that is imported later would keep what is planted, for all runs that follow
     with pytest.MonkeyPatch.context() as patch:
         plant(patch)
         for seed in seeds:

@@ -10,8 +10,9 @@ from __future__ import annotations
 import socket
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, Protocol
 
 from network.protocol.api import API
 from network.protocol.header import decode_request_header
@@ -24,6 +25,14 @@ from tests.simulation.real.runtime import Process, Runtime, Task, runtime
 
 RETRANSMIT_MS = 50
 REFUSED_AFTER_MS = 1
+
+
+class Tap(Protocol):
+    """Sees each request that a broker takes, and its answer as a frame without the size."""
+
+    def asked(self, broker: Process, request: Request) -> None: ...
+
+    def answered(self, broker: Process, request: Request, frame: bytes) -> None: ...
 
 
 class Net:
@@ -40,6 +49,7 @@ class Net:
         self.break_probability = 0.0
         self.slowest_ms = 4.0
         self.frames = 0
+        self.taps: list[Tap] = []
 
     def delay(self) -> float:
         rng = self.runtime.rng
@@ -244,6 +254,8 @@ class ServerEnd:
         spec = API[header.api_key]
         received: int = self.now_ns()
         request = Request(header, spec, frame, offset, self._info, self, self._link, received)
+        for tap in self._link.net.taps:
+            tap.asked(self._server.process, request)
         self._server.channel.put(request)
 
     def respond(self, request: Request, kind: int, payload: Any) -> None:
@@ -259,6 +271,10 @@ class ServerEnd:
                     part.release()
                 else:
                     data += part
+            net = self._link.net
+            for tap in net.taps:
+                # Not on the broker's thread, which would catch what the tap raises.
+                net.runtime.after(0, partial(tap.answered, self._server.process, request, bytes(data[4:])))
             if not self._link.broken:
                 self._link.to_client.send(bytes(data))
         if kind in (SEND, 1):

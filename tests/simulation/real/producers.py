@@ -8,16 +8,24 @@ from typing import NamedTuple
 from log.producer_entry import NUM_BATCHES_TO_RETAIN
 from log.records.record import Record
 from network.protocol.errors import ErrorCode
+from network.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from network.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
 from network.protocol.messages.end_txn import EndTxnRequest
 from network.protocol.messages.init_producer_id import InitProducerIdRequest
 from network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from network.protocol.messages.txn_offset_commit import (
+    TxnOffsetCommitRequest,
+    TxnOffsetCommitRequestPartition,
+    TxnOffsetCommitRequestTopic,
+)
 from tests.simulation.real.brokers import Cluster
-from tests.simulation.real.client import PARTITIONS, TRANSACTION, Client
+from tests.simulation.real.client import GROUP, PARTITIONS, TRANSACTION, Client
 from tests.simulation.real.history import History
 from tests.support.batches import build_batch
 
 TRANSACTION_MS = 8_000
+TELLERS = "tellers"
+"""The group whose offset is committed in transactions."""
 Pairs = list[tuple[bytes | None, bytes | None]]
 """Keys and values."""
 
@@ -119,7 +127,7 @@ class GiveUp(Exception):
 
 
 class Transactions(Producer):
-    """Writes the same number into every partition in a transaction, and ends it one way or the other."""
+    """Writes the same number into every partition in a transaction, at times as an offset too, and ends it."""
 
     def __init__(self, cluster: Cluster, name: str, history: History) -> None:
         super().__init__(cluster, name, history, "bank")
@@ -150,6 +158,11 @@ class Transactions(Producer):
             sequence = self.sequences.get(partition, 0)
             self.sequences[partition] = sequence + 1
             self.until(lambda at=partition, first=sequence: self.produce(at, [(None, value)], first, self.name))
+        has_offset = self.rng.random() < 0.5
+        if has_offset:
+            self.history.offsets[self.number] = value
+            self.until(self._add_offsets)
+            self.until(self._commit_offset)
         if self.is_over():
             return  # without a word: the coordinator has to end it
         if self.rng.random() < 0.05:
@@ -158,6 +171,8 @@ class Transactions(Producer):
         self.history.ending(value, commit)
         self.until(lambda: self._end(commit))
         self.history.ended(value, commit)
+        if has_offset:
+            self.history.stable_offset(stable_offset(self), all_is_read=False)
 
     def _add(self, partition: int) -> bool | None:
         request = AddPartitionsToTxnRequest(
@@ -167,15 +182,33 @@ class Transactions(Producer):
             v3_and_below_topics=[AddPartitionsToTxnTopic(name=self.topic, partitions=[partition])],
         )
         answer = self.ask(self.coordinator(self.name, TRANSACTION), request, 3)
-        code = ErrorCode.of(answer.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code)
-        self.refused(code)
-        return True if code is ErrorCode.NONE else None
+        return self._is_done(answer.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code)
+
+    def _add_offsets(self) -> bool | None:
+        request = AddOffsetsToTxnRequest(
+            transactional_id=self.name, producer_id=self.id, producer_epoch=self.epoch, group_id=TELLERS
+        )
+        return self._is_done(self.ask(self.coordinator(self.name, TRANSACTION), request, 3).error_code)
+
+    def _commit_offset(self) -> bool | None:
+        offset = TxnOffsetCommitRequestPartition(partition_index=0, committed_offset=self.number)
+        request = TxnOffsetCommitRequest(
+            transactional_id=self.name,
+            group_id=TELLERS,
+            producer_id=self.id,
+            producer_epoch=self.epoch,
+            topics=[TxnOffsetCommitRequestTopic(name="queue", partitions=[offset])],
+        )
+        return self._is_done(self.ask(self.coordinator(TELLERS, GROUP), request, 3).topics[0].partitions[0].error_code)
 
     def _end(self, commit: bool) -> bool | None:
         request = EndTxnRequest(
             transactional_id=self.name, producer_id=self.id, producer_epoch=self.epoch, committed=commit
         )
-        code = ErrorCode.of(self.ask(self.coordinator(self.name, TRANSACTION), request, 3).error_code)
+        return self._is_done(self.ask(self.coordinator(self.name, TRANSACTION), request, 3).error_code)
+
+    def _is_done(self, error_code: int) -> bool | None:
+        code = ErrorCode.of(error_code)
         self.refused(code)
         return True if code is ErrorCode.NONE else None
 
@@ -189,3 +222,14 @@ class Transactions(Producer):
             ErrorCode.UNKNOWN_PRODUCER_ID,
         ):
             raise GiveUp(code.name)
+
+
+def stable_offset(client: Client) -> int:
+    return client.committed_offset(TELLERS, "queue", 0, stable=True)
+
+
+class LastStableOffset(Client):
+    """Asks for the offset of transactions when all records have been read."""
+
+    def work(self) -> None:
+        self.history.stable_offset(stable_offset(self), all_is_read=True)

@@ -10,11 +10,6 @@ from network.protocol.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
-from network.protocol.messages.offset_fetch import (
-    OffsetFetchRequest,
-    OffsetFetchRequestGroup,
-    OffsetFetchRequestTopics,
-)
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import GROUP, Client
 from tests.simulation.real.history import History
@@ -41,7 +36,7 @@ class Reader(Client):
         self.topic = topic
         self.partition = partition
         self.isolation = isolation
-        self.offset = 0
+        self.offset = history.kept_from.get((topic, partition), 0)
         self._high_watermark: tuple[object, int] = (None, -1)
         self.group: str | None = None
         self.committed = -1
@@ -51,7 +46,7 @@ class Reader(Client):
             self.until(self.read)
             if self.group is not None and self.rng.random() < 0.3 and self.more():
                 self.until(self._commit)
-                self.until(self._committed)
+                self._check_committed(self.group)
             self.pause(self.rng.randint(1, 60))
 
     def read(self) -> bool | None:
@@ -102,20 +97,10 @@ class Reader(Client):
         self.committed = self.offset
         return True
 
-    def _committed(self) -> bool | None:
-        assert self.group is not None
-        topics = [OffsetFetchRequestTopics(name=self.topic, partition_indexes=[self.partition])]
-        groups = [OffsetFetchRequestGroup(group_id=self.group, topics=topics)]
-        coordinator = self.coordinator(self.group, GROUP)
-        answer = self.ask(coordinator, OffsetFetchRequest(groups=groups), 8).groups[0]
-        if answer.error_code or answer.topics[0].partitions[0].error_code:
-            return None
-        if not self.cluster.coordinates(self.group, coordinator):
-            return None
-        offset = answer.topics[0].partitions[0].committed_offset
+    def _check_committed(self, group: str) -> None:
+        offset = self.committed_offset(group, self.topic, self.partition)
         if offset != self.committed:
             self.history.broken(f"{self.name} committed {self.committed} and is told {offset}")
-        return True
 
 
 class LastReader(Reader):

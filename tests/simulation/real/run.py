@@ -11,21 +11,26 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
+from log.errors import LogError, StorageError
 from tests.simulation.real.absences import Absences
-from tests.simulation.real.administrators import TOPICS, Admin, Operator
+from tests.simulation.real.administrators import TOPICS, Admin, DiskMover, Operator
 from tests.simulation.real.brokers import Cluster, SimBroker, state_of_group
 from tests.simulation.real.client import PARTITIONS, Client
 from tests.simulation.real.consumer_history import ConsumerHistory
 from tests.simulation.real.consumer_members import NAME as CONSUMERS
 from tests.simulation.real.consumer_members import ConsumerMember
+from tests.simulation.real.control_history import ControlHistory
 from tests.simulation.real.faults import Faults
 from tests.simulation.real.group_history import GroupHistory
 from tests.simulation.real.history import Broken, History
 from tests.simulation.real.members import Member, Offsets
-from tests.simulation.real.producers import Producer, Transactions
+from tests.simulation.real.producers import LastStableOffset, Producer, Transactions
 from tests.simulation.real.readers import LastReader, Reader
 from tests.simulation.real.tables import TABLE, LastTableReader, TableHistory, TableReader, TableWriter, compare_tables
+from tests.simulation.real.trimming import TRIMMED, Trimmer
+from tests.simulation.real.watchdog import watched
 from tests.simulation.real.znodes import Znodes
+from tests.support.batches import iter_batches
 
 REST_MS = 60_000
 TRIAL_MS = 15_000
@@ -87,10 +92,13 @@ class Run:
 
     def go(self) -> None:
         cluster, rng = self.cluster, Random(f"{self.cluster.seed} run")
-        self.znodes = Znodes(cluster.zookeeper, self.history, self.groups.now)
+        control = ControlHistory(self.history)
+        cluster.net.taps.append(control)
+        self.znodes = Znodes(cluster.zookeeper, self.history, control, self.groups.now)
         cluster.runtime.watchers.append(self.znodes.check)
         cluster.runtime.watchers.append(Absences(cluster, self.znodes, self.history).check)
         cluster.config = {name: rng.choice(values) for name, values in VARIED.items()} | self.plan.config
+        cluster.descriptors = rng.choice((12, 1_000))
         self.faults = Faults(cluster, self.znodes, self.plan.faults)
         cluster.start()
         admin = Admin(cluster, "admin", self.history)
@@ -110,6 +118,8 @@ class Run:
         for number in (1, 2):
             self.clients.append(Producer(cluster, f"p{number}", history))
         self.clients.append(TableWriter(cluster, "k1", self.tables))
+        self.clients.append(Trimmer(cluster, "w1", history))
+        self.clients.append(DiskMover(cluster, "d1", history))
         for partition in range(PARTITIONS):
             self.clients.append(TableReader(cluster, f"r-table-{partition}", self.tables, partition))
         if several:
@@ -165,6 +175,7 @@ class Run:
             LastReader(cluster, f"{each.name}-again", self.history, each.topic, each.partition, each.isolation)
             for each in self.readers
         ]
+        again += [LastReader(cluster, f"r-{TRIMMED}-{each}", self.history, TRIMMED, each) for each in range(PARTITIONS)]
         tables = [LastTableReader(cluster, f"table-{each}-again", self.tables, each) for each in range(PARTITIONS)]
         offsets = [
             Offsets(cluster, "offsets-again", self.groups),
@@ -175,6 +186,10 @@ class Run:
         self._await("readers", lambda: all(map(self._is_at_end, again)), lambda: self._behind(again))
         self._await("readers of tables", lambda: all(each.done for each in tables))
         self._await("offsets", lambda: all(each.done for each in offsets) or len(cluster.brokers) < 3)
+        if self.history.offsets:
+            stable = LastStableOffset(cluster, "tellers-again", self.history)
+            stable.start()
+            self._await("offsets of transactions", lambda: stable.done)
         self.history.check_end(PARTITIONS)
         self.znodes.check_end()
         self._compare_replicas()
@@ -204,6 +219,8 @@ class Run:
     def _is_back(self, broker: SimBroker) -> bool:
         if broker.crippled:
             broker.kill()
+        if isinstance(broker.failed, LogError) and not isinstance(broker.failed, StorageError):
+            raise Broken(f"{broker.host} can't start from its files: {self.cluster.shown(str(broker.failed))}")
         if not broker.up:
             broker.start()
         return broker.serving
@@ -252,9 +269,11 @@ class Run:
                 if topic == TABLE:
                     compare_tables(self._logs(topic, partition), f"{topic}-{partition}")
                     continue
+                first = self.history.kept_from.get((topic, partition), 0)
                 for log in self._logs(topic, partition):
-                    path = Path(log.directory)
-                    found.add(b"".join(each.read_bytes() for each in sorted(path.glob("*.log"))))
+                    data = b"".join(each.read_bytes() for each in sorted(Path(log.directory).glob("*.log")))
+                    batches = iter_batches(memoryview(data))
+                    found.add(b"".join(batch.view for batch in batches if batch.last_offset >= first))
                 if len(found) > 1:
                     raise Broken(f"the replicas of {topic}-{partition} differ")
 
@@ -269,7 +288,7 @@ def run(seed: int, plan: Plan | None = None) -> Outcome:
     one = Run(cluster, plan)
     problem = None
     try:
-        with cluster:
+        with cluster, watched(cluster.runtime):
             try:
                 one.go()
             except Exception as error:

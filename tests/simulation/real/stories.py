@@ -12,8 +12,9 @@ from controller.zk import paths
 from controller.zk.ops import Create, Delete
 from controller.zk.payloads import decode_controller, encode_partitions
 from log.topic_partition import TopicPartition
-from tests.simulation.real.brokers import Cluster, SimBroker
+from tests.simulation.real.brokers import Cluster, SimBroker, partition_of_group
 from tests.simulation.real.client import PARTITIONS
+from tests.simulation.real.consumer_members import NAME as CONSUMERS
 from tests.simulation.real.network import Link
 from tests.simulation.real.znodes import Znodes
 
@@ -27,8 +28,10 @@ STORIES = (
     "no answer",
     "absence",
     "all behind",
+    "coordinator alone",
     "preferred behind",
     "controller moves",
+    "late orders",
     "blackout",
     "lost answers",
 )
@@ -50,7 +53,7 @@ class Stories:
 
     def tell(self, kind: str, rng: Random) -> bool:
         """Whether it could be told from where things are now."""
-        topics = ("queue", "queue", "bank", "table", "__consumer_offsets")
+        topics = ("queue", "queue", "bank", "table", "work", "__consumer_offsets", "__transaction_state")
         topic = rng.choice(topics if len(self._cluster.brokers) > 1 else ("queue", "table"))
         partition = TopicPartition(topic, rng.randrange(PARTITIONS))
         told: dict[str, Callable[[TopicPartition, Random], bool]] = {
@@ -62,8 +65,10 @@ class Stories:
             "no answer": self._no_answer,
             "absence": self._absence,
             "all behind": self._all_behind,
+            "coordinator alone": self._coordinator_alone,
             "preferred behind": self._preferred_behind,
             "controller moves": self._controller_moves,
+            "late orders": self._late_orders,
             "blackout": self._blackout,
             "lost answers": self._lost_answers,
         }
@@ -223,7 +228,11 @@ class Stories:
         log = None if broker.server is None else broker.server.log_manager.get_log(partition)
         return -1 if log is None else int(log.log_end_offset)
 
-    def _all_behind(self, partition: TopicPartition, rng: Random) -> bool:
+    def _coordinator_alone(self, partition: TopicPartition, rng: Random) -> bool:
+        """For longer than it waits for what it stores: members ask again, and the next one knows nothing of it."""
+        return self._all_behind(partition_of_group(CONSUMERS), rng, alone_ms=(1_500, 4_000))
+
+    def _all_behind(self, partition: TopicPartition, rng: Random, alone_ms: tuple[int, int] = (50, 1_500)) -> bool:
         """What the leader has last, nobody has when it goes."""
         leader, followers = self._leader_and_followers(partition)
         if leader is None:
@@ -231,7 +240,7 @@ class Stories:
         self._cluster.note(f"nobody follows {leader.host} any more for {partition}, and then it goes")
         for follower in followers:
             self._part(leader, follower)
-        self._cluster.runtime.run_for(rng.randint(50, 1_500))
+        self._cluster.runtime.run_for(rng.randint(*alone_ms))
         self._leave(leader, rng)
         self._cluster.runtime.run_for(rng.randint(50, 1_500))
         self._cluster.heal()
@@ -269,6 +278,23 @@ class Stories:
         self._cluster.runtime.run_for(rng.randint(0, 30))
         self._cluster.net.watch_delay_ms[old.host] = rng.randint(0, 2_000)
         self._cluster.zookeeper.apply(0, Delete(paths.CONTROLLER), watch=False)
+        return True
+
+    def _late_orders(self, partition: TopicPartition, rng: Random) -> bool:
+        """What a controller has sent to a broker arrives after what the next one sends."""
+        cluster, old = self._cluster, self._controller()
+        if old is None:
+            return False
+        late, other = rng.sample([each for each in cluster.brokers.values() if each is not old], 2)
+        cluster.note(f"orders of {old.host} for {late.host} are held up until there is another controller")
+        cluster.cut(old.host, late.host)
+        self._take_away("expire", other)
+        cluster.runtime.run_for(rng.randint(200, 600))
+        self._take_away("pause", old)
+        if paths.CONTROLLER in cluster.zookeeper.nodes:
+            cluster.zookeeper.apply(0, Delete(paths.CONTROLLER), watch=False)
+        cluster.runtime.run_for(rng.randint(500, 1_500))
+        cluster.heal()
         return True
 
     def _lost_answers(self, partition: TopicPartition, rng: Random) -> bool:

@@ -3,6 +3,7 @@
 - `threading`, `queue` and `time` of every module of the product, by `threads.py`;
 - the sockets of `network.client.connection` and the broker's `SocketServer`, by `network.py`;
 - `KazooSession`, by `sessions.py`;
+- the limit on descriptors, by what the seed says;
 - fsync and the truncation of files, by `disk.py`.
 """
 

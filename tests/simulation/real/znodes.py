@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from controller.zk import paths
 from controller.zk.ops import Create, Delete, SetData, WriteOp
 from controller.zk.payloads import PartitionState, ReplicaAssignment, decode_partition_state, decode_topic
+from tests.simulation.real.control_history import ControlHistory
 from tests.simulation.real.history import History
 from tests.simulation.zookeeper import ZooKeeperModel
 
@@ -14,12 +15,20 @@ _LEFT_OVERS = (paths.DELETE_TOPICS, paths.ISR_CHANGES, paths.LOG_DIR_EVENTS)
 _ORDERS = (paths.REASSIGN_PARTITIONS, paths.PREFERRED_ELECTION)
 
 
+def partition_of(state_path: str) -> tuple[str, int]:
+    topic, _, number, _ = state_path.split("/")[-4:]
+    return topic, int(number)
+
+
 class Znodes:
     """`check` looks at what was written since the last time: after every step of the simulation."""
 
-    def __init__(self, zookeeper: ZooKeeperModel, history: History, now_ns: Callable[[], int]) -> None:
+    def __init__(
+        self, zookeeper: ZooKeeperModel, history: History, control: ControlHistory, now_ns: Callable[[], int]
+    ) -> None:
         self._zookeeper = zookeeper
         self._history = history
+        self._control = control
         self._now_ns = now_ns
         self._checked = 0
         self._controller_epoch = 0
@@ -88,6 +97,9 @@ class Znodes:
                 broken("a new leader leads in the epoch of another")
         if state.leader_epoch > before.leader_epoch and not set(state.isr) <= set(before.isr):
             broken("an election made somebody a member of the ISR")
+        changed_by_leader = state.leader_epoch == before.leader_epoch and set(state.isr) != set(before.isr)
+        if changed_by_leader and not self._control.was_proposed(partition_of(path)[1], state):
+            broken("no leader has asked for this ISR")
 
     def check_end(self) -> None:
         """Nothing is left of what was under way, and orders that were answered are carried out."""
