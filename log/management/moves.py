@@ -162,11 +162,9 @@ class LogMoves:
         with suppress(StorageError):  # reported: that directory goes offline, and the broker starts without it
             kept.flush()
             spare.rename_dir(renamed_dir_name(tp, DirectoryKind.STRAY, self._chance))
+            logger.warning("%s: found twice; %s is used, %s is set aside", tp, kept.directory, spare.directory)
         spare.close_handles()
         self._table.strays[tp] = spare
-        logger.warning(
-            "%s: found twice; %s is used, and its copy %s can be removed", tp, kept.directory, spare.directory
-        )
 
 
 def _whole_up_to(log: PartitionLog) -> int:
