@@ -301,9 +301,7 @@ class ClusterClient:
             except AuthenticationFailed:
                 raise
             except ConnectionFailed as error:
-                # The last attempt may have had little time: what went wrong before tells more.
-                if failure is None or not isinstance(error, RequestTimedOut):
-                    failure = error
+                failure = _more_telling(failure, error)
             except ApiError as error:
                 if not error.code.retriable or error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
                     raise  # `topic` has waited for it already
@@ -317,7 +315,7 @@ class ClusterClient:
                 try:
                     refresh()
                 except (ConnectionFailed, ApiError) as error:
-                    failure = error
+                    failure = _more_telling(failure, error)
         if response is not None:
             return response
         if isinstance(failure, ApiError):
@@ -374,3 +372,9 @@ def parse_bootstrap(bootstrap: str | Sequence[str]) -> list[BrokerAddress]:
     if not addresses:
         raise ValueError("no bootstrap server is given")
     return addresses
+
+
+def _more_telling(before: Exception | None, last: Exception) -> Exception:
+    """The last attempt may have had little time, to connect or to be answered: what went wrong before tells more."""
+    timed_out = isinstance(last, RequestTimedOut) or isinstance(last.__cause__, TimeoutError)
+    return before if before is not None and timed_out else last

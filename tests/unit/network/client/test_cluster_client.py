@@ -190,6 +190,19 @@ def test_no_broker_at_all(cluster: Cluster) -> None:
         client.metadata()
 
 
+def test_a_last_handshake_without_time_does_not_hide_the_cause(cluster: Cluster) -> None:
+    first = [OSError("no TLS here")]
+
+    def wrap(*_: object) -> Any:
+        raise first.pop() if first else TimeoutError("timed out")
+
+    with (
+        cluster.client(request_timeout_ms=1_000, wrap=wrap) as client,
+        pytest.raises(ClusterUnavailable, match="no TLS"),
+    ):
+        client.metadata()
+
+
 def test_no_version_in_common(cluster: Cluster) -> None:
     with cluster.client() as client, pytest.raises(UnsupportedVersion, match="CreateTopics in versions 2 to 7"):
         client.call_controller(CreateTopicsRequest(), max_version=1)
