@@ -10,9 +10,12 @@ import argparse
 import os
 import sys
 import time
+from dataclasses import replace
 
+from tests.simulation.real.faults import SINGLE
 from tests.simulation.real.run import ONE_BROKER, Plan, run
 from tests.simulation.real.shrink import shrink
+from tests.simulation.real.stories import STORIES
 
 
 def main() -> int:
@@ -23,8 +26,9 @@ def main() -> int:
     parser.add_argument("--minutes", type=float, help="go on for this long instead of COUNT seeds")
     parser.add_argument("--trace", action="store_true", help="print what happened, failed or not")
     parser.add_argument("--keep-going", action="store_true", help="name a seed that fails, unshrunk, and go on")
+    parser.add_argument("--only", choices=sorted({*SINGLE, *STORIES}), help="faults of this kind alone")
     options = parser.parse_args()
-    plan = ONE_BROKER if options.brokers == 1 else Plan(options.brokers)
+    plan = replace(ONE_BROKER if options.brokers == 1 else Plan(options.brokers), only=options.only)
     end = None if options.minutes is None else time.monotonic() + 60 * options.minutes
     seed, status = options.first, 0
     while time.monotonic() < end if end is not None else seed < options.first + options.count:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 
 from network.protocol.errors import ErrorCode
 from tests.simulation.real.client import PARTITIONS
-from tests.simulation.real.group_history import GroupHistory
+from tests.simulation.real.group_history import NOT_YET, GroupHistory
 from tests.simulation.real.history import History
 from tests.simulation.real.runtime import Runtime
 
@@ -111,8 +111,15 @@ class ConsumerHistory(GroupHistory):
         holder = self._holders.get(member)
         if holder is None or not holder.beats:
             return
-        if code is not ErrorCode.UNKNOWN_MEMBER_ID or not self._may_be_fenced(holder, holder.beats[-1][0]):
+        if code is ErrorCode.FENCED_MEMBER_EPOCH or not self._may_be_fenced(holder, holder.beats[-1][0]):
             self.history.broken(f"{member} is told {code.name} in epoch {holder.epoch}, and its session is not over")
+
+    def group_is_gone(self, member: str) -> None:
+        """A group without members and offsets goes when any topic is deleted, and the next one counts epochs anew."""
+        if any(each.ended != NOT_YET for commits in self._commits.values() for each in commits):
+            self.history.broken(f"{member} is told that there is no such group, which has offsets")
+        self.newest = -1
+        self._owners_of_epochs.clear()
 
     def ends(self, member: str) -> None:
         """It was told that it is none, or goes: it holds nothing any more, and may come again."""

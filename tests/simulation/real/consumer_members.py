@@ -22,7 +22,7 @@ NAME = "consumers"
 OTHERS = ("queue", "passing-1")
 """What a member subscribes to now and then, besides."""
 _JOIN, _LEAVE = 0, -1
-_NOT_A_MEMBER = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH)
+_NOT_A_MEMBER = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
 _NOTHING: frozenset[Place] = frozenset()
 
 
@@ -149,6 +149,8 @@ class ConsumerMember(Offsets):
 
     def _is_good(self, code: ErrorCode) -> bool:
         """False for what may be another at the next time. Raises JoinAgain."""
+        if code is ErrorCode.GROUP_ID_NOT_FOUND:
+            self.consumers.group_is_gone(self.member_id)
         if code in _NOT_A_MEMBER:
             self.cluster.note(f"{self.member_id} is told {code.name}")
             raise JoinAgain(code.name)

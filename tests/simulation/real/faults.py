@@ -21,11 +21,14 @@ WAIT_MS = (50, 1_000)
 class Faults:
     """Each has a number, and what the seed draws for a number depends on nothing else: one can be left out."""
 
-    def __init__(self, cluster: Cluster, znodes: Znodes, planned: frozenset[int] | None) -> None:
+    def __init__(
+        self, cluster: Cluster, znodes: Znodes, planned: frozenset[int] | None, only: str | None = None
+    ) -> None:
         self.happened: list[int] = []
         self._cluster = cluster
         self._znodes = znodes
         self._planned = planned
+        self._only = only
         self._number = 0
         self._stories = Stories(cluster, znodes, self._take_away)
         self._fragile: SimBroker | None = None
@@ -38,7 +41,7 @@ class Faults:
         self._cluster.runtime.run_for(rng.randint(*WAIT_MS))
         several = len(self._cluster.brokers) >= 3
         stories = STORIES if several else ("no answer",)
-        kind = rng.choice(stories if rng.random() < 0.5 else SINGLE)
+        kind = self._only or rng.choice(stories if rng.random() < 0.5 else SINGLE)
         if rng.random() < 0.3 or (kind in STORIES and len(self._healthy()) < min(3, len(self._cluster.brokers))):
             self._repair(rng)
         elif self._is_planned() and (self._story if kind in STORIES else self._single)(kind, rng):

@@ -10,6 +10,7 @@ import argparse
 import os
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -307,6 +308,15 @@ def _add_others() -> None:
 _add_others()
 
 
+RARE = {
+    "a_member_that_is_proposed_does_not_count_yet": "late answer",
+    "a_follower_that_lags_may_join": "follower returns",
+    "what_was_not_acknowledged_is_told_the_second_time": "coordinator alone",
+    "a_follower_takes_the_high_watermark_for_its_own": "one after the other",
+}
+"""These take dozens of seeds among all kinds of faults, so they are looked for with the one kind that shows them."""
+
+
 def find(name: str, seeds: range) -> tuple[int, str] | None:
     """The first of `seeds` that shows the planted fault, and how it does."""
     plant, plan = MUTATIONS[name]
@@ -314,7 +324,7 @@ def find(name: str, seeds: range) -> tuple[int, str] | None:
     with pytest.MonkeyPatch.context() as patch:
         plant(patch)
         for seed in seeds:
-            problem = run(seed, plan).problem
+            problem = run(seed, replace(plan, only=RARE.get(name))).problem
             if problem is not None:
                 return seed, problem
     return None

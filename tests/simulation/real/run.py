@@ -46,13 +46,15 @@ coordinators that give up what they wrote before their members are gone."""
 @dataclass(frozen=True)
 class Plan:
     """What is not left to the seed. `faults` are the numbers of the faults that happen, None for all; `steps` are how
-    many each client does, without a limit for those that are not named."""
+    many each client does, without a limit for those that are not named; `only` is the one kind of fault that
+    happens, to look closely at what is rare among all."""
 
     brokers: int = 3
     duration_ms: int = 14_000
     faults: frozenset[int] | None = None
     steps: tuple[tuple[str, int], ...] = ()
     config: dict[str, str] = field(default_factory=dict)
+    only: str | None = None
 
 
 ONE_BROKER = Plan(
@@ -99,7 +101,7 @@ class Run:
         cluster.runtime.watchers.append(Absences(cluster, self.znodes, self.history).check)
         cluster.config = {name: rng.choice(values) for name, values in VARIED.items()} | self.plan.config
         cluster.descriptors = rng.choice((12, 1_000))
-        self.faults = Faults(cluster, self.znodes, self.plan.faults)
+        self.faults = Faults(cluster, self.znodes, self.plan.faults, self.plan.only)
         cluster.start()
         admin = Admin(cluster, "admin", self.history)
         admin.start()
