@@ -190,9 +190,10 @@ def test_names_of_suites_are_openssl_s() -> None:
         "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
         "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
         "TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA384",
-        "TLS_DHE_RSA_WITH_AES_256_GCM_SHA384",
     ):
         assert openssl_name(name) in names, name
+    # As `openssl ciphers -stdname` has it: not every system's OpenSSL offers DHE.
+    assert openssl_name("TLS_DHE_RSA_WITH_AES_256_GCM_SHA384") == "DHE-RSA-AES256-GCM-SHA384"
     assert openssl_name("ECDHE-RSA-AES128-GCM-SHA256") == "ECDHE-RSA-AES128-GCM-SHA256"
 
 
