@@ -69,9 +69,10 @@ def without_returned(
     Where all of several have been away, all are as good and stay. They get a new leader epoch all the same: without a
     write, the next controller could not tell who of them has been away once more. `epochs` are of live brokers.
     """
-    if not any(epochs.get(broker, -1) > zxid for broker in state.isr):
+    returned = [epochs.get(broker, -1) > zxid for broker in state.isr]
+    if not any(returned):
         return None
-    if len(state.isr) > 1 and all(epochs.get(broker, -1) > zxid for broker in state.isr):
+    if len(state.isr) > 1 and all(returned):
         return replace(state, leader_epoch=state.leader_epoch + 1)
     stayed = tuple(broker for broker in state.isr if epochs.get(broker, zxid + 1) <= zxid)
     leader = state.leader if state.leader in stayed else next((each for each in replicas if each in stayed), None)

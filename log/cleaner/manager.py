@@ -84,8 +84,10 @@ class CleanerManager:
         with self._changed:
             try:
                 checkpoint = self.checkpoint_of(log_dir)
-                known = {log.topic_partition for log in self._logs() if log.parent_dir == log_dir}
-                positions = {other: o for other, o in checkpoint.read().items() if other in known and other != tp}
+                stored = checkpoint.read()
+                with_position = (log for log in self._logs() if log.topic_partition in stored)
+                known = {log.topic_partition for log in with_position if log.parent_dir == log_dir}
+                positions = {other: o for other, o in stored.items() if other in known and other != tp}
                 if offset is not None:
                     positions[tp] = offset
                 checkpoint.write(positions)

@@ -43,7 +43,7 @@ def recover_segment(
     producers: ProducerStateManager | None,
     epochs: LeaderEpochCache | None,
     *,
-    is_in_tail: bool = True,
+    is_in_tail: bool,
 ) -> int:
     """Check every batch, cut the log behind the last good one, and rebuild the three indexes. Returns the bytes cut.
 

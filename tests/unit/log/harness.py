@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import Any
+
+import pytest
 
 from log.append_info import LogAppendInfo
 from log.appends import append_as_leader
@@ -100,3 +103,16 @@ def index_entries(segment: LogSegment) -> tuple[list[tuple[int, int]], list[tupl
         [tuple(segment.offset_index.entry(i)) for i in range(segment.offset_index.entries)],  # type: ignore[misc]
         [tuple(segment.time_index.entry(i)) for i in range(segment.time_index.entries)],  # type: ignore[misc]
     )
+
+
+def syncs(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The files that are synced from now on."""
+    synced: list[str] = []
+    really = os.fsync
+
+    def noted(fd: int) -> None:
+        synced.append(Path(f"/proc/self/fd/{fd}").readlink().name)
+        really(fd)
+
+    monkeypatch.setattr(os, "fsync", noted)
+    return synced

@@ -15,7 +15,7 @@ from log.files import checkpoint
 from log.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
 from log.partition_log import PartitionLog
 from log.truncation import truncate_fully_and_start_at, truncate_to
-from tests.unit.log.harness import Harness, append
+from tests.unit.log.harness import Harness, append, syncs
 
 
 @pytest.fixture
@@ -126,19 +126,6 @@ def test_a_disk_that_fails_is_reported(harness: Harness, monkeypatch: pytest.Mon
             write()
     assert len(harness.failures) == 2
     assert log.leader_epoch_cache.is_dirty
-
-
-def syncs(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """The files that are synced from now on."""
-    synced: list[str] = []
-    really = os.fsync
-
-    def noted(fd: int) -> None:
-        synced.append(Path(f"/proc/self/fd/{fd}").readlink().name)
-        really(fd)
-
-    monkeypatch.setattr(os, "fsync", noted)
-    return synced
 
 
 def test_epochs_of_flushed_records_are_not_replaced_by_what_may_be_lost(

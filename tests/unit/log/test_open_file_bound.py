@@ -18,7 +18,7 @@ from log.files.txn_index import AbortedTxn, TransactionIndex
 from log.management.loader import open_log
 from log.partition_log import PartitionLog
 from tests.support.left_open import open_files
-from tests.unit.log.harness import SMALL, Harness, append, batch, contents, index_entries
+from tests.unit.log.harness import SMALL, Harness, append, batch, contents, index_entries, syncs
 
 VALUE = bytes(150)
 """Every append but a segment's first makes index entries."""
@@ -66,10 +66,9 @@ def test_a_flush_syncs_files_that_were_closed_unsynced(tmp_path: Path, monkeypat
     for log in (first, first, second):
         append(log, VALUE)
     first.active_segment.txn_index.append(AbortedTxn(7, 0, 1, 2))
-    synced: set[str] = set()
-    monkeypatch.setattr(os, "fsync", lambda fd: synced.add(Path(os.readlink(f"/proc/self/fd/{fd}")).suffix))
+    synced = syncs(monkeypatch)
     first.flush()
-    assert synced >= {".log", ".index", ".timeindex", ".txnindex"}
+    assert {Path(name).suffix for name in synced} >= {".log", ".index", ".timeindex", ".txnindex"}
 
 
 def test_other_files_give_their_descriptors_when_none_is_left(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

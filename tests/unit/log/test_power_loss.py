@@ -11,7 +11,7 @@ import pytest
 from log.leader_epoch import LEADER_EPOCH_CHECKPOINT
 from log.partition_log import PartitionLog
 from log.truncation import truncate_fully_and_start_at, truncate_to
-from tests.unit.log.harness import Harness, append, batch, contents
+from tests.unit.log.harness import Harness, append, batch, contents, syncs
 from tests.unit.log.management.manager_harness import A0, Broker, crash, new
 
 
@@ -23,10 +23,9 @@ def test_a_truncation_is_synced(
     for _ in range(3):
         append(log, b"old")
     log.flush()
-    synced: set[str] = set()
-    monkeypatch.setattr(os, "fsync", lambda fd: synced.add(os.readlink(f"/proc/self/fd/{fd}")))
+    synced = syncs(monkeypatch)
     cut(log, 2)
-    assert synced >= {log.active_segment.path, log.directory}
+    assert set(synced) >= {Path(log.active_segment.path).name, log.local.name}
 
 
 @pytest.mark.parametrize(
