@@ -77,7 +77,7 @@ class Migration:
         except CustomAssignorError:
             logger.warning("group %s keeps its protocol: its assignor adds data of its own", classic.group_id)
             return None
-        assignment = {member.member_id: member.assignment for member in classic}
+        assignment = classic.current_assignment()
         restored = values.decode_group_value(
             classic.group_id, values.group_value(classic, assignment), self._clock, classic
         )
@@ -143,7 +143,7 @@ class Migration:
             group.current(member_id).assigned == group.target(member_id) for member_id in members
         )
         classic = self._classic(group)
-        assignment = {member.member_id: member.assignment for member in classic}
+        assignment = classic.current_assignment()
         entries: list[Entry] = [(key, None) for key in group.record_keys()]
         entries.append(self._writer.group_entry(classic, assignment))
         is_appending, is_refused = True, False

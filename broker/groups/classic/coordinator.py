@@ -116,7 +116,7 @@ class ClassicGroupCoordinator:
             self.sync_group(request, callback)
 
         self._rebalancer.restart_session(group, group.members[request.member_id])
-        self._writer.store_group(group, {member.member_id: member.assignment for member in group}, stored)
+        self._writer.store_group(group, group.current_assignment(), stored)
 
     def _store_assignment(self, group: ClassicGroup, request: SyncRequest) -> None:
         generation_id = group.generation_id

@@ -324,6 +324,10 @@ class ClassicGroup(GroupBase):
         self.subscribed_topics = self.compute_subscribed_topics()
         self.pending_sync.clear()
 
+    def current_assignment(self) -> dict[str, bytes]:
+        """What each member has been given, by member id."""
+        return {member.member_id: member.assignment for member in self}
+
     def join_members(self) -> tuple[JoinMember, ...]:
         """All members with their metadata for the elected protocol."""
         protocol = self.protocol_name

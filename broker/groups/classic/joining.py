@@ -201,7 +201,7 @@ class Joining:
                     else:
                         self._answer_replacement(group, replacement, request.skips_assignment)
 
-            self._writer.store_group(group, {each.member_id: each.assignment for each in group}, stored)
+            self._writer.store_group(group, group.current_assignment(), stored)
 
     def _answer_replacement(self, group: ClassicGroup, replaced: _Replacement, skips_assignment: bool) -> None:
         member = replaced.member
