@@ -197,6 +197,9 @@ def _continues(longer: PartitionLog, shorter: PartitionLog) -> bool:
         return True  # a loss of power may have left nothing of it, not even its topic's id
     if longer.topic_id is None or longer.topic_id != shorter.topic_id:
         return False
+    epochs = longer.leader_epoch_cache.entries
+    if end <= max(longer.log_start_offset, epochs[0].start_offset if epochs else 0):
+        return True  # `shorter` holds only deleted records, whose epochs are forgotten
     written = [entry.epoch for entry in shorter.leader_epoch_cache.entries if entry.start_offset < end]
     if not written:
         return end == shorter.log_start_offset

@@ -110,6 +110,8 @@ class Faults:
         cluster = self._cluster
         if len(cluster.brokers) > 1 and len(self._healthy()) < 2:
             return False
+        if kind == "stop" and not broker.serving:
+            return False  # it went down or began to restart while a scenario waited
         cluster.note(f"{kind} {broker.host}")
         if kind == "kill":
             broker.kill()

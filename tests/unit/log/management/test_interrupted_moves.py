@@ -70,6 +70,20 @@ def test_two_different_logs_stop_the_start(tmp_path: Path, copy_epochs: list[int
     assert len(list(tmp_path.glob("*/a-0"))) == 2
 
 
+@pytest.mark.parametrize("start_is_durable", [True, False])
+def test_a_copy_that_holds_only_deleted_records_is_set_aside(tmp_path: Path, start_is_durable: bool) -> None:
+    manager, source, future = two_logs(tmp_path, [1, 1, 1, 2], [1, 1, 1, 2])
+    for log in (source, future):
+        log.update_high_watermark(4)
+        log.maybe_increment_log_start_offset(3, "DeleteRecords")
+    if start_is_durable:
+        manager.maintenance.checkpoint(future.parent_dir)
+    os.truncate(source.segments[0].path, source.size // 2)
+    (log,) = start_after_first_rename(tmp_path, manager, future).all_logs()
+    assert (log.parent_dir, log.log_end_offset) == (str(tmp_path / "y"), 4)
+    assert len(list(tmp_path.glob("x/a-0.*-stray"))) == 1
+
+
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 def test_a_copy_with_a_gap_is_as_long_as_its_beginning(tmp_path: Path, policy: str) -> None:
     manager, _, future = two_logs(tmp_path, [1, 1], [1, 1])
