@@ -6,7 +6,7 @@ An invalid transition is logged and skipped; valid ones of the same call go on.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Container, Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Container, Generator, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from odradek.controller.config import ControllerConfig
@@ -135,14 +135,16 @@ class PartitionStateMachine:
         return rule
 
     def controlled_shutdown_rule(self) -> Rule:
+        return self.handover_rule(self._context.shutting_down)
+
+    def handover_rule(self, leaving: Collection[int]) -> Rule:
+        """Leadership and ISR go to the replicas that are not in `leaving`."""
+
         def rule(states: dict[TopicPartition, PartitionState]) -> dict[TopicPartition, Election | Exception]:
             context = self._context
             return {
                 item: elect_for_controlled_shutdown(
-                    context.assignment(item),
-                    state,
-                    context.online_replicas(item, or_shutting_down=True),
-                    context.shutting_down,
+                    context.assignment(item), state, context.online_replicas(item, or_shutting_down=True), leaving
                 )
                 for item, state in states.items()
             }

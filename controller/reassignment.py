@@ -3,7 +3,7 @@
 The whole state of a move is in the topic's znode, so any controller can go on with it. From origin O to target T:
 
 * U: the union T + O with `adding` and `removing` is written to the topic's znode, then to memory. Replicas that a
-  replaced or cancelled move no longer needs are stopped and deleted.
+  replaced or cancelled move no longer needs are stopped and deleted; if one of them leads, another is elected first.
 * A (while T is not in the ISR): the leader epoch is raised, LeaderAndIsr goes to O and, as new, to the adding ones.
 * B (once T is in the ISR): adding replicas are online; the assignment in memory is T; a new leader is elected if the
   current one is not in T or is dead, else the leader epoch is raised; removing replicas leave the ISR and are deleted;
@@ -230,9 +230,14 @@ class Reassignment:
         current = context.assignment(partition)
         if current != assignment:
             logger.info("Reassigning %s from %s to %s", partition, current, assignment)
+            unneeded = [item for item in current.replicas if item not in assignment.replicas]
+            state = context.leadership.get(partition)
+            if state is not None and state.leader in unneeded:
+                # Before the write, so that a controller failure never leaves a leader outside the assignment.
+                partitions = self._core.partitions
+                partitions.change([partition], PartitionStatus.ONLINE, partitions.handover_rule(unneeded))
             self._write_assignment(partition, assignment)
             context.set_assignment(partition, assignment)
-            unneeded = [item for item in current.replicas if item not in assignment.replicas]
             self._stop_replicas(partition, unneeded)
         if not self._core.config.uses_alter_partition:
             self._watch_isr(partition)

@@ -207,6 +207,25 @@ def test_a_cancel_that_would_delete_the_last_in_sync_replica_is_refused(five: Ha
     assert reassign(five, partition, None)[0] == 0
 
 
+@pytest.mark.parametrize(("target", "replicas"), [([2, 4], (2, 4, 5)), ([2], (2, 4, 5)), (None, (4, 5))])
+def test_a_replaced_move_that_drops_the_leader_elects_another(five: Harness, target, replicas) -> None:
+    partition = tp("t-0")
+    five.create_topic("t", {0: [4, 5]})
+    reassign(five, partition, [3, 2])
+    alter(five, partition, 4, [4, 3])
+    five.kill(4)
+    five.run_until(lambda: 4 not in five.context.brokers, "broker failure")
+    five.settle()
+    five.register(4)
+    five.run_until(lambda: 4 in five.context.brokers, "broker arrival")
+    alter(five, partition, 3, [3, 4])
+    assert five.leader_isr(partition)[:2] == (3, (3, 4))
+    assert reassign(five, partition, target)[0] == 0
+    five.settle()
+    assert assignment(five, partition).replicas == replicas
+    assert five.leader_isr(partition)[:2] == (4, (4,))
+
+
 def test_refusals(five: Harness) -> None:
     partition = tp("t-0")
     five.create_topic("t", {0: [1, 2]})
