@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from odradek.broker.config.keys import ConfigError
+from odradek.network.java_regex.pattern import PatternError, compile_java, replace
 from odradek.network.sasl.gssapi_exchange import Authorize
 from odradek.network.sasl.mechanism import SaslAuthenticationError, SaslError
 
@@ -26,7 +27,6 @@ _RULE = re.compile(
     re.ASCII,
 )
 _PARAMETER = re.compile(r"\$(\d*)", re.ASCII)
-_GROUP = re.compile(r"\\(.)|\$(\d)|[\\$]", re.DOTALL | re.ASCII)
 
 
 class NoMatchingRule(ValueError):
@@ -53,7 +53,7 @@ class Rule(NamedTuple):
         if self.match is not None and self.match.fullmatch(base) is None:
             return None
         if self.pattern is not None:
-            base = self.pattern.sub(self._replaced, base, self.replaced)
+            base = self._replaced(self.pattern, base)
         _check_simple(base, self.text)
         return base.lower() if self.case == "L" else base.upper() if self.case == "U" else base
 
@@ -66,17 +66,10 @@ class Rule(NamedTuple):
             )
         return parameters[int(number)]
 
-    def _replaced(self, match: re.Match[str]) -> str:
-        def group(found: re.Match[str]) -> str:
-            if found[1] is not None:
-                return found[1]
-            if found[2] is None:
-                raise IndexError
-            return match[int(found[2])] or ""
-
+    def _replaced(self, pattern: re.Pattern[str], base: str) -> str:
         try:
-            return _GROUP.sub(group, self.replacement)
-        except IndexError:
+            return replace(pattern, base, self.replacement, first_only=self.replaced == 1)
+        except PatternError:
             raise NoMatchingRule(f"the rule {self.text} names a group that its pattern does not have") from None
 
 
@@ -145,10 +138,8 @@ def _parse(text: str) -> Rule:
         return Rule(text)
     try:
         parts = int(match["parts"])
-        whole, pattern = (
-            None if each is None else re.compile(each, re.ASCII) for each in (match["match"], match["from"])
-        )
-    except (ValueError, re.error) as error:
+        whole, pattern = (None if each is None else compile_java(each) for each in (match["match"], match["from"]))
+    except ValueError as error:
         raise ConfigError(f"{RULES}: {text} cannot be read: {error}") from None
     replaced = 0 if match["all"] else 1
     return Rule(text, parts, match["format"], whole, pattern, match["to"] or "", replaced, match["case"] or "")

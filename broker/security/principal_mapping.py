@@ -2,7 +2,7 @@
 
 Rules stand between commas, and the first that matches the whole name says what it becomes:
 `DEFAULT` leaves it as it is, `RULE:pattern/replacement/` puts in groups by `$1`, with `L` or `U` at its end in lower or
-upper case.
+upper case. Patterns and replacements are Java's; as on Kafka, the replacement applies to every match within the name.
 """
 
 from __future__ import annotations
@@ -11,11 +11,12 @@ import re
 from typing import NamedTuple
 
 from odradek.broker.config.keys import ConfigError
+from odradek.network.java_regex.pattern import PatternError, compile_java, replace
 
 _RULE = r"(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?)"
 _PARSER = re.compile(_RULE)
 _SPLITTER = re.compile(rf"\s*({_RULE}.*?|.*?)\s*(?:,\s*|$)")
-_GROUP = re.compile(r"\\(.)|\$(\d)", re.DOTALL)
+_REFERENCE = re.compile(r"\$([1-9])")
 
 
 class NoMatchingRule(ValueError):
@@ -32,18 +33,12 @@ class Rule(NamedTuple):
     def apply(self, name: str) -> str | None:
         if self.pattern is None:
             return name
-        match = self.pattern.fullmatch(name)
-        if match is None:
+        if self.pattern.fullmatch(name) is None:
             return None
-
-        def group(found: re.Match[str]) -> str:
-            if found[1] is not None:
-                return found[1]
-            assert match is not None
-            number = int(found[2])
-            return found[0] if number > match.re.groups else match[number] or ""
-
-        result = _GROUP.sub(group, self.replacement)
+        try:
+            result = replace(self.pattern, name, _with_literal_references(self.replacement, self.pattern.groups))
+        except PatternError as error:
+            raise NoMatchingRule(str(error)) from None
         return result.lower() if self.case == "L" else result.upper() if self.case == "U" else result
 
 
@@ -63,6 +58,11 @@ class PrincipalMapper:
         raise NoMatchingRule(f"No rules apply to {distinguished_name}, rules {self._text}")
 
 
+def _with_literal_references(replacement: str, groups: int) -> str:
+    """Kafka treats `$n` as text if the pattern has groups, but fewer than n."""
+    return _REFERENCE.sub(lambda found: f"\\{found[0]}" if 0 < groups < int(found[1]) else found[0], replacement)
+
+
 def _split(text: str) -> list[str]:
     return [match[1] for match in _SPLITTER.finditer(text) if match[1]]
 
@@ -77,7 +77,7 @@ def _parse(text: str) -> Rule:
     if match[1] is not None:
         return Rule(None)
     try:
-        pattern = re.compile(match[2])
-    except re.error as error:
+        pattern = compile_java(match[2])
+    except PatternError as error:
         raise ConfigError(f"ssl.principal.mapping.rules: {match[2]} is no pattern: {error}") from None
     return Rule(pattern, match[3], match[4])

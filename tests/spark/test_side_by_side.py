@@ -247,11 +247,11 @@ NAMES = "abc ABC a.b aba aab xyz axz def a-b_c 123 a1 _ . aB9 bc b bbc A"
 
 def test_patterns_mean_what_they_mean_in_java(spark: Any) -> None:
     java = spark._jvm.java.util.regex.Pattern
-    for pattern in [*PATTERNS.split(), "(?x) a b c"]:
+    for pattern in [*PATTERNS.split(), "(?x) a b c", "a(?i)BC"]:
         compiled = java.compile(pattern)
         theirs = [name for name in NAMES.split() if compiled.matcher(name).matches()]
         assert [name for name in NAMES.split() if compile_java(pattern).fullmatch(name)] == theirs, pattern
-    for pattern in (r"\X", r"a\Gb", r"\R", r"a(?i)b", r"(?u)a", r"\p{IsGreek}"):
+    for pattern in (r"\X", r"a\Gb", r"\R", r"(?u)a", r"\p{IsGreek}"):
         java.compile(pattern)
         with pytest.raises(PatternError, match="can't be translated"):
             compile_java(pattern)

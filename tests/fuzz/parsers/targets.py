@@ -184,8 +184,6 @@ TARGETS = {
         "topicPattern",
         # Python's engine has no equivalent.
         stricter="repeat|open group|group reference|can't be translated|too deeply",
-        # A brace that starts no quantifier is a literal, which no topic name contains.
-        laxer="Illegal repetition|Unclosed counted closure",
     ),
     **STATE_TARGETS,
 }
