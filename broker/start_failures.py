@@ -47,7 +47,7 @@ def explain(error: BaseException, config: KafkaConfig) -> str | None:
         case BrokerIdInUseError():
             return f"{error}; stop the other broker, or give this one a broker.id of its own"
         case ConfigError():
-            return config_explained(str(error), config.originals)
+            return config_explained(str(error), config.unresolved)
         case LogDirLayoutError():
             return str(error)
         case LogDirLockedError():

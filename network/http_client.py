@@ -144,6 +144,8 @@ class _Exchange:
             data = response.read(max_bytes + 1)
             if len(data) > max_bytes:
                 raise OSError(f"the answer has more than {max_bytes} bytes")
+            if response.length:  # `read` with a limit does not notice a missing rest
+                raise OSError("the response is truncated")
             return Answer(response.status, data), response.getheader("Location")
         except http.client.HTTPException as error:
             # Its text may hold the address, or what somebody else responded.

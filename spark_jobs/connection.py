@@ -10,8 +10,10 @@ import socket
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.security import ClientSecurity
+from odradek.network.config_providers import PROVIDERS, resolve
 from odradek.spark_jobs.option_table import OptionError
 from odradek.timer.clock import SystemClock
 
@@ -22,37 +24,46 @@ if TYPE_CHECKING:
 BOOTSTRAP = "kafka.bootstrap.servers"
 CLIENT_ID = "odradek-spark"
 _PREFIX = "kafka."
-_OF_CONNECTIONS = (BOOTSTRAP, "kafka.client.id", "kafka.security.protocol", "kafka.sasl.", "kafka.ssl.")
+SECURITY_KEYS = ("security.protocol", "sasl.", "ssl.", PROVIDERS)
+_OF_CONNECTIONS = (BOOTSTRAP, "kafka.client.id", *(_PREFIX + key for key in SECURITY_KEYS))
 
 
 def client_security_of(given: Mapping[str, str]) -> ClientSecurity:
     """How connections are secured, of lower-cased options. Raises OptionError, without secrets."""
     properties = {name.removeprefix(_PREFIX): value for name, value in given.items() if name.startswith(_PREFIX)}
-    try:
-        return ClientSecurity.of(properties, SystemClock())
-    except ValueError as error:
-        raise _told(error) from None
+    # Placeholders stay in it: each executor resolves them itself, and no resolved secret travels.
+    security = ClientSecurity(tuple(each for each in properties.items() if each[0].startswith(SECURITY_KEYS)))
+    socket_wrapper(security, SystemClock())
+    return security
 
 
 def socket_wrapper(security: ClientSecurity, clock: Clock) -> SocketWrapper | None:
     """What is done to each connected socket, where the connection is made; None for plain text. Raises OptionError,
     which names the machine, for a file that is not there."""
     try:
-        return security.wrapper(clock)
+        return ClientSecurity(tuple(resolve(dict(security.properties), parse_properties).items())).wrapper(clock)
     except ValueError as error:
         raise _told(error) from None
 
 
 def _told(error: ValueError) -> OptionError:
     text = f"option kafka.{error}"
-    if ".location: " in text:
+    if ".location: " in text or "cannot be resolved" in text:
         text += f" (on {socket.gethostname()}: driver and executors each read their own files)"
     return OptionError(text)
 
 
 def required_bootstrap(given: Mapping[str, str]) -> str:
     """The bootstrap servers of lower-cased options. Raises OptionError."""
-    servers = given.get(BOOTSTRAP, "").strip()
+    properties = {
+        name.removeprefix(_PREFIX): value
+        for name, value in given.items()
+        if name == BOOTSTRAP or name.startswith(_PREFIX + PROVIDERS)
+    }
+    try:
+        servers = resolve(properties, parse_properties).get("bootstrap.servers", "").strip()
+    except ValueError as error:
+        raise _told(error) from None
     if not servers:
         raise OptionError(f"option {BOOTSTRAP} is missing: give host:port[,host:port...]")
     return servers

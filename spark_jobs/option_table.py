@@ -80,8 +80,7 @@ _SOURCE = [
         "one of three",
         "one of three",
         _D,
-        "Java's classes are translated for the characters that names of topics have; `\\X`, `\\R`, `\\G` and flags in "
-        "the middle are refused by name: this is Python",
+        "Java's syntax; `\\G`, `\\N`, `\\R`, `\\X` and the flags `d`, `u` and `U` are refused",
     ),
     Option("assign", "RS", "one of three", "one of three", _H),
     Option(
@@ -148,6 +147,15 @@ _SOURCE = [
     *[Option(f"kafka.{name}", "RSW", default, default, _H, why) for name, default, why in _TLS],
     Option("kafka.sasl.login.connect.timeout.ms", "RSW", "none", "10000", _D, "no login waits for ever"),
     Option("kafka.sasl.login.read.timeout.ms", "RSW", "none", "10000", _D, "no login waits for ever"),
+    Option(
+        "kafka.config.providers",
+        "RSW",
+        "none",
+        "none",
+        _D,
+        "with its `.NAME.class` and `.NAME.param.*` options: Kafka's file, directory and environment providers, for "
+        "the bootstrap servers and the security options; an unresolved placeholder is an error",
+    ),
     Option("kafka.ssl.protocol", "RSW", "TLSv1.3", "no use", _N, "kafka.ssl.enabled.protocols says which versions"),
 ]
 
@@ -257,7 +265,7 @@ def check_names(given: Iterable[str], where: str) -> None:
         option.name.lower(): option for option in TABLE if option.taken is Taken.REFUSED and where in option.where
     }
     wrong = []
-    for name in sorted(set(given)):
+    for name in sorted(each for each in set(given) if not each.startswith("kafka.config.providers.")):
         prefix = ".".join([*name.split(".")[:2], "*"])
         option = refused.get(name) or (refused.get(prefix) if name not in taken else None)
         if option is not None:

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.api.api_versions import answer
 from odradek.broker.config.keys import ConfigError
-from odradek.broker.config.listener_values import ListenerValues
-from odradek.broker.security.sasl.jwks import KeySet
+from odradek.broker.config.listener_values import Levels, ListenerValues
+from odradek.broker.security.sasl.jaas_sources import JaasSources
+from odradek.broker.security.sasl.jwks import KeySet, fetch
 from odradek.broker.security.sasl.listeners import SaslListeners
 from odradek.broker.security.sasl.signed_tokens import SignedTokens, TokenRules
+from odradek.network.oauth.keys import shown
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.api_versions import ApiVersionsResponse
+from odradek.network.sasl import oauthbearer
 from odradek.network.sasl.scram import FindToken
+from odradek.network.tls.client import CurrentContext
+from odradek.network.tls.https import https_context
 
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
@@ -37,21 +43,23 @@ def make_sasl(context: BrokerContext, scheduler: Scheduler, credentials: ScramCr
         return made.error_code == 0, made
 
     def signed_tokens(listener: str, values: ListenerValues, keep_fresh: bool) -> SignedTokens:
-        url = values[_URL]
+        value = partial(values.of_mechanism, oauthbearer.NAME)
+        url = value(_URL)
         if not url:
             raise ConfigError(f"{_URL}: the listener {listener} has none, so no signed token could be checked")
         rules = TokenRules(
-            values["sasl.oauthbearer.expected.audience"],
-            values["sasl.oauthbearer.expected.issuer"],
-            values["sasl.oauthbearer.clock.skew.seconds"],
-            values["sasl.oauthbearer.sub.claim.name"],
-            values["sasl.oauthbearer.scope.claim.name"],
+            value("sasl.oauthbearer.expected.audience"),
+            value("sasl.oauthbearer.expected.issuer"),
+            value("sasl.oauthbearer.clock.skew.seconds"),
+            value("sasl.oauthbearer.sub.claim.name"),
+            value("sasl.oauthbearer.scope.claim.name"),
         )
-        keys = KeySet(url, context.clock, values["sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"])
+        load = partial(fetch, tls=_jwks_context(url, values.levels, listener))
+        keys = KeySet(url, context.clock, value("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"), load)
         tokens = SignedTokens(keys, rules, context.clock)
         keys.load()
         if keep_fresh:
-            keys.start(scheduler, values["sasl.oauthbearer.jwks.endpoint.refresh.ms"])
+            keys.start(scheduler, value("sasl.oauthbearer.jwks.endpoint.refresh.ms"))
         return tokens
 
     def find_token(mechanism: str) -> FindToken:
@@ -59,3 +67,14 @@ def make_sasl(context: BrokerContext, scheduler: Scheduler, credentials: ScramCr
         return lambda token_id: None if tokens is None else tokens.login(mechanism, token_id)
 
     return SaslListeners(config, context.clock, credentials, find_token, answer_versions, signed_tokens)
+
+
+def _jwks_context(url: str, config: Levels, listener: str) -> CurrentContext | None:
+    """From the `ssl.*` options of the listener's login module."""
+    if url.startswith("file:"):
+        return None
+    options = JaasSources(config).options(listener, oauthbearer.NAME)
+    try:
+        return https_context(options, shown(url))
+    except ValueError as error:
+        raise ConfigError(f"the {oauthbearer.NAME} login module of the listener {listener}: {error}") from None

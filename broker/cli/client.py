@@ -17,8 +17,11 @@ from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import SocketWrapper
 from odradek.network.client.connection_pool import UnsupportedVersion
+from odradek.network.client.librdkafka_keys import with_java_keys
 from odradek.network.client.security import client_security
+from odradek.network.config_providers import resolve
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
+from odradek.network.text_files import read_text
 from odradek.timer.clock import SystemClock
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -147,8 +150,8 @@ def command_security() -> SocketWrapper | None:
     if file is None:
         return None
     try:
-        properties = parse_properties(file.read_text(encoding="utf-8"))
-        return client_security({"client.id": CLIENT_ID, **properties}, SystemClock())
+        properties = resolve(parse_properties(read_text(file)), parse_properties)
+        return client_security({"client.id": CLIENT_ID, **with_java_keys(properties)}, SystemClock())
     except (OSError, ValueError) as error:
         where = "--command-config" if file is own else "command-config"
         raise CommandError(f"{where} {file}: {error}", exit_code=2) from None

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from odradek.broker.errors import CommandError
 from odradek.log.files.properties_text import parse_properties
+from odradek.network.text_files import read_text
 
 # A value in brackets may hold commas; the brackets are not part of it.
 _ITEM = re.compile(r"\s*([^=,\s]+)\s*=\s*(?:\[(?P<listed>[^\]]*)\]|(?P<plain>[^,]*))(?:,|$)")
@@ -36,6 +37,6 @@ def add_config(text: str) -> dict[str, str]:
 def properties(path: Path) -> dict[str, str]:
     """The pairs of a properties file. Raises CommandError."""
     try:
-        return parse_properties(path.read_text(encoding="utf-8"))
+        return parse_properties(read_text(path))
     except (OSError, ValueError) as error:
         raise CommandError(f"{path}: {error}", exit_code=2) from None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import sys
 from collections.abc import Iterator
 from typing import BinaryIO
@@ -19,6 +20,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from odradek.network.text_files import marked_encoding
 from odradek.timer.clock import SystemClock
 
 MAX_BATCH_BYTES = 512 * 1024
@@ -32,7 +34,7 @@ Line = tuple[bytes | None, bytes | None]
 @click.command("produce")
 @click.argument("topic")
 @bootstrap_option
-@click.option("--key-separator", help="Each line is KEY, this separator, VALUE.")
+@click.option("--key-separator", help="Each line is KEY, this separator, VALUE. Empty lines are skipped.")
 @click.option("--null-marker", help="A key or value that is exactly this text is sent as null.")
 @click.option("--partition", type=click.IntRange(0), help="Send everything there.")
 @click.option("--compression", default="none", type=click.Choice(CODECS), show_default=True)
@@ -73,7 +75,11 @@ def lines(source: BinaryIO, separator: bytes | None, null_marker: bytes | None) 
         number += 1
         if len(line) > MAX_LINE_BYTES:
             raise CommandError(f"line {number} is longer than {MAX_LINE_BYTES} bytes")
+        if number == 1:
+            line = _without_mark(line)
         line = line.removesuffix(b"\n").removesuffix(b"\r")
+        if separator is not None and not line:
+            continue
         key: bytes | None = None
         value: bytes | None = line
         if separator is not None:
@@ -81,6 +87,22 @@ def lines(source: BinaryIO, separator: bytes | None, null_marker: bytes | None) 
             if not found:
                 raise CommandError(f"line {number} has no key separator {separator.decode()!r}")
         yield (None if key == null_marker else key), (None if value == null_marker else value)
+
+
+def _without_mark(line: bytes) -> bytes:
+    """The first line without a UTF-8 byte order mark. Binary input that begins like a mark is left alone."""
+    mark, encoding = marked_encoding(line)
+    if encoding is None:
+        return line
+    try:
+        text = codecs.getincrementaldecoder(encoding)().decode(line[len(mark) :])
+    except UnicodeDecodeError:
+        return line
+    if encoding == "UTF-8":
+        return line[len(mark) :]
+    if b"\0" in line and "".join(text.split()).isprintable():
+        raise CommandError(f"the input is {encoding} text; convert it to UTF-8, for example with iconv", exit_code=2)
+    return line
 
 
 def partitions_of(client: ClusterClient, topic: str) -> int:

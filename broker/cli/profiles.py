@@ -26,6 +26,7 @@ import click
 
 from odradek.broker.cli.output import FORMS
 from odradek.broker.errors import CommandError
+from odradek.network.text_files import TextError, read_text
 
 SERVERS = "ODRADEK_BOOTSTRAP_SERVERS"
 # What it was called before; the plural is the one to use.
@@ -136,8 +137,8 @@ def checked(path: Path, name: str, profile: Mapping[str, object]) -> Found:
 def read(path: Path) -> dict[str, object]:
     """The content of a profile file. Raises CommandError."""
     try:
-        return tomllib.loads(path.read_text(encoding="utf-8"))
+        return tomllib.loads(read_text(path))
     except OSError as error:
         raise CommandError(f"profile file {path}: {error.strerror}; {FILE} names another", exit_code=2) from None
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+    except (tomllib.TOMLDecodeError, TextError) as error:
         raise CommandError(f"profile file {path} is not TOML: {error}", exit_code=2) from None

@@ -19,6 +19,7 @@ from typing import Any, NoReturn, TypeGuard
 
 from odradek.broker.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.text_files import read_text
 
 VERSION = 1
 ANY_DIRECTORY = "any"
@@ -91,7 +92,7 @@ class _File:
     def __init__(self, path: str | Path) -> None:
         self._path = path
         try:
-            self._value = json.loads(Path(path).read_text(encoding="utf-8"))
+            self._value = json.loads(read_text(path))
         except OSError as error:
             raise CommandError(f"{path}: {error.strerror}", exit_code=2) from None
         except ValueError as error:

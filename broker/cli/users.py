@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TextIO
+from typing import BinaryIO
 
 import click
 
@@ -22,6 +22,7 @@ from odradek.network.protocol.messages.describe_user_scram_credentials import (
     UserName,
 )
 from odradek.network.sasl.scram_credential import BY_CODE, MAX_ITERATIONS, MECHANISMS, MIN_ITERATIONS
+from odradek.network.text_files import MAX_BYTES, TextError, decode, marked_encoding
 
 _mechanism = click.option(
     "--mechanism", type=click.Choice(list(MECHANISMS)), default="SCRAM-SHA-512", show_default=True
@@ -62,15 +63,15 @@ def list_(users: tuple[str, ...], bootstrap_server: str) -> None:
 )
 @click.option(
     "--password-file",
-    type=click.File(encoding="utf-8"),
+    type=click.File("rb"),
     help="Whose first line is the password, - for standard input. Without it you are asked.",
 )
-def set_(user: str, bootstrap_server: str, mechanism: str, iterations: int, password_file: TextIO | None) -> None:
+def set_(user: str, bootstrap_server: str, mechanism: str, iterations: int, password_file: BinaryIO | None) -> None:
     """Give USER a password, a new one if there is one."""
     if password_file is None:
         password = click.prompt("Password", hide_input=True, confirmation_prompt=True, err=True)
     else:
-        password = password_file.readline().rstrip("\r\n")
+        password = _first_line(password_file)
     if not password:
         raise CommandError("the password is empty", exit_code=2)
     change = new_password(user, mechanism, password, iterations)
@@ -87,6 +88,16 @@ def delete(user: str, bootstrap_server: str, mechanism: str) -> None:
     change = ScramCredentialDeletion(name=user, mechanism=MECHANISMS[mechanism].code)
     _alter(bootstrap_server, AlterUserScramCredentialsRequest(deletions=[change]))
     say(f"User {user} may not log in by {mechanism} any more.", user=user, mechanism=mechanism, deleted=True)
+
+
+def _first_line(file: BinaryIO) -> str:
+    data = file.readline(MAX_BYTES)
+    if marked_encoding(data)[0] or b"\0" in data:
+        data += file.read(MAX_BYTES)  # in UTF-16 a line does not end at its newline byte
+    try:
+        return decode(data).partition("\n")[0]
+    except TextError as error:
+        raise CommandError(f"--password-file: {error}", exit_code=2) from None
 
 
 def _alter(bootstrap_server: str, request: Request) -> None:

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from odradek.broker.config.honoured import check_honoured, warnings
+from odradek.broker.config.honoured import check_dynamic, warnings
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.stored_passwords import StoredPasswords
@@ -132,7 +132,7 @@ class DynamicBrokerConfig:
         self._default = self._passwords.readable(zk.config("brokers/<default>"), per_broker=False)
         self._broker = self._passwords.readable(zk.config(f"brokers/{self._config.broker_id}"))
         for name, text in (*self._default.items(), *self._broker.items()):
-            check_honoured(name, text)
+            check_dynamic(name, text)
         self._use()
         self._config.resolve_listeners()
 

@@ -12,6 +12,7 @@ from odradek.broker.config.honoured import (
     OWN_LISTENER_KEYS,
     TLS_LISTENER_KEYS,
     check_honoured,
+    check_no_provider,
     plain_name,
 )
 from odradek.broker.config.keys import ConfigError, UpdateMode, parse_value
@@ -89,6 +90,8 @@ def validate_default(overrides: Mapping[str, str], config: KafkaConfig) -> None:
 
 def _checked(overrides: Mapping[str, str], *, per_broker: bool) -> dict[str, Any]:
     """The values of broker keys among them, if each may be changed while a broker runs."""
+    for name, text in overrides.items():
+        check_no_provider(name, text)
     _refuse(
         "Cannot update these configs dynamically",
         (name for name in overrides if name in BROKER_KEYS and BROKER_KEYS[name].mode is UpdateMode.READ_ONLY),

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.keys import ConfigError, parse_value
+from odradek.network.config_providers import has_placeholder, is_provider_key
 from odradek.network.oauth.keys import LOGIN_KEYS
 from odradek.network.tls.settings import KEYS as TLS_KEYS
 
@@ -141,7 +142,12 @@ NOT_HONOURED: dict[str, Unkept] = {
 }  # fmt: skip
 
 _OWN_CLASS = r"\w+(\.\w+)*:\w+"
+_SERVER_HANDLER = "sasl.server.callback.handler.class"
 _CLASSES = {
+    **dict.fromkeys(
+        ("ssl.keymanager.algorithm", "ssl.trustmanager.algorithm"),
+        (re.compile(r"(?i)PKIX|(New)?SunX509|SunPKIX|X\.?509"), "Java's built-in algorithms, PKIX and SunX509"),
+    ),
     "zookeeper.clientCnxnSocket": (
         re.compile(r"org\.apache\.zookeeper\.ClientCnxnSocket(Netty|NIO)"),
         "org.apache.zookeeper.ClientCnxnSocketNetty, or ClientCnxnSocketNIO without TLS",
@@ -185,22 +191,43 @@ def check_honoured(name: str, text: str) -> None:
     unkept = _unkept(name, text)
     if unkept is not None and unkept.refused:
         raise ConfigError(f"{name} is set, but cannot be honoured: {unkept.instead}")
-    classes, accepted = _CLASSES.get(name, (None, ""))
-    if classes is not None and not classes.fullmatch(text):
+    if plain_name(name) == _SERVER_HANDLER and text.strip() and _lacks_mechanism(name):
+        raise ConfigError(
+            f"{name} is set, but cannot be honoured: without the prefix listener.name.<listener>.<mechanism>. the "
+            "handler would not check any login"
+        )
+    classes, accepted = _CLASSES.get(plain_name(name), (None, ""))
+    if classes is not None and not classes.fullmatch(text.strip()):
         raise ConfigError(f"{name} is set, but cannot be honoured: it takes {accepted}")
+
+
+def check_no_provider(name: str, text: str) -> None:
+    """Raises `ConfigError` for a dynamic config that would let its author read the broker's files or environment."""
+    if is_provider_key(name) or has_placeholder(text):
+        raise ConfigError(f"{name}: config providers and placeholders can only be used in the broker's file")
+
+
+def check_dynamic(name: str, text: str) -> None:
+    """Both checks, for a dynamic config."""
+    check_no_provider(name, text)
+    check_honoured(name, text)
 
 
 def warnings(properties: Mapping[str, str]) -> Iterator[str]:
     """A line for each key that is not honoured, or not known, and is set to more than its default."""
     for name, text in properties.items():
         plain = plain_name(name)
+        if is_provider_key(name):
+            continue
         if plain in OF_THE_AUTHORIZER:
             if not properties.get("authorizer.class.name", "").strip():
                 yield f"{name} has no effect without authorizer.class.name"
         elif plain not in BROKER_KEYS:
             close = get_close_matches(plain, BROKER_KEYS, 1, 0.8)
             yield f"{name} is no key of this broker and has no effect" + (f"; is it {close[0]}?" if close else "")
-        elif name in OF_MECHANISMS:
+        elif name.removesuffix(plain) != name.removesuffix(plain).lower():
+            yield f"{name} has no effect: the listener and the mechanism must be in lower case"
+        elif plain in OF_MECHANISMS and _lacks_mechanism(name):
             yield f"{name} has no effect without the prefix listener.name.<listener>.<mechanism>."
         elif plain != name and plain not in _OF_LISTENERS:
             yield f"{name} has no effect: no listener has a value of its own for {plain}"
@@ -208,6 +235,10 @@ def warnings(properties: Mapping[str, str]) -> Iterator[str]:
             unkept = _unkept(name, text)
             if unkept is not None and not unkept.refused:
                 yield f"{name} is not honoured: {unkept.instead}"
+
+
+def _lacks_mechanism(name: str) -> bool:
+    return re.fullmatch(r"listener\.name\.[^.]+\.[^.]+\.", name.removesuffix(plain_name(name))) is None
 
 
 def _unkept(name: str, text: str) -> Unkept | None:

@@ -9,11 +9,13 @@ from typing import Any
 
 from odradek.broker.config.broker_keys import BROKER_KEYS, SYNONYMS
 from odradek.broker.config.cross_checks import check_values, synonym_ms
-from odradek.broker.config.honoured import OWN_LISTENER_KEYS, check_honoured, plain_name
-from odradek.broker.config.keys import ConfigError, UpdateMode, parse_value
+from odradek.broker.config.honoured import OWN_LISTENER_KEYS, check_dynamic, check_honoured, plain_name
+from odradek.broker.config.keys import ConfigError, UpdateMode, invalid, parse_value
 from odradek.broker.config.listeners import Endpoint, parse_endpoints, parse_protocol_map
 from odradek.broker.config.versions import MetadataVersion
 from odradek.log.files.properties_text import parse_properties
+from odradek.network.config_providers import resolve
+from odradek.network.text_files import TextError, read_text
 
 
 class KafkaConfig:
@@ -23,9 +25,11 @@ class KafkaConfig:
     laid over them by `use_dynamic`; the typed values are replaced as one dictionary, so readers need no lock.
     """
 
-    def __init__(self, properties: Mapping[str, str]) -> None:
-        """Parse and check. Raises `ConfigError` with the key and the reason."""
-        self.originals: dict[str, str] = _with_both_ids(properties)
+    def __init__(self, properties: Mapping[str, str], *, are_resolved: bool = False) -> None:
+        """Resolve placeholders, parse and check. Raises `ConfigError` with the key and the reason."""
+        self.unresolved: dict[str, str] = _with_both_ids(properties)
+        """As `originals`, with placeholders in place of what providers supplied: for messages."""
+        self.originals: dict[str, str] = dict(self.unresolved) if are_resolved else _resolved(self.unresolved)
         for name, text in self.originals.items():
             key = BROKER_KEYS.get(name)
             if key is not None and key.mode is UpdateMode.DYNAMIC_ONLY:
@@ -108,7 +112,7 @@ class KafkaConfig:
         """
         for level in (default, broker):
             for name, text in level.items():
-                check_honoured(name, text)
+                check_dynamic(name, text)
         values = self.merged(broker, default)
         changed = {name: (self._values[name], value) for name, value in values.items() if self._values[name] != value}
         named = {
@@ -156,7 +160,7 @@ class KafkaConfig:
 
     def with_listeners(self, named: Mapping[str, str]) -> KafkaConfig:
         """The file's configuration with other keys of listeners. Raises `ConfigError` for listeners that cannot be."""
-        new = KafkaConfig({**self.originals, **named})
+        new = KafkaConfig({**self.originals, **named}, are_resolved=True)
         new.set_broker_id(self.broker_id)
         return new
 
@@ -218,10 +222,26 @@ class KafkaConfig:
 def read_properties(path: str | Path | None, overrides: Mapping[str, str] | None = None) -> dict[str, str]:
     """Of a file, as texts; `overrides` win. Raises `ConfigError`."""
     try:
-        properties = parse_properties(Path(path).read_text(encoding="utf-8")) if path else {}
-    except UnicodeDecodeError as error:
-        raise ConfigError(f"{path} is not text in UTF-8: {error}") from None
+        properties = parse_properties(read_text(path)) if path else {}
+    except TextError as error:
+        raise ConfigError(f"{path}: {error}") from None
     return {**properties, **(overrides or {})}
+
+
+def _resolved(properties: Mapping[str, str]) -> dict[str, str]:
+    """Checks each value that a provider supplied, because the usual error would print it."""
+    try:
+        resolved = resolve(properties, parse_properties)
+    except ValueError as error:
+        raise ConfigError(str(error)) from None
+    for name, text in properties.items():
+        key = BROKER_KEYS.get(plain_name(name))
+        if key is not None and resolved[name] != text:
+            try:
+                parse_value(key, resolved[name])
+            except ConfigError:
+                raise invalid(name, text, f"The resolved value is not a valid {key.type.name} for this key") from None
+    return resolved
 
 
 def _parse_all(properties: Mapping[str, str]) -> dict[str, Any]:

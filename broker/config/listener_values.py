@@ -42,6 +42,11 @@ class ListenerValues:
     def __getitem__(self, key: str) -> Any:
         return self.of_mechanism(None, key)
 
+    @property
+    def levels(self) -> Levels:
+        """The configuration that the values come from."""
+        return self._config
+
     def is_own(self, key: str) -> bool:
         """Whether the listener has a value of its own."""
         config, name = self._config, self._prefix + key

@@ -14,6 +14,7 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigKey, UpdateMode, shown, to_text
 from odradek.broker.config.topic_config import topic_defaults
 from odradek.broker.config.topic_keys import TOPIC_KEYS
+from odradek.network.config_providers import has_placeholder
 
 
 class Source(IntEnum):
@@ -121,17 +122,23 @@ class ConfigView:
             (Source.STATIC, config.originals),
         ]
 
+    def _is_sensitive(self, name: str) -> bool:
+        """A password, or a URL from a config provider, which may hold a token."""
+        is_provided = has_placeholder(self._config.unresolved.get(name, ""))
+        return BROKER_KEYS[name].sensitive or (is_provided and name.endswith(".url"))
+
     def _is_dynamic(self, name: str) -> bool:
         return name in self._config.dynamic_broker or name in self._config.dynamic_default
 
     def _broker_entry(self, key: ConfigKey, value: Any) -> ConfigEntry:
         synonyms = list(self._synonyms(key.name))
         source = synonyms[0].source if synonyms else Source.DEFAULT
-        text = None if value is None or key.sensitive else to_text(value, key.type)
+        sensitive = self._is_sensitive(key.name)
+        text = None if value is None or sensitive else to_text(value, key.type)
         if key.mode is UpdateMode.DYNAMIC_ONLY:
             text = synonyms[0].value  # Kafka does not know its type here
         told = documentation.BROKER[key.name]
-        return ConfigEntry(key.name, text, source, key.sensitive, _is_read_only(key), int(key.type), synonyms, told)
+        return ConfigEntry(key.name, text, source, sensitive, _is_read_only(key), int(key.type), synonyms, told)
 
     def default_broker_entries(self, stored: Mapping[str, str]) -> list[ConfigEntry]:
         """The cluster-wide dynamic defaults only."""
@@ -160,7 +167,7 @@ class ConfigView:
                     continue
                 started = started or member == name
                 if started:
-                    yield Synonym(member, None if BROKER_KEYS[member].sensitive else value, source)
+                    yield Synonym(member, None if self._is_sensitive(member) else value, source)
 
 
 def _is_read_only(key: ConfigKey) -> bool:

@@ -9,13 +9,12 @@ from pathlib import Path
 from odradek.broker.dev.private_files import write_private
 from odradek.log.files.properties_text import format_properties
 from odradek.network.sasl.clients import LOGIN_MODULES
+from odradek.network.sasl.jaas import format_module
 
 
 def login_module(mechanism: str, **options: str) -> str:
     """A value of `sasl.jaas.config`."""
-    texts = {name: value.replace("\\", r"\\").replace('"', r"\"") for name, value in options.items()}
-    given = "".join(f' {name}="{text}"' for name, text in texts.items())
-    return f"{LOGIN_MODULES[mechanism]} required{given};"
+    return format_module(LOGIN_MODULES[mechanism], options)
 
 
 @dataclass(frozen=True)

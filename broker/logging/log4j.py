@@ -13,6 +13,7 @@ from typing import Final
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.loggers import KAFKA_LOGGERS, LEVELS, OFF, ROOT, set_level
 from odradek.log.files.properties_text import parse_properties
+from odradek.network.text_files import read_text
 
 FILE_NAME: Final = "log4j.properties"
 _ENVIRONMENT: Final = "KAFKA_LOG4J_OPTS"
@@ -41,7 +42,7 @@ def find(config_file: Path | None, key: str | None, environment: Mapping[str, st
 def read(path: Path) -> dict[str, str]:
     """Levels by logger's name, the root's under `root`. Raises `ConfigError` for a level that is none."""
     found: dict[str, str] = {}
-    for key, value in parse_properties(path.read_text(encoding="utf-8")).items():
+    for key, value in parse_properties(read_text(path)).items():
         if key in _ROOTS:
             name = ROOT
         else:

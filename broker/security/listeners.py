@@ -106,7 +106,7 @@ class ListenerSecurity:
         """Raises `ConfigError`."""
         if endpoint.security_protocol not in TLS_PROTOCOLS:
             return PlaintextTransport
-        if java_property(os.environ, _REVOCATION) == "true":
+        if (java_property(os.environ, _REVOCATION) or "").lower() == "true":
             raise ConfigError(f"KAFKA_OPTS has -D{_REVOCATION}=true, which is not served: take it away")
         made = ListenerTls(self._config, endpoint.listener_name, endpoint.security_protocol)
         self.tls[endpoint.listener_name] = made

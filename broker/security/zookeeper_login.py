@@ -13,10 +13,13 @@ from typing import Any
 
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.security.sasl.jaas_sources import java_property
+from odradek.network.sasl.clients import LOGIN_MODULES
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.java_options import JaasFile
 
 _MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"
+_MODULES = (_MODULE, LOGIN_MODULES["PLAIN"], LOGIN_MODULES["SCRAM-SHA-256"])
+"""ZooKeeper's client uses DIGEST-MD5 with any module that supplies a user name and a password."""
 _KEY = "zookeeper.set.acl"
 
 
@@ -25,7 +28,7 @@ def zookeeper_login(*, needed: bool, environment: Mapping[str, str] | None = Non
     (`zookeeper.set.acl`), for without one the ACLs would be for nobody."""
     environment = os.environ if environment is None else environment
     options = None
-    if java_property(environment, "zookeeper.sasl.client") != "false":
+    if (java_property(environment, "zookeeper.sasl.client") or "true").lower() != "false":
         options = _options(environment)
     if options is None:
         if needed:
@@ -52,6 +55,6 @@ def _options(environment: Mapping[str, str]) -> Mapping[str, str] | None:
         return None
     where, modules = found
     for module in modules:
-        if module.name == _MODULE:
+        if module.name in _MODULES:
             return module.options
     raise ConfigError(f"{where} has no login module {_MODULE}; no other login to ZooKeeper is served")

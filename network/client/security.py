@@ -27,6 +27,7 @@ _JAAS = "sasl.jaas.config"
 CLIENT_KEYS = ("security.protocol", "sasl.mechanism", _JAAS, SERVICE_NAME, CLIENT_HANDLER, *OAUTH_KEYS, *TLS_KEYS)
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _DEFAULT_MECHANISM = "GSSAPI"
+_JAVA_CLASSES = ("security.providers", "ssl.engine.factory.class", "sasl.login.class")
 _CONTEXT = "KafkaClient"
 
 
@@ -58,7 +59,11 @@ def _made(security: ClientSecurity, clock: Clock) -> SocketWrapper | None:
 def client_security(properties: Mapping[str, str], clock: Clock) -> SocketWrapper | None:
     """What is done to each connected socket; None for plain text. Raises ValueError, without secrets, for properties
     that make no sense, and for a protocol or mechanism that is not served."""
-    protocol = properties.get("security.protocol", "PLAINTEXT").strip().upper()
+    properties = {name: value.strip() for name, value in properties.items()}
+    for name in _JAVA_CLASSES:
+        if properties.get(name):
+            raise ValueError(f"{name}: Java classes cannot be loaded")
+    protocol = properties.get("security.protocol", "PLAINTEXT").upper()
     if protocol not in PROTOCOLS:
         raise ValueError(f"security.protocol: {protocol} is not served, only {', '.join(PROTOCOLS)}")
     wrappers: list[SocketWrapper] = []
@@ -87,7 +92,7 @@ def chain(wrappers: list[SocketWrapper]) -> SocketWrapper | None:
 
 
 def _login(properties: Mapping[str, str], clock: Clock) -> SocketWrapper:
-    mechanism = properties.get("sasl.mechanism", _DEFAULT_MECHANISM).strip()
+    mechanism = properties.get("sasl.mechanism", _DEFAULT_MECHANISM)
     text = properties.get(_JAAS)
     where = _JAAS
     try:

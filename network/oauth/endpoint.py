@@ -6,7 +6,6 @@ first try, as in Kafka. Of what the endpoint answers nothing is told but the sta
 
 from __future__ import annotations
 
-import base64
 import ssl
 import threading
 from collections.abc import Callable
@@ -14,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 from urllib.parse import quote_plus
 
-from odradek.network.http_client import Answer, Timeouts, post
+from odradek.network.http_client import Answer, Timeouts, basic_credentials, post
 from odradek.network.json_text import parse_json
 from odradek.network.oauth.access_token import NoTokenNow, TokenError
 from odradek.network.oauth.keys import shown
@@ -42,8 +41,7 @@ class ClientCredentials:
     @property
     def authorization(self) -> str:
         pair = (self.client_id, self.secret)
-        text = ":".join(map(quote_plus, pair) if self.urlencoded else pair)
-        return f"Basic {base64.b64encode(text.encode()).decode('ascii')}"
+        return basic_credentials(*(map(quote_plus, pair) if self.urlencoded else pair))
 
     @property
     def body(self) -> bytes:
@@ -106,6 +104,8 @@ class TokenEndpoint:
             why = f"{self._name} answers {answer.status}{_reason(answer)}"
             final = answer.status in _FINAL or (answer.status < 500 and answer.status not in _PASSING)
             raise TokenError(why) if final else NoTokenNow(why)
+        if _is_truncated(answer):
+            raise NoTokenNow(f"{self._name} sent a truncated response")
         found = _object(answer).get("access_token")
         if not isinstance(found, str) or not found.strip():
             raise TokenError(f"{self._name} gives no access_token")
@@ -115,6 +115,12 @@ class TokenEndpoint:
         condition = threading.Condition()
         with condition:
             self._clock.wait(condition, duration_ms)
+
+
+def _is_truncated(answer: Answer) -> bool:
+    """A response without Content-Length ends with its connection, so only its content shows that it was cut off."""
+    body = answer.body.strip()
+    return not body or (body.startswith(b"{") and not body.endswith(b"}"))
 
 
 def _object(answer: Answer) -> dict[str, object]:

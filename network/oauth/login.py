@@ -28,7 +28,8 @@ from odradek.network.plugins import load_class
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.oauthbearer import check_extensions
 from odradek.network.small_file import read_small
-from odradek.network.tls.client import CurrentContext
+from odradek.network.text_files import TextError, decode
+from odradek.network.tls.https import https_context
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
@@ -94,8 +95,7 @@ def _server(url: str, values: Values, options: Mapping[str, str], clock: Clock) 
     credentials = ClientCredentials(options["clientId"], options["clientSecret"], options.get("scope"), urlencoded)
     context: Callable[[], ssl.SSLContext] | None = None
     if url.startswith("https:"):
-        context = CurrentContext(options.get, shown(url))
-        context()  # a mistake is told now
+        context = https_context(options, shown(url))
     else:
         logger.warning("%s is not encrypted: whoever is on the way reads clientSecret and tokens", shown(url))
     timeouts = Timeouts(
@@ -112,10 +112,10 @@ def _server(url: str, values: Values, options: Mapping[str, str], clock: Clock) 
 def _file(location: str) -> Callable[[], str]:
     def read() -> str:
         try:
-            return read_small(location, MAX_BYTES).decode("ascii").strip()
+            return decode(read_small(location, MAX_BYTES)).strip().encode("ascii").decode()
         except OSError as error:
             raise NoTokenNow(f"{URL}: {location} cannot be read: {error.strerror}") from None
-        except UnicodeDecodeError:
+        except (TextError, UnicodeEncodeError):
             raise TokenError(f"{URL}: {location} holds no token") from None
 
     return read

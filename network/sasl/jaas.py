@@ -16,6 +16,7 @@ FLAGS = frozenset({"required", "requisite", "sufficient", "optional"})
 _SPACE = re.compile(r"(?:[\x00-\x20]+|/\*.*?(?:\*/|$)|//[^\r\n]*|/[^\r\n]*)+", re.DOTALL)
 _WORD = re.compile(r"[A-Za-z_$\u00a0-\U0010ffff][A-Za-z0-9_$.\-\u00a0-\U0010ffff]*")
 _ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
+_TO_ESCAPE = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n", "\r": r"\r"})
 _OCTAL = re.compile(r"[0-3][0-7]{0,2}|[0-7]{1,2}")
 
 
@@ -57,6 +58,12 @@ def parse_single(text: str) -> LoginModule:
     if len(modules) != 1:
         raise JaasError(f"JAAS config property contains {len(modules)} login modules, should be 1 module")
     return modules[0]
+
+
+def format_module(name: str, options: Mapping[str, str]) -> str:
+    """A value of `sasl.jaas.config` whose options are read back unchanged, and never as placeholders."""
+    texts = {key: text.translate(_TO_ESCAPE).replace("${", r"$\{") for key, text in options.items()}
+    return f"{name} required" + "".join(f' {key}="{text}"' for key, text in texts.items()) + ";"
 
 
 def parse_file(text: str) -> dict[str, list[LoginModule]]:

@@ -1,25 +1,77 @@
-"""What `KAFKA_OPTS` says to Java, and the JAAS file that it names."""
+"""Java system properties in `KAFKA_OPTS` and similar variables, and the JAAS file that they name."""
 
 from __future__ import annotations
 
+import getpass
+import os
+import re
 import shlex
-from collections.abc import Mapping
-from pathlib import Path
+from collections.abc import Callable, Mapping
+from urllib.parse import unquote, urlsplit
 
 from odradek.network.sasl.jaas import JaasError, LoginModule, parse_file
+from odradek.network.text_files import TextError, read_text
 
 _FILE = "java.security.auth.login.config"
+_VARIABLES = (
+    "_JAVA_OPTIONS",
+    "EXTRA_ARGS",
+    "KAFKA_OPTS",
+    "KAFKA_JMX_OPTS",
+    "KAFKA_JVM_PERFORMANCE_OPTS",
+    "KAFKA_HEAP_OPTS",
+    "JDK_JAVA_OPTIONS",
+    "JAVA_TOOL_OPTIONS",
+)
+"""Those that reach the JVM through Kafka's scripts, highest precedence first."""
+_BUILT_IN: dict[str, Callable[[], str]] = {
+    "/": lambda: os.sep,
+    "file.separator": lambda: os.sep,
+    "java.io.tmpdir": lambda: "/tmp",
+    "user.dir": os.getcwd,
+    "user.home": lambda: os.path.expanduser("~"),
+    "user.name": getpass.getuser,
+}
+_REFERENCE = re.compile(r"\$\{\{.*?(?:\}\}|\Z)|\$\{([^}]*)\}", re.DOTALL)
 
 
 def java_property(environment: Mapping[str, str], name: str) -> str | None:
-    """The value of a `-Dname=value` among `KAFKA_OPTS`. Raises `JaasError` for what no shell could read."""
-    try:
-        words = shlex.split(environment.get("KAFKA_OPTS", ""))
-    except ValueError:
-        raise JaasError("KAFKA_OPTS has a quote that is not closed") from None
+    """The value of `-Dname=value`. Raises `JaasError` for what no shell could read."""
     option = f"-D{name}="
-    found = [word.removeprefix(option) for word in words if word.startswith(option)]
-    return found[-1] if found else None
+    for variable in _VARIABLES:
+        text = environment.get(variable, "")
+        if name not in text:
+            continue
+        try:
+            found = [word.removeprefix(option) for word in shlex.split(text) if word.startswith(option)]
+        except ValueError:
+            raise JaasError(f"{variable} has a quote that is not closed") from None
+        if found:
+            return found[-1]
+    return None
+
+
+def _expanded(environment: Mapping[str, str], where: str, text: str) -> str:
+    """With `${name}` replaced by that system property, as Java does in a JAAS file."""
+
+    def value(reference: re.Match[str]) -> str:
+        name = reference[1]
+        if name is None:  # Java leaves `${{...}}` alone
+            return reference[0]
+        found = java_property(environment, name)
+        if found is None and name not in _BUILT_IN:
+            raise JaasError(f"{where} refers to ${{...}}, a system property that KAFKA_OPTS does not set with -D")
+        return _BUILT_IN[name]() if found is None else found
+
+    result = _REFERENCE.sub(value, text)
+    if text and not result:
+        raise JaasError(f"{where} expands to an empty value")
+    return result
+
+
+def _with_properties(environment: Mapping[str, str], context: str, module: LoginModule) -> LoginModule:
+    options = {key: _expanded(environment, f"option {key} of {context}", text) for key, text in module.options.items()}
+    return LoginModule(module.name, module.flag, options)
 
 
 class JaasFile:
@@ -32,8 +84,15 @@ class JaasFile:
         if self.path is None:
             return
         try:
-            self._contexts = parse_file(Path(self.path).read_text(encoding="utf-8"))
-        except (JaasError, OSError, UnicodeDecodeError) as error:
+            # A second `=` tells Java to read no other JAAS file.
+            path = _expanded(environment, f"-D{_FILE}", self.path.removeprefix("="))
+            contexts = parse_file(read_text(unquote(urlsplit(path).path) if path.startswith("file:") else path))
+            self._contexts = {
+                name: [_with_properties(environment, name, module) for module in modules]
+                for name, modules in contexts.items()
+                if modules  # Java treats an empty section as absent
+            }
+        except (JaasError, OSError, TextError) as error:
             raise JaasError(f"the JAAS file {self.path} cannot be read: {error}") from None
 
     def context(self, *names: str) -> tuple[str, list[LoginModule]] | None:

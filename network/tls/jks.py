@@ -62,6 +62,7 @@ class JksStore:
         elif kind == _KEY:
             protected = self._take(self._number(4))
             chain = [self._certificate(version) for _ in range(self._number(4))]
+            self.trusted += chain[:1]  # Java trusts a key's own certificate, but not its issuers
             if self._key is None:
                 self._key, self.chain = protected, chain
         else:

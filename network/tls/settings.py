@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from odradek.network.sasl.java_options import java_property
 from odradek.network.tls.certificates import alternative_names, distinguished_name, subject
 from odradek.network.tls.ciphers import CIPHERS_1_3, openssl_name
 from odradek.network.tls.stores import (
@@ -32,6 +33,7 @@ _VERSIONS: Final = {
     "TLSv1.3": ssl.TLSVersion.TLSv1_3,
 }
 _CLIENT_AUTH: Final = {"none": ssl.CERT_NONE, "requested": ssl.CERT_OPTIONAL, "required": ssl.CERT_REQUIRED}
+_JAVA_TRUST_STORE: Final = "javax.net.ssl.trustStore"
 
 STORE_KEYS: Final = (
     "ssl.keystore.type",
@@ -190,10 +192,20 @@ def _trust_store(values: dict[str, Any]) -> tuple[bytes, ...] | None:
             raise TlsConfigError("Both SSL trust store location and separate trust certificates are specified.")
         return pem_trust_store(text)
     if location is None:
-        return None
+        return _default_trust_store()
     if kind == "PEM" and password is not None:
         raise TlsConfigError("SSL trust store password cannot be specified for PEM format.")
     return read_trust_store(location, kind, password)
+
+
+def _default_trust_store() -> tuple[bytes, ...] | None:
+    """The one that replaces the system's in Java, if a system property names it."""
+    try:
+        location = java_property(os.environ, _JAVA_TRUST_STORE)
+        password = java_property(os.environ, f"{_JAVA_TRUST_STORE}Password")
+        return read_trust_store(location, "JKS", password) if location else None
+    except ValueError as error:
+        raise TlsConfigError(str(error).replace("ssl.truststore.location", f"-D{_JAVA_TRUST_STORE}")) from None
 
 
 def _set_protocols(context: ssl.SSLContext, names: list[str]) -> None:

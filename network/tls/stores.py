@@ -11,6 +11,7 @@ import re
 from dataclasses import dataclass, field
 
 from odradek.network.small_file import read_small
+from odradek.network.text_files import TextError, decode
 from odradek.network.tls.jks import MAGIC, JksError, JksStore
 
 _BLOCK = re.compile(r"-BEGIN\s++([A-Z0-9 ]+?)-+([A-Za-z0-9+/=\s]+)-+END\s+\1-+")
@@ -71,7 +72,7 @@ def read_trust_store(location: str, kind: str, password: str | None) -> tuple[by
     if kind == "PEM":
         return pem_trust_store(_text("ssl.truststore.location", data))
     try:
-        trusted = JksStore(data, password).trusted if data[:4] == MAGIC else _pkcs12(data, password)[2]
+        trusted = JksStore(data, password).trusted if data[:4] == MAGIC else _pkcs12_trusted(data, password)
     except ValueError as error:
         raise TlsConfigError(f"ssl.truststore.location: {location} cannot be read: {error}") from None
     if not trusted:
@@ -96,8 +97,8 @@ def _read(key: str, location: str) -> bytes:
 
 def _text(key: str, data: bytes) -> str:
     try:
-        return data.decode("utf-8")
-    except UnicodeDecodeError:
+        return decode(data)
+    except TextError:
         raise TlsConfigError(f"{key}: no text in PEM") from None
 
 
@@ -116,7 +117,7 @@ def _pem(label: str, der: bytes) -> bytes:
 
 
 def _pkcs12(data: bytes, password: str | None) -> tuple[bytes | None, list[bytes], list[bytes]]:
-    """Key in PKCS 8, its chain, and the certificates that belong to no key."""
+    """Key in PKCS 8, its chain, and all other certificates."""
     try:
         from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, pkcs12
     except ImportError:
@@ -127,5 +128,23 @@ def _pkcs12(data: bytes, password: str | None) -> tuple[bytes | None, list[bytes
         own = [] if store.cert is None else [store.cert.certificate.public_bytes(Encoding.DER)]
         return None, [], own + others
     key = store.key.private_bytes(Encoding.DER, PrivateFormat.PKCS8, NoEncryption())
-    chain = [] if store.cert is None else [store.cert.certificate.public_bytes(Encoding.DER)]
-    return key, chain + others, others
+    chain = [] if store.cert is None else [store.cert.certificate]
+    by_subject = {each.certificate.subject: each.certificate for each in store.additional_certs}
+    while chain and chain[-1].issuer != chain[-1].subject and chain[-1].issuer in by_subject:
+        chain.append(by_subject.pop(chain[-1].issuer))
+    return key, [each.public_bytes(Encoding.DER) for each in chain], others
+
+
+def _pkcs12_trusted(data: bytes, password: str | None) -> list[bytes]:
+    key, chain, others = _pkcs12(data, password)
+    from odradek.network.tls.pkcs12 import trusted_by_java  # needs cryptography
+
+    trusted = trusted_by_java(data, password)
+    if key is None:
+        return trusted or others  # OpenSSL marks no certificate as trusted, and Java cannot use such a store at all
+    if trusted is None and others:
+        raise ValueError(
+            "it holds a key and uses legacy encryption, so its trusted certificates cannot be told from the key's "
+            "issuers; convert it with `keytool -importkeystore` of Java 17 or newer, or use a separate trust store"
+        )
+    return list(dict.fromkeys(chain[:1] + (trusted or [])))

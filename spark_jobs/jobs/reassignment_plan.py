@@ -12,6 +12,7 @@ from odradek.network.client.cluster_balance import Broker, Placement, Plan, Plan
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
+from odradek.network.text_files import read_text
 from odradek.spark_jobs.connection import open_cluster
 from odradek.spark_jobs.jobs.html import bars, heading, page, paragraph, table
 from odradek.spark_jobs.jobs.session import Launch, cluster_options, say, spark_options
@@ -115,7 +116,7 @@ def main(
 ) -> None:
     """Plan moves that even out the brokers. No Spark is started, so --master and --conf change nothing; of the options
     of the format only those of login and TLS do. The plan is JSON with --json and without."""
-    loads: dict[str, float] = json.loads(Path(traffic).read_text()) if traffic else {}
+    loads = _read_traffic(traffic) if traffic else {}
     chosen = None if topics is None else {name.strip() for name in topics.split(",")}
     with open_cluster(kafka) as client:
         known, placements = read_cluster(client, loads, chosen)
@@ -141,3 +142,13 @@ def main(
 
 if __name__ == "__main__":
     main()
+
+
+def _read_traffic(path: str) -> dict[str, float]:
+    try:
+        loads = json.loads(read_text(path))
+    except (OSError, ValueError) as error:
+        raise click.UsageError(f"--traffic {path}: {error}") from None
+    if not isinstance(loads, dict) or not all(isinstance(each, int | float) for each in loads.values()):
+        raise click.UsageError(f"--traffic {path}: expected a JSON object with a number for each name")
+    return loads

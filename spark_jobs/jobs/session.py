@@ -13,13 +13,14 @@ from typing import Any, NamedTuple, TypeVar, cast
 import click
 
 from odradek.log.files.properties_text import parse_properties
-from odradek.spark_jobs.connection import BOOTSTRAP
+from odradek.network.client.librdkafka_keys import with_java_keys
+from odradek.network.text_files import read_text
+from odradek.spark_jobs.connection import BOOTSTRAP, SECURITY_KEYS
 from odradek.spark_jobs.jobs import RUNNING_CLUSTER
 from odradek.spark_jobs.package import python_with_folder
 
 PYTHON = "spark.pyspark.python"
 _COMMAND_CONFIG = "odradek.command-config"
-_SECURITY_KEYS = ("security.protocol", "sasl.", "ssl.")
 # Of a JVM that lives for some seconds: the optimizing compiler and a parallel collector take more than they give.
 SHORT_LIVED = {"spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC", "spark.ui.enabled": "false"}
 
@@ -107,10 +108,10 @@ def security_options(file: Path | None) -> dict[str, str]:
     if file is None:
         return {}
     try:
-        found = parse_properties(file.read_text(encoding="utf-8"))
+        found = with_java_keys(parse_properties(read_text(file)))
     except (OSError, ValueError) as error:
         raise click.UsageError(f"--command-config {file}: {error}") from None
-    return {f"kafka.{name}": value for name, value in found.items() if name.startswith(_SECURITY_KEYS)}
+    return {f"kafka.{name}": value for name, value in found.items() if name.startswith(SECURITY_KEYS)}
 
 
 def _remember(context: click.Context, _: click.Parameter, value: Path | None) -> None:

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, Protocol
 
 from odradek.network import http_client
 from odradek.network.json_text import parse_json
+from odradek.network.text_files import read_text
 from odradek.timer.clock import SystemClock
 
 AVRO, PROTOBUF, JSON = "AVRO", "PROTOBUF", "JSON"
@@ -180,14 +181,14 @@ class FolderRegistry:
             files = sorted(Path(path).iterdir())
             if len(files) > MAX_FOLDER_FILES:
                 raise RegistryError(f"{path} has {len(files)} files, more than {MAX_FOLDER_FILES}")
-            protos = tuple((each.name, each.read_text()) for each in files if each.suffix == ".proto")
+            protos = tuple((each.name, read_text(each)) for each in files if each.suffix == ".proto")
             for each in files:
                 if each.name == _SUBJECTS:
-                    subjects = parse_json(each.read_text())
+                    subjects = parse_json(read_text(each))
                 elif each.suffix in _SUFFIXES and each.stem.isdigit():
                     kind = _SUFFIXES[each.suffix]
                     others = tuple(other for other in protos if other[0] != each.name) if kind == PROTOBUF else ()
-                    schemas[int(each.stem)] = Schema(int(each.stem), kind, each.read_text(), others)
+                    schemas[int(each.stem)] = Schema(int(each.stem), kind, read_text(each), others)
         except (OSError, ValueError) as error:
             raise RegistryError(f"{path} is no folder of schemas: {error}") from None
         return cls(schemas, subjects, str(Path(path).resolve()))
@@ -220,7 +221,9 @@ def open_registry(
     if not place.startswith(("http://", "https://")):
         return FolderRegistry.read(place)
     try:
-        pem = None if ca is None else Path(ca).read_text()
+        pem = None if ca is None else read_text(ca)
+    except ValueError as error:
+        raise RegistryError(f"ca {ca}: {error}") from None
     except OSError as error:
         raise RegistryError(f"ca {ca}: {error.strerror}") from None
     return HttpRegistry(place, user, password, pem, timeout_ms, cache_size)

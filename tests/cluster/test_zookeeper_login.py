@@ -14,15 +14,16 @@ from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.ops import SetData
 from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster
+from tests.support.sasl import PLAIN_MODULE
 from tests.support.zookeeper import zookeeper_client
 
 MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"
 LOGIN = "-Djava.security.auth.login.config="
 
 
-def jaas(file: Path, context: str, **options: str) -> Path:
+def jaas(file: Path, context: str, module: str = MODULE, **options: str) -> Path:
     text = " ".join(f'{name}="{value}"' for name, value in options.items())
-    file.write_text(f"{context} {{ {MODULE} required {text}; }};\n")
+    file.write_text(f"{context} {{ {module} required {text}; }};\n")
     return file
 
 
@@ -55,9 +56,11 @@ def log_in_by(cluster: Cluster, file: Path) -> None:
         broker.environment[name] = f"{LOGIN}{file}"
 
 
-def test_both_kinds_share_znodes_that_nobody_else_may_change(secured: str, directory: Path) -> None:
-    file = jaas(directory / "client.conf", "Client", username="odradek", password="between us")
-    cluster = Cluster(["odradek", "kafka"], directory, secured, {"zookeeper.set.acl": "true"})
+@pytest.mark.parametrize("module", [MODULE, PLAIN_MODULE], ids=["digest", "plain"])
+def test_both_kinds_share_znodes_that_nobody_else_may_change(secured: str, tmp_path: Path, module: str) -> None:
+    file = jaas(tmp_path / "client.conf", "Client", module, username="odradek", password="between us")
+    secured = f"{secured}/{tmp_path.name}"
+    cluster = Cluster(["odradek", "kafka"], tmp_path, secured, {"zookeeper.set.acl": "true"})
     log_in_by(cluster, file)
     try:
         cluster.start()

@@ -39,6 +39,9 @@ class TokenServer:
             def do_POST(self) -> None:
                 server.answer(self)
 
+            def do_GET(self) -> None:
+                reply(self, 200, server.jwks())
+
             def log_message(self, format: str, *args: Any) -> None:
                 """Nothing: what a test wants to know is in `asked`."""
 
@@ -50,6 +53,7 @@ class TokenServer:
             )
         scheme = "http" if context is None else "https"
         self.url = f"{scheme}://{HOST}:{self._server.server_address[1]}/token"
+        self.jwks_url = self.url.replace("/token", "/jwks")
         self._thread = threading.Thread(target=self._server.serve_forever, args=(0.05,), daemon=True)
         self._thread.start()
 
@@ -58,9 +62,12 @@ class TokenServer:
         self._server.server_close()
         self._thread.join()
 
-    def write_jwks(self, file: Path) -> Path:
+    def jwks(self) -> dict[str, Any]:
         key = jwt.algorithms.RSAAlgorithm.to_jwk(self._key.public_key(), as_dict=True)
-        file.write_text(json.dumps({"keys": [{**key, "kid": "one", "use": "sig"}]}))
+        return {"keys": [{**key, "kid": "one", "use": "sig"}]}
+
+    def write_jwks(self, file: Path) -> Path:
+        file.write_text(json.dumps(self.jwks()))
         return file
 
     def token(self, subject: str, **claims: Any) -> str:

@@ -25,7 +25,7 @@ def own_text(config: Levels, listener: str, mechanism: str, key: str) -> str | N
     name = f"listener.name.{listener.lower()}.{mechanism.lower()}.{key}"
     for level in (config.dynamic_broker, config.dynamic_default, config.originals):
         if name in level:
-            return level[name]
+            return level[name].strip()
     return None
 
 

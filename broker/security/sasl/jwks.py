@@ -8,6 +8,7 @@ the retry back-off allows; the issuer may have changed its keys.
 from __future__ import annotations
 
 import logging
+import ssl
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import urlsplit
@@ -17,6 +18,7 @@ from odradek.broker.config.keys import ConfigError
 from odradek.network import http_client
 from odradek.network.json_text import parse_json
 from odradek.network.oauth.keys import is_readable, shown
+from odradek.network.text_files import decode
 from odradek.timer.clock import SystemClock
 
 if TYPE_CHECKING:
@@ -50,15 +52,15 @@ class VerificationKey(NamedTuple):
         return f"VerificationKey({self.algorithms})"
 
 
-def fetch(url: str) -> bytes:
+def fetch(url: str, tls: Callable[[], ssl.SSLContext] | None = None) -> bytes:
     """What stands at a `file:`, `http:` or `https:` URL. Raises OSError."""
     if url.startswith("file:"):
         with open(url2pathname(urlsplit(url).path), "rb") as file:
             data = file.read(MAX_BYTES + 1)
         if len(data) > MAX_BYTES:
             raise OSError(f"{shown(url)} has more than {MAX_BYTES} bytes")
-        return data
-    response = http_client.get(url, {}, None, _TIMEOUT_MS, SystemClock(), MAX_BYTES)
+        return decode(data).encode()
+    response = http_client.get(url, {}, tls() if tls else None, _TIMEOUT_MS, SystemClock(), MAX_BYTES)
     if response.status != 200:
         raise OSError(f"HTTP status {response.status}")
     return response.body

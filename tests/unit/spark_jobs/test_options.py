@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from odradek.network.client.security import CLIENT_KEYS
+from odradek.network.config_providers import PROVIDERS
 from odradek.spark_jobs import connection, option_table, options, write_options
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import ByOffset, ByTimestamp, Edge, ReadOptions, duration_ms
@@ -175,7 +176,7 @@ def test_every_option_that_is_taken_is_in_the_table_and_is_read() -> None:
     asked |= {name.lower() for source in sources for name in re.findall(r'given[^"\n]*"([\w.]+)"', source)}
     asked |= {f"{side}{kind}" for side in ("starting", "ending") for kind in ("timestamp", "offsets")}
     asked |= {"startingoffsetsbytimestamp", "endingoffsetsbytimestamp", "subscribe", "subscribepattern", "assign"}
-    asked |= {f"kafka.{name}" for name in CLIENT_KEYS}  # read where connections are secured
+    asked |= {f"kafka.{name}" for name in (*CLIENT_KEYS, PROVIDERS)}  # read where connections are secured
     passive = {option_table.Taken.NEEDLESS, option_table.Taken.REFUSED}
     honoured = {o.name.lower() for o in option_table.TABLE if o.taken not in passive} - {"checkpointlocation"}
     assert honoured - asked == set()

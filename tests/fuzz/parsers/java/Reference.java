@@ -200,9 +200,9 @@ public class Reference {
             if (store.isKeyEntry(alias)) {
                 key = store.getKey(alias, password).getEncoded();
                 for (var each : store.getCertificateChain(alias)) chain.add(each.getEncoded());
-            } else {
-                trusted.add(store.getCertificate(alias).getEncoded());
             }
+            // As for a trust manager: of a key entry, its own certificate.
+            if (store.getCertificate(alias) != null) trusted.add(store.getCertificate(alias).getEncoded());
         }
         return list(key, chain, trusted);
     }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import json
 import ssl
 from collections.abc import Iterator
@@ -213,3 +214,30 @@ def test_mistakes_are_told_before_anything_is_asked(keys: dict[str, str], option
     with pytest.raises(JaasError, match=why) as told:
         kept("http://127.0.0.1:1/", options, **keys)
     assert SECRET not in str(told.value)
+
+
+@pytest.mark.parametrize("head", [b"Content-Length: 900\r\n", b"Transfer-Encoding: chunked\r\n", b""])
+def test_a_truncated_response_is_retried(server, head):
+    def cut_off(handler):
+        body = b'{"access_token": "ey'
+        handler.wfile.write(b"HTTP/1.1 200 OK\r\n" + head + b"\r\n" + b"ff\r\n" * (b"chunked" in head) + body)
+        handler.close_connection = True
+
+    server.scripted = [cut_off]
+    assert kept(server.url).current().text.count(".") == 2
+    assert len(server.asked) == 2
+
+
+def test_the_host_name_of_an_identity_provider_is_always_verified(tmp_path):
+    authority = Authority()
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(authority.issue(hosts=("other.invalid",)).pem_file(tmp_path / "key.pem"))
+    options = {
+        "ssl.truststore.type": "PEM",
+        "ssl.truststore.certificates": authority.pem,
+        "ssl.endpoint.identification.algorithm": "",
+    }
+    with contextlib.closing(TokenServer({"me": SECRET}, context)) as server:
+        with pytest.raises(TokenError, match="is not trusted"):
+            kept(server.url, options).current()
+        assert server.asked == []
