@@ -91,6 +91,7 @@ nav:
       - The embedded ZooKeeper: zookeeper.md
   - Security:
       - security.md
+      - Configuration files and secrets: security/configuration-files.md
       - ACLs: security/acls.md
       - Quotas: security/quotas.md
   - Kafka:

@@ -72,7 +72,7 @@ def test_jaas_files_and_plans(form):
     file = JaasFile({"KAFKA_OPTS": f"'-Djava.security.auth.login.config={INPUTS / form}-jaas.conf'"})
     (module,) = file.need("KafkaClient")[1]
     assert module.options == {"username": "demo", "password": "example-pw"}
-    assert read_reassignment(INPUTS / f"{form}-plan.json")[TopicPartition("orders", 0)][0] == (0, 1, 2)
+    assert read_reassignment(INPUTS / f"{form}-plan.json")[TopicPartition("orders", 0)].replicas == (0, 1, 2)
     assert read_topics(INPUTS / "bom-move.json") == ["typed"]
 
 
