@@ -1,4 +1,4 @@
-"""The one way in which tests wait for a state."""
+"""Waiting for a state in tests, with one generous deadline."""
 
 import contextlib
 import time
