@@ -8,6 +8,9 @@ from typing import Generic, TypeVar
 
 T = TypeVar("T")
 
+NO_VALUE = float("nan")
+"""What a gauge returns, by identity, while it has no value. A scrape leaves the series out."""
+
 _APART = "\0"
 """Between the values of tags, which are kept as one string: half of a tuple of them. No topic's name has it."""
 

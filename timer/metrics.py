@@ -18,6 +18,10 @@ class Meter(Protocol):
     def mark(self, n: int = 1) -> None:
         """Count ``n`` events."""
 
+    @property
+    def rates(self) -> tuple[float, float, float]:
+        """Events per second over the last one, five and fifteen minutes."""
+
 
 class Histogram(Protocol):
     """A distribution of values."""
@@ -64,6 +68,8 @@ class Metrics(Protocol):
 
 class _Nothing:
     """Takes everything and keeps nothing."""
+
+    rates = (0.0, 0.0, 0.0)
 
     def mark(self, n: int = 1) -> None:
         pass

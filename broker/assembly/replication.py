@@ -10,6 +10,7 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.follower.fetcher_manager import FetcherId, FetcherManager
+from odradek.broker.replication.follower.fetcher_metrics import fetcher_meter
 from odradek.broker.replication.follower.leader_endpoint import FetchSettings, RemoteLeader
 from odradek.broker.replication.isr.alter_partition import AlterPartitionManager
 from odradek.broker.replication.isr.zk_isr import ZkIsrManager
@@ -128,9 +129,8 @@ def _make_fetchers(
             config.get_int("replica.socket.receive.buffer.bytes"),
             wrap,
         )
-        tags = {"clientId": name, "brokerHost": node.host, "brokerPort": str(node.port)}
-        received = metrics.meter("kafka.server", "FetcherStats", "BytesPerSec", **tags)
-        requests = metrics.meter("kafka.server", "FetcherStats", "RequestsPerSec", **tags)
+        received = fetcher_meter(metrics, "BytesPerSec", name, node)
+        requests = fetcher_meter(metrics, "RequestsPerSec", name, node)
         return ReplicaFetcher(
             name,
             leader,
@@ -142,6 +142,7 @@ def _make_fetchers(
             received.mark,
             requests.mark,
             workers,
+            metrics,
         )
 
     return FetcherManager(config.get_int("num.replica.fetchers"), make, failed, metrics)

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from odradek.broker.config.versions import MetadataVersion
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState, ReplicaState
 from odradek.broker.replication.follower.fetch_states import FetchStates, Wanted
+from odradek.broker.replication.follower.fetcher_metrics import FetcherLagMetrics
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.truncation_target import truncation_target
 from odradek.broker.replication.partition import Partition
@@ -30,6 +31,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.clock import Clock
+from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.news import News, of_error
 from odradek.timer.worker import Worker, Workers
 
@@ -86,6 +88,7 @@ class ReplicaFetcher:
         on_bytes: Callable[[int], None] = lambda size: None,
         on_request: Callable[[], None] = lambda: None,
         workers: Workers | None = None,
+        metrics: Metrics = NULL_METRICS,
     ) -> None:
         self.name = name
         self._leader = leader
@@ -104,6 +107,7 @@ class ReplicaFetcher:
         self._lock = threading.RLock()
         self._states = FetchStates()
         self._wanted = Wanted(self._states, self._item)
+        self._lags = FetcherLagMetrics(metrics, name, self._states)
         self._moved_high_watermarks: list[TopicPartition] = []
         self._worker = Worker(name, self.step, clock, interrupt=leader.close, backoff_ms=backoff_ms, workers=workers)
 
@@ -115,6 +119,7 @@ class ReplicaFetcher:
     def shutdown(self) -> None:
         """Stop; waits until the round in progress has ended."""
         self._worker.stop(SHUTDOWN_MS)
+        self._lags.remove(list(self._states))
 
     @property
     def is_dead(self) -> bool:
@@ -156,12 +161,14 @@ class ReplicaFetcher:
                     ReplicaState.FETCHING if fetching else ReplicaState.TRUNCATING,
                     -1 if latest is None else latest,
                 )
+                self._lags.add(tp)
         self._worker.wake()
 
     def remove(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, PartitionFetchState]:
         """Give partitions up; their state as it was."""
         with self._lock:
             removed = {tp: self._states.pop(tp) for tp in partitions if tp in self._states}
+            self._lags.remove(removed)
         return removed
 
     def update_topic_ids(self, topic_ids: Mapping[TopicPartition, bytes | None]) -> None:
@@ -412,6 +419,7 @@ class ReplicaFetcher:
     def _mark_failed(self, tp: TopicPartition) -> None:
         logger.warning("%s: is not fetched until the controller sends a newer leader epoch", tp)
         self._states.pop(tp, None)
+        self._lags.remove((tp,))
         self._failed.add(tp)
 
     def _on_fenced(self, tp: TopicPartition, asked_epoch: int) -> None:

@@ -11,6 +11,7 @@ from odradek.broker.cluster.metadata_cache import Node
 from odradek.broker.java_hash import absolute, string_hash
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, ReplicaFetcher
+from odradek.broker.replication.follower.fetcher_metrics import fetcher_meter
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.metrics import Metrics
 
@@ -37,6 +38,7 @@ class FetcherManager:
         self._num_fetchers = num_fetchers
         self._make = make
         self._failed = failed
+        self._metrics = metrics
         self._lock = threading.RLock()
         self._fetchers: dict[FetcherId, tuple[Node, ReplicaFetcher]] = {}
         group, type_ = "kafka.server", "ReplicaFetcherManager"
@@ -44,7 +46,7 @@ class FetcherManager:
         metrics.gauge(group, type_, "MaxLag", lambda: self._largest_lag(), **tags)
         metrics.gauge(group, type_, "FailedPartitionsCount", lambda: float(len(failed)), **tags)
         metrics.gauge(group, type_, "DeadThreadCount", lambda: float(self._dead()), **tags)
-        metrics.gauge(group, type_, "MinFetchRate", lambda: 0.0, **tags)
+        metrics.gauge(group, type_, "MinFetchRate", self._lowest_fetch_rate, **tags)
 
     def add(self, states: Mapping[TopicPartition, InitialFetchState]) -> None:
         """Start fetching; a fetcher whose leader has moved to another address is replaced."""
@@ -125,6 +127,12 @@ class FetcherManager:
     def _largest_lag(self) -> float:
         with self._lock:
             return float(max((fetcher.max_lag for _, fetcher in self._fetchers.values()), default=0))
+
+    def _lowest_fetch_rate(self) -> float:
+        with self._lock:
+            fetchers = list(self._fetchers.values())
+        meters = [fetcher_meter(self._metrics, "RequestsPerSec", fetcher.name, node) for node, fetcher in fetchers]
+        return min((meter.rates[0] for meter in meters), default=0.0)
 
     def _dead(self) -> int:
         with self._lock:
