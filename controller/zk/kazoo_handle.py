@@ -70,6 +70,7 @@ class KazooHandle:
         meters: SessionMeters | None = None,
     ) -> None:
         self._meters = meters or SessionMeters()
+        self._uses_sasl = bool((client_options or {}).get("sasl_options"))
         self._chroot = chroot
         self._handlers = handlers
         self._on_lost = on_lost
@@ -284,6 +285,8 @@ class KazooHandle:
         self.session_id = self._client.client_id[0]
         self._news.connected(self._threads.server)
         self._meters.connects.mark()
+        if self._uses_sasl:
+            self._meters.sasl_authentications.mark()
         self._set_connected(True)
 
     def _on_state(self, state: str) -> None:

@@ -10,6 +10,7 @@ from kazoo.exceptions import ConnectionDropped, NoAuthError
 
 from odradek.broker.dev.processes import free_ports
 from odradek.broker.dev.zookeeper import ZooKeeperServer
+from odradek.broker.metrics import MetricsRegistry
 from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.ops import SetData
 from tests.support import wire
@@ -99,9 +100,11 @@ def test_a_broker_that_cannot_log_in_does_not_start(
 
 def test_a_connection_lost_during_a_repeated_login_does_not_end_the_session(secured, monkeypatch):
     login = {"sasl_options": {"mechanism": "DIGEST-MD5", "username": "odradek", "password": "between us"}}
-    session = KazooSession(f"{secured}/interrupted", secure_acls=True, client_options=login)
+    metrics = MetricsRegistry()
+    session = KazooSession(f"{secured}/interrupted", secure_acls=True, client_options=login, metrics=metrics)
     session.start()
     try:
+        assert metrics.value("kafka.server", "SessionExpireListener", "ZooKeeperSaslAuthenticationsPerSec") == 1
         session_id, connection = session.session_id, session._handle._client._connection
         read_header = connection._read_header
         drops = [ConnectionDropped("during the login"), ConnectionDropped("the first connection")]
