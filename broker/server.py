@@ -17,6 +17,7 @@ from functools import partial
 
 from odradek.broker.admin.configs import ConfigAdmin
 from odradek.broker.assembly.configs import listen_for_configs, listen_for_group_configs
+from odradek.broker.assembly.group_lag import GroupLagSampler
 from odradek.broker.assembly.groups import make_group_coordinator
 from odradek.broker.assembly.handlers import import_handlers
 from odradek.broker.assembly.http import log_dirs_check, metadata_check, start_http, workers_check, zookeeper_check
@@ -44,6 +45,7 @@ from odradek.broker.descriptor_budget import DescriptorBudget
 from odradek.broker.fetching.conversion_queue import ConversionQueue
 from odradek.broker.fetching.fetch_contexts import FetchManager
 from odradek.broker.fetching.fetch_session import FetchSessionCache
+from odradek.broker.http.group_lag import GroupLag
 from odradek.broker.http.health import Health
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.broker.logging.request_log import request_log
@@ -270,12 +272,20 @@ class BrokerServer:
             None if console is None else console.handle,
             None if telemetry is None else telemetry.series.lines,
             self.descriptors.http,
+            self._start_group_lag(),
         )
         if self.http is not None:
             logger.info("metrics and health are served on port %d", self.http.port)
             if console is not None:
                 self._parts.add("console", console.close)
             self._parts.add("HTTP server", self.http.shutdown)
+
+    def _start_group_lag(self) -> GroupLag | None:
+        if self.config["odradek.http.port"] is None or not self.config.get_int("odradek.metrics.group.lag.limit"):
+            return None
+        sampler = GroupLagSampler(self.context, lambda: self.state is BrokerState.RUNNING)
+        self._parts.add("group lag", sampler.shutdown)
+        return sampler.lag
 
     def _state_problem(self) -> str | None:
         return None if self.state is BrokerState.RUNNING else self.state.name.lower()

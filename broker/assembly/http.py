@@ -15,6 +15,7 @@ from odradek.broker.metrics import MetricsRegistry
 from odradek.timer.worker import OnError, Workers
 
 if TYPE_CHECKING:
+    from odradek.broker.http.group_lag import GroupLag
     from odradek.broker.http.server import HttpServer
     from odradek.controller.zk.kazoo_session import KazooSession
     from odradek.log.management.manager import LogManager
@@ -31,6 +32,7 @@ def start_http(
     room: Handler | None = None,
     more: Callable[[], Iterator[str]] | None = None,
     max_connections: int | None = None,
+    group_lag: GroupLag | None = None,
 ) -> HttpServer | None:
     """Serve metrics with `more` lines, health and the console where the configuration says so; None where it
     doesn't. Raises `ConfigError`."""
@@ -44,7 +46,9 @@ def start_http(
     exposition = Exposition(
         metrics,
         partitions=config.get_bool("odradek.metrics.partitions"),
+        as_exporter=config.get_str("odradek.metrics.format") == "jmx-exporter",
         more=more,
+        group_lag=None if group_lag is None else group_lag.lines,
     )
     server = HttpServer(
         host,

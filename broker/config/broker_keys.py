@@ -235,6 +235,8 @@ _KEYS = (
     ConfigKey("odradek.log.format", STRING, "text", LOW, rule=one_of("text", "json"), internal=True),
     ConfigKey("odradek.log.log4j.file", STRING, None, LOW, internal=True),
     ConfigKey("odradek.log.message.downconversion.process", BOOLEAN, "true", LOW, internal=True),
+    ConfigKey("odradek.metrics.format", STRING, "odradek", LOW, rule=one_of("odradek", "jmx-exporter"), internal=True),
+    ConfigKey("odradek.metrics.group.lag.limit", INT, "10000", LOW, rule=at_least(0), internal=True),
     ConfigKey("odradek.metrics.partitions", BOOLEAN, "true", LOW, internal=True),
     ConfigKey("odradek.sasl.login.timeout.ms", INT, "-1", MEDIUM, rule=at_least(-1), internal=True),
     ConfigKey("odradek.stuck.thread.timeout.ms", INT, "60000", LOW, rule=at_least(3000), internal=True),

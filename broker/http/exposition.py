@@ -13,12 +13,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from http import HTTPStatus
-from itertools import islice
+from itertools import chain, islice
 from operator import itemgetter
 from typing import Any
 
+from odradek.broker.gauge_family import NO_VALUE
 from odradek.broker.http.messages import HttpRequest, HttpResponse
 from odradek.broker.http.series import Read, Series, series_of
 from odradek.broker.metrics import Metric, MetricName, MetricsRegistry, Part
@@ -31,7 +32,7 @@ _PLANNED = 50  # metrics, about as long
 _LOOKED_UP = 1000  # of those that were there already
 _UNCHANGED = 20  # slices whose texts are at hand
 _PAUSE_S = 0.001
-_UNREADABLE = float("nan")
+_UNREADABLE = NO_VALUE
 
 
 class _Reads:
@@ -119,14 +120,22 @@ _NOTHING: tuple[Metric | None, list[Series]] = (None, [])
 
 class Exposition:
     """Answers `/metrics`; without `partitions`, what has a label `partition` is left out. `more` gives further lines,
-    of families that the registry does not have."""
+    of families that the registry does not have, and so does `group_lag`, which may have to wait for them."""
 
     def __init__(
-        self, metrics: MetricsRegistry, *, partitions: bool = True, more: Callable[[], Iterator[str]] | None = None
+        self,
+        metrics: MetricsRegistry,
+        *,
+        partitions: bool = True,
+        as_exporter: bool = False,
+        more: Callable[[], Iterator[str]] | None = None,
+        group_lag: Callable[[], Awaitable[Iterator[str]]] | None = None,
     ) -> None:
         self._metrics = metrics
         self._partitions = partitions
+        self._as_exporter = as_exporter
         self._more = more
+        self._group_lag = group_lag
         self._reads: list[_Reads] = []
         self._plan: list[_Slice] = []
         self._plan_of = -1
@@ -152,11 +161,11 @@ class Exposition:
             yield part.text
             if unchanged % _UNCHANGED == 0:
                 await asyncio.sleep(_PAUSE_S)
-        if self._more is not None:
-            lines = self._more()
-            while text := "".join(islice(lines, _SLICE)):
-                yield text.encode()
-                await asyncio.sleep(_PAUSE_S)
+        lag = () if self._group_lag is None else await self._group_lag()
+        lines = chain(lag, () if self._more is None else self._more())
+        while text := "".join(islice(lines, _SLICE)):
+            yield text.encode()
+            await asyncio.sleep(_PAUSE_S)
         from odradek.broker.http.process import process_page
 
         yield process_page()
@@ -170,7 +179,7 @@ class Exposition:
                 continue
             held = self._known.get(key, _NOTHING)
             at_hand = held[0] is metric or (isinstance(metric, Part) and metric.is_like(held[0]))
-            known[key] = held = held if at_hand else (metric, list(series_of(key, metric)))
+            known[key] = held = held if at_hand else (metric, list(series_of(key, metric, self._as_exporter)))
             series.extend(held[1])
             if number % (_LOOKED_UP if at_hand else _PLANNED) == 0:
                 await asyncio.sleep(_PAUSE_S)

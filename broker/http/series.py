@@ -13,6 +13,9 @@
 
 All in lower case, what Prometheus does not allow as `_`; the MBean's other properties are labels. What is a whole
 MBean of attributes in Kafka (`type=socket-server-metrics`) has the attribute's name at the end.
+
+A client's quota is also shown as `kafka_server_quota_name`. Where the exporter's form conflicts with the default one,
+`as_exporter` selects it; docs/dashboards.md lists the differences.
 """
 
 from __future__ import annotations
@@ -21,9 +24,11 @@ import re
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from odradek.broker.http.exporter_labels import Tags, exporter_labels, quota_labels
 from odradek.broker.metrics import Histogram, Meter, Metric, MetricName
 
 QUANTILES = (0.5, 0.75, 0.95, 0.98, 0.99, 0.999)
+_EXPORTER_MEDIAN = "0.50"
 _PER_SECOND = "PerSec"
 _PERCENT = "Percent"
 _OF_ATTRIBUTES = "-metrics"
@@ -43,12 +48,12 @@ class Series(NamedTuple):
     read: Read
 
 
-def series_of(key: MetricName, metric: Metric) -> Iterator[Series]:
+def series_of(key: MetricName, metric: Metric, as_exporter: bool = False) -> Iterator[Series]:
     """All series of one metric."""
     mbean = f"{key.group}:type={key.type},name={key.name}"
-    labels = ",".join(f'{_identifier(tag)}="{quoted(value)}"' for tag, value in key.tags)
+    labels = _labels(exporter_labels(key) if as_exporter else key.tags)
 
-    def one(family: str, kind: str, read: Read, suffix: str = "", more: str = "") -> Series:
+    def one(family: str, kind: str, read: Read, suffix: str = "", more: str = "", labels: str = labels) -> Series:
         inside = ",".join(filter(None, (labels, more)))
         return Series(family, kind, mbean, f"{family}{suffix}{{{inside}}} " if inside else f"{family}{suffix} ", read)
 
@@ -57,10 +62,14 @@ def series_of(key: MetricName, metric: Metric) -> Iterator[Series]:
         yield one(f"{name}_avg", "gauge", lambda: metric.mean)
         yield one(f"{name}_max", "gauge", lambda: metric.maximum if metric.count else 0)
         return
+    if as_exporter and isinstance(metric, Histogram | Meter) and _has_count_rule(key):
+        # The exporter calls the same count `_count` up to 0.20, and `_count_total` from 1.0.
+        yield one(f"{name}_count_total", "counter", lambda: metric.count)
     if isinstance(metric, Histogram):
         quantiles = _Quantiles(metric)
         for place, quantile in enumerate(QUANTILES):
-            yield one(name, "summary", quantiles.reader(place), more=f'quantile="{quantile}"')
+            label = _EXPORTER_MEDIAN if as_exporter and quantile == 0.5 else quantile
+            yield one(name, "summary", quantiles.reader(place), more=f'quantile="{label}"')
         yield one(name, "summary", lambda: metric.count, "_count")
         yield one(name, "summary", lambda: metric.total, "_sum")
         return
@@ -78,11 +87,21 @@ def series_of(key: MetricName, metric: Metric) -> Iterator[Series]:
         yield one(f"{name}_rate", "gauge", lambda: metric.rates[0])
     else:
         yield one(name, "counter" if name.endswith("_total") else "gauge", metric)
+        if (of_quota := quota_labels(key)) is not None:
+            yield one(f"kafka_server_quota_{_identifier(key.name)}", "gauge", metric, labels=_labels(of_quota))
 
 
 def quoted(value: str) -> str:
     """The value of a label as it stands between quotes."""
     return value.translate(_ESCAPES)
+
+
+def _labels(tags: Tags) -> str:
+    return ",".join(f'{_identifier(tag)}="{quoted(value)}"' for tag, value in tags)
+
+
+def _has_count_rule(key: MetricName) -> bool:
+    return _PER_SECOND not in key.name and not key.type.endswith(_OF_ATTRIBUTES)
 
 
 def _family(key: MetricName, name: str) -> str:

@@ -34,6 +34,10 @@ KEYS: dict[str, str] = {
     "one for producers. Each begins with the first such request and ends when there has been none for three minutes; "
     "it has about 25 MB, and what it converts. If it cannot be started, or dies, the broker converts by itself. Only "
     "where the system has files in memory (Linux).",
+    "odradek.metrics.format": "With jmx-exporter, /metrics uses the form of the Prometheus JMX exporter where it "
+    "differs from the default, such as 0.50 for the median's quantile label (docs/dashboards.md).",
+    "odradek.metrics.group.lag.limit": "The maximum number of series of each consumer group metric in /metrics. "
+    "0 turns consumer group lag off.",
     "odradek.metrics.partitions": "Whether /metrics shows the series of single partitions, about ten for each.",
     "odradek.sasl.login.timeout.ms": "Time in which a connection of a listener with SASL must have authenticated; else "
     "it is closed, up to a second later. With -1 only connections.max.idle.ms bounds one that is silent, as in Apache "

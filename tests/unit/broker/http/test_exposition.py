@@ -222,9 +222,9 @@ def test_scrapes_at_the_same_time_show_each_series_with_its_own_value() -> None:
 def test_lines_of_a_family_are_worked_out_once_for_each_object(monkeypatch: pytest.MonkeyPatch) -> None:
     worked_out: list[str] = []
 
-    def noted(key: MetricName, metric: Metric) -> Iterator[Series]:
+    def noted(key: MetricName, metric: Metric, as_exporter: bool) -> Iterator[Series]:
         worked_out.append(dict(key.tags)["topic"])
-        return series_of(key, metric)
+        return series_of(key, metric, as_exporter)
 
     monkeypatch.setattr(exposition_module, "series_of", noted)
     metrics = MetricsRegistry()

@@ -1,0 +1,80 @@
+"""Connects the consumer group lag to a broker: its coordinator, its partitions, the other brokers and a thread."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+
+from odradek.broker.assembly.transactions import MetadataLeaders, PeerConnections
+from odradek.broker.groups.high_watermarks import VERSION, LeaderHighWatermarks
+from odradek.broker.groups.lag import LagMeasurement, LagSample
+from odradek.broker.http.group_lag import GroupLag
+from odradek.broker.replication.partition import Partition
+from odradek.broker.requests.context import BrokerContext
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.connection import ConnectionFailed, RequestTimedOut
+from odradek.network.protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
+from odradek.timer.worker import Worker
+
+CLIENT_ID = "odradek-group-lag"
+REQUEST_TIMEOUT_MS = 2_000
+_PAUSE_MS = 1
+_STOP_MS = 1_000
+
+
+class GroupLagSampler:
+    """Starts its thread at once. `broker` is used only while `is_running` returns true."""
+
+    def __init__(self, broker: BrokerContext, is_running: Callable[[], bool]) -> None:
+        self._broker = broker
+        self._is_running = is_running
+        self._peers = PeerConnections(broker, CLIENT_ID)
+        self._never_notified = threading.Condition()
+        self.lag: GroupLag = GroupLag(self._take, broker.clock, lambda: self._worker.wake())
+        # Not among the broker's workers: a failure to measure must not fail the readiness check.
+        self._worker: Worker = Worker("group-lag", self.lag.step, broker.clock, interrupt=self._peers.close)
+        self._worker.start()
+
+    def shutdown(self) -> None:
+        self._worker.stop(_STOP_MS)
+        self._peers.close()
+
+    def _take(self) -> LagSample | None:
+        if not self._is_running():
+            return None
+        broker = self._broker
+        leader_of = MetadataLeaders(broker).live_leader
+        return LagMeasurement(
+            broker.group_coordinator.owned.all_groups,
+            LeaderHighWatermarks(broker.broker_id, leader_of, self._local, self._ask, self._pause),
+            self._pause,
+            broker.config.get_int("odradek.metrics.group.lag.limit"),
+            partitions=broker.config.get_bool("odradek.metrics.partitions"),
+        ).take()
+
+    def _local(self, partition: TopicPartition) -> int | None:
+        slot = self._broker.replica_manager.partitions.slots.get(partition)
+        log = slot.log if isinstance(slot, Partition) and slot.is_leader else None
+        return None if log is None else log.high_watermark
+
+    def _ask(self, leader: int, request: ListOffsetsRequest) -> ListOffsetsResponse:
+        try:
+            return self._call(leader, request)
+        except RequestTimedOut:
+            raise
+        except ConnectionFailed:
+            # The leader may have closed the connection since the last scrape.
+            return self._call(leader, request)
+
+    def _call(self, leader: int, request: ListOffsetsRequest) -> ListOffsetsResponse:
+        if self._worker.is_stopping:
+            raise ConnectionFailed("the broker is stopping")
+        response = self._peers.get(leader).call(request, VERSION, REQUEST_TIMEOUT_MS)
+        assert isinstance(response, ListOffsetsResponse)
+        return response
+
+    def _pause(self) -> None:
+        """Gives the interpreter to the threads that handle requests."""
+        if not self._worker.is_stopping:
+            with self._never_notified:
+                self._broker.clock.wait(self._never_notified, _PAUSE_MS)
