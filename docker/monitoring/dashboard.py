@@ -127,6 +127,16 @@ ROWS: dict[str, list[Panel]] = {
     "Replication, groups, controller": [
         graph("Largest lag of a follower", "short", ("kafka_server_replicafetchermanager_maxlag", "{{instance}}")),
         graph(
+            "Follower lag by topic",
+            "short",
+            ("sum by (topic) (kafka_server_fetcherlagmetrics_consumerlag)", "{{topic}}"),
+        ),
+        graph(
+            "Consumer group lag",
+            "short",
+            ("max by (consumergroup, topic) (kafka_consumergroup_lag_sum)", "{{consumergroup}}: {{topic}}"),
+        ),
+        graph(
             "ISR changes",
             "cps",
             ("sum(rate(kafka_server_replicamanager_isrshrinks_total[$__rate_interval]))", "shrinks"),

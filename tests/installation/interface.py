@@ -41,12 +41,19 @@ def current():
     # tests/contract/test_metrics.py compares this page with a running broker.
     rows = re.findall(r"^\| `[^|]*` \| (`.*)", (ROOT / "docs" / "metrics.md").read_text(), re.MULTILINE)
     found |= {f"metric {name}" for row in rows for name in re.findall(r"`(\w+)`", row)}
+    found |= {f"metric {name}" for name in dashboard_series()}
     for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")):
         found |= {f"import {each}" for each in documented_imports(page.read_text())}
     for package in PACKAGES[:-1]:
         for file in (ROOT / package).rglob("*.py"):
             found |= {f"logger {name}" for name in re.findall(r'getLogger\("([\w.]+)"\)', file.read_text())}
     return found
+
+
+def dashboard_series():
+    """The series in the tables of docs/dashboards.md; tests/contract/test_dashboards.py scrapes each."""
+    page = (ROOT / "docs" / "dashboards.md").read_text()
+    return set(re.findall(r"^\| `((?:kafka|odradek)_\w+)` \|", page, re.MULTILINE))
 
 
 def documented_imports(text):

@@ -20,7 +20,6 @@ REASONS: tuple[tuple[str, str], ...] = (
     (r"kafka_server_kafka_metrics_count_count", "one registry holds all; see `yammer-metrics-count`"),
     (r"kafka_server_app_info_(commit_?id|starttimems)", "a text, or the same as `start-time-ms`"),
     (r"kafka_server_sessionexpirelistener_sessionstate", "a text; the check `ZooKeeper` of `/health/ready` tells"),
-    (r"kafka_server_sessionexpirelistener_zookeeper(readonlyconnects|saslauthentications)_total", "never happens here"),
     (r"kafka_server_delayedoperationpurgatory_.*", "purgatories of ACLs and of remote logs, which are not there"),
 )
 
@@ -50,9 +49,12 @@ With `odradek.http.port` set a broker serves `/metrics` for Prometheus, and for 
 `odradek.metrics.partitions=false` leaves out every series that has a label `partition`.
 
 Series have the names and labels that the JMX exporter's example rules for Kafka (`kafka-2_0_0.yml`) make of Kafka's
-MBeans; `...Percent` is also there as Strimzi's rules name it (`..._percent`). So dashboards made for Apache Kafka work
-unchanged. Histograms are summaries with the quantiles 0.5, 0.75, 0.95, 0.98, 0.99 and 0.999, and have a `_sum`. Beside
-them stand CPU, memory and descriptors of the process (`process_*`) and its garbage collector (`python_gc_*`).
+MBeans; `...Percent` is also there as Strimzi's rules name it (`..._percent`).
+[Dashboards](dashboards.md) lists the rules and the differences, and has the series for quotas, replica lag and consumer
+group lag.
+
+Histograms are summaries with the quantiles 0.5, 0.75, 0.95, 0.98, 0.99 and 0.999, and have a `_sum`.
+Beside them stand CPU, memory and descriptors of the process (`process_*`) and its garbage collector (`python_gc_*`).
 
 Clients push their own metrics (KIP-714) to a broker with `odradek.client.telemetry.enable`, which shows them too:
 docs/client-telemetry.md. Without that key the APIs are not served, as in Apache Kafka 3.9.1 in ZooKeeper mode.
