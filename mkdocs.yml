@@ -86,6 +86,7 @@ nav:
       - The console: console.md
       - Logging: logging.md
       - Metrics: metrics.md
+      - Dashboards: dashboards.md
       - Metrics of clients: client-telemetry.md
       - Errors and their cures: errors.md
       - The embedded ZooKeeper: zookeeper.md
@@ -106,6 +107,7 @@ nav:
       - Commands: commands.md
       - Requests: apis.md
       - Python: python.md
+      - Moving from testcontainers: testcontainers.md
   - Performance: performance.md
   - Contribute:
       - Contributing: contributing.md

@@ -23,6 +23,7 @@ BY_PATH = {
     "cluster/test_brokers_lost.py": DEFAULT,
     "cluster/test_controller.py": DEFAULT,
     "cluster/test_followers_paused.py": DEFAULT,
+    "cluster/test_kafka_container.py": DEFAULT,
     "cluster/test_readme.py": DEFAULT,
     "console/": SYSTEM,
     "docker/": SYSTEM,
