@@ -50,7 +50,8 @@ class LagSample:
     """Committed offsets that count nowhere."""
 
 
-_Commits = list[tuple[TopicPartition, int]]
+_Commits = dict[TopicPartition, int]
+"""Not a list of pairs: an object for each offset would trigger full garbage collections, which stop every thread."""
 
 
 class LagMeasurement:
@@ -91,7 +92,7 @@ class LagMeasurement:
             for topic, of_topic in sorted(self._commits_of(group).items()):
                 if len(commits) < self._limit:
                     commits[group.group_id, topic] = of_topic
-                    wanted.update(partition for partition, _ in of_topic)
+                    wanted.update(of_topic)
                 else:
                     sample.omitted += len(of_topic)
                 self._tick()
@@ -124,14 +125,14 @@ class LagMeasurement:
         self._tick()
         for partition, commit in committed.items():
             if commit.value.offset >= 0:
-                by_topic.setdefault(partition.topic, []).append((partition, commit.value.offset))
+                by_topic.setdefault(partition.topic, {})[partition] = commit.value.offset
             self._tick()
         return by_topic
 
     def _add_up(self, total: TopicLag, commits: _Commits, ends: Mapping[TopicPartition, int], *, keep: bool) -> int:
         """Returns the number of partitions without a high watermark."""
         unavailable = 0
-        for partition, offset in commits:
+        for partition, offset in commits.items():
             end = ends.get(partition)
             lag = None if end is None else max(0, end - offset)
             total.committed += offset
