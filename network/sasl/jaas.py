@@ -71,7 +71,7 @@ def parse_file(text: str) -> dict[str, list[LoginModule]]:
     tokens = _Tokens(text)
     contexts: dict[str, list[LoginModule]] = {}
     while not tokens.at_end:
-        name = tokens.name("the name of a context")
+        name = tokens.name("expected the name of a context, such as KafkaServer")
         tokens.expect("{", f"the context {name} does not begin with a brace")
         modules = []
         while tokens.peek() != "}":
