@@ -101,7 +101,7 @@ class _Providers:
         file = self._allowed(provider, path) / key
         if "/" in key or not file.is_file():
             raise ValueError("the directory has no such file")
-        return read_text(file)
+        return read_text(file).removesuffix("\n")
 
     def _from_environment(self, provider: str, path: str, key: str) -> str:
         if path:

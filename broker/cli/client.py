@@ -17,7 +17,7 @@ from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import SocketWrapper
 from odradek.network.client.connection_pool import UnsupportedVersion
-from odradek.network.client.librdkafka_keys import with_java_keys
+from odradek.network.client.librdkafka_keys import parse_client_file, with_java_keys
 from odradek.network.client.security import client_security
 from odradek.network.config_providers import resolve
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
@@ -150,7 +150,7 @@ def command_security() -> SocketWrapper | None:
     if file is None:
         return None
     try:
-        properties = resolve(parse_properties(read_text(file)), parse_properties)
+        properties = resolve(parse_client_file(read_text(file), parse_properties), parse_properties)
         return client_security({"client.id": CLIENT_ID, **with_java_keys(properties)}, SystemClock())
     except (OSError, ValueError) as error:
         where = "--command-config" if file is own else "command-config"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from odradek.network.config_providers import ParseProperties
 from odradek.network.oauth.keys import HANDLER
 from odradek.network.sasl.clients import LOGIN_MODULES
 from odradek.network.sasl.jaas import format_module
@@ -28,6 +29,14 @@ _TRANSLATED = frozenset(
 )
 _OIDC_HANDLER = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler"
 _IDENTIFICATION = "ssl.endpoint.identification.algorithm"
+
+
+def parse_client_file(text: str, parse_properties: ParseProperties) -> Mapping[str, str]:
+    """A librdkafka file has plain `key=value` lines: a backslash in it is no escape."""
+    pairs = (line.strip().partition("=") for line in text.split("\n"))
+    plain = {name.strip(): value for name, equals, value in pairs if equals and not name.startswith("#")}
+    is_java = "sasl.jaas.config" in plain or _TRANSLATED.isdisjoint(plain)
+    return parse_properties(text) if is_java else plain
 
 
 def with_java_keys(properties: Mapping[str, str]) -> dict[str, str]:

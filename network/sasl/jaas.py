@@ -92,7 +92,9 @@ def _module(tokens: _Tokens) -> LoginModule:
         raise JaasError("Login module control flag not specified in JAAS config")
     flag = tokens.name("Login module control flag is not available in the JAAS config")
     if flag.lower() not in FLAGS:
-        raise JaasError(f"Invalid login module control flag of {name} in JAAS config")
+        # After a stray quote and semicolon, the name is the rest of a password.
+        which = f" of {name}" if name.endswith("LoginModule") else ""
+        raise JaasError(f"Invalid login module control flag{which} in JAAS config")
     options: dict[str, str] = {}
     while not tokens.at_end and tokens.peek() != ";":
         key = tokens.next().text

@@ -32,23 +32,42 @@ _BUILT_IN: dict[str, Callable[[], str]] = {
     "user.home": lambda: os.path.expanduser("~"),
     "user.name": getpass.getuser,
 }
+_WORD = re.compile(r"""(?P<name>-D[^\s=]+=)?(?P<quote>["'])(?P<text>(?:(?!\s-|(?P=quote)).)*)(?P=quote)(?!\S)|\S+""")
 _REFERENCE = re.compile(r"\$\{\{.*?(?:\}\}|\Z)|\$\{([^}]*)\}", re.DOTALL)
 
 
-def java_property(environment: Mapping[str, str], name: str) -> str | None:
-    """The value of `-Dname=value`. Raises `JaasError` for what no shell could read."""
+def java_property(environment: Mapping[str, str], name: str, *, literal: bool = False) -> str | None:
+    """The value of `-Dname=value`. Raises `JaasError` for what Java could not read.
+
+    Kafka's scripts split their variables at whitespace and know no quoting. Unless `literal` is set, quotes around a
+    whole option or value are removed all the same, so that a path can have spaces.
+    """
     option = f"-D{name}="
     for variable in _VARIABLES:
         text = environment.get(variable, "")
         if name not in text:
             continue
-        try:
-            found = [word.removeprefix(option) for word in shlex.split(text) if word.startswith(option)]
-        except ValueError:
-            raise JaasError(f"{variable} has a quote that is not closed") from None
-        if found:
+        if "JAVA" in variable:
+            words = _jvm_words(variable, text)
+        else:
+            words = text.split() if literal else [_unquoted(each) for each in _WORD.finditer(text)]
+        if found := [word.removeprefix(option) for word in words if word.startswith(option)]:
             return found[-1]
     return None
+
+
+def _unquoted(word: re.Match[str]) -> str:
+    return word[0] if word["quote"] is None else (word["name"] or "") + word["text"]
+
+
+def _jvm_words(variable: str, text: str) -> list[str]:
+    """The JVM's own variables have quotes, but no escapes."""
+    lexer = shlex.shlex(text, posix=True)
+    lexer.whitespace_split, lexer.escape, lexer.commenters = True, "", ""
+    try:
+        return list(lexer)
+    except ValueError:
+        raise JaasError(f"{variable} has a quote that is not closed") from None
 
 
 def _expanded(environment: Mapping[str, str], where: str, text: str) -> str:
@@ -58,7 +77,7 @@ def _expanded(environment: Mapping[str, str], where: str, text: str) -> str:
         name = reference[1]
         if name is None:  # Java leaves `${{...}}` alone
             return reference[0]
-        found = java_property(environment, name)
+        found = java_property(environment, name, literal=True)
         if found is None and name not in _BUILT_IN:
             raise JaasError(f"{where} refers to ${{...}}, a system property that KAFKA_OPTS does not set with -D")
         return _BUILT_IN[name]() if found is None else found

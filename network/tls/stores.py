@@ -7,12 +7,15 @@ writes PKCS12 unless told otherwise. PKCS12 is read by `cryptography` (the extra
 from __future__ import annotations
 
 import base64
+import logging
 import re
 from dataclasses import dataclass, field
 
 from odradek.network.small_file import read_small
 from odradek.network.text_files import TextError, decode
 from odradek.network.tls.jks import MAGIC, JksError, JksStore
+
+logger = logging.getLogger("network.tls.stores")
 
 _BLOCK = re.compile(r"-BEGIN\s++([A-Z0-9 ]+?)-+([A-Za-z0-9+/=\s]+)-+END\s+\1-+")
 _LINE = 64
@@ -59,6 +62,8 @@ def pem_key_store(key_text: str, chain_text: str | None) -> KeyStore:
     """Of texts in PEM; without `chain_text` the certificates stand beside the key. Raises `TlsConfigError`."""
     keys = [(label, der) for label, der in _blocks(key_text) if label.endswith("PRIVATE KEY")]
     chain = [der for label, der in _blocks(chain_text or key_text) if label == "CERTIFICATE"]
+    if not keys and "Proc-Type: 4,ENCRYPTED" in key_text:
+        raise TlsConfigError("ssl.keystore.key: the key is not in PKCS #8; convert it with `openssl pkcs8 -topk8`")
     if len(keys) != 1:
         raise TlsConfigError(f"ssl.keystore.key: {len(keys)} private keys in PEM, there must be one")
     if not chain:
@@ -72,7 +77,7 @@ def read_trust_store(location: str, kind: str, password: str | None) -> tuple[by
     if kind == "PEM":
         return pem_trust_store(_text("ssl.truststore.location", data))
     try:
-        trusted = JksStore(data, password).trusted if data[:4] == MAGIC else _pkcs12_trusted(data, password)
+        trusted = JksStore(data, password).trusted if data[:4] == MAGIC else _pkcs12_trusted(location, data, password)
     except ValueError as error:
         raise TlsConfigError(f"ssl.truststore.location: {location} cannot be read: {error}") from None
     if not trusted:
@@ -135,13 +140,15 @@ def _pkcs12(data: bytes, password: str | None) -> tuple[bytes | None, list[bytes
     return key, [each.public_bytes(Encoding.DER) for each in chain], others
 
 
-def _pkcs12_trusted(data: bytes, password: str | None) -> list[bytes]:
+def _pkcs12_trusted(location: str, data: bytes, password: str | None) -> list[bytes]:
     key, chain, others = _pkcs12(data, password)
     from odradek.network.tls.pkcs12 import trusted_by_java  # needs cryptography
 
     trusted = trusted_by_java(data, password)
     if key is None:
-        return trusted or others  # OpenSSL marks no certificate as trusted, and Java cannot use such a store at all
+        if trusted == [] and others:
+            logger.warning("%s marks no certificate as trusted: all are trusted, but Kafka would trust none", location)
+        return trusted or others
     if trusted is None and others:
         raise ValueError(
             "it holds a key and uses legacy encryption, so its trusted certificates cannot be told from the key's "

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple, TypeVar, cast
 import click
 
 from odradek.log.files.properties_text import parse_properties
-from odradek.network.client.librdkafka_keys import with_java_keys
+from odradek.network.client.librdkafka_keys import parse_client_file, with_java_keys
 from odradek.network.text_files import read_text
 from odradek.spark_jobs.connection import BOOTSTRAP, SECURITY_KEYS
 from odradek.spark_jobs.jobs import RUNNING_CLUSTER
@@ -108,7 +108,7 @@ def security_options(file: Path | None) -> dict[str, str]:
     if file is None:
         return {}
     try:
-        found = with_java_keys(parse_properties(read_text(file)))
+        found = with_java_keys(parse_client_file(read_text(file), parse_properties))
     except (OSError, ValueError) as error:
         raise click.UsageError(f"--command-config {file}: {error}") from None
     return {f"kafka.{name}": value for name, value in found.items() if name.startswith(SECURITY_KEYS)}

@@ -10,7 +10,7 @@ from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.view import ConfigView
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.config_providers import ProviderError, has_placeholder, resolve
-from odradek.network.sasl.jaas import format_module, parse_single
+from odradek.network.sasl.jaas import JaasError, format_module, parse_single
 from odradek.spark_jobs.connection import connection_options
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import ReadOptions
@@ -24,7 +24,7 @@ def secrets(tmp_path):
     for name in ("open", "open-not"):
         (tmp_path / name).mkdir()
         (tmp_path / name / "app.properties").write_text("pw = s3cret\r\nnested=${env:HOME}\r\n", "utf-8-sig")
-        (tmp_path / name / "token").write_text("s3cret")
+        (tmp_path / name / "token").write_text("s3cret\n")
     (tmp_path / "open/bad.properties").write_text("pw=s3cret\\u12")
     return tmp_path
 
@@ -145,3 +145,10 @@ def test_spark_resolves_where_it_connects(monkeypatch):
     assert options.bootstrap_servers == "127.0.0.1:1"
     assert b"s3cret" not in pickle.dumps(options)
     assert connection_options(given) == given
+
+
+def test_a_secret_that_breaks_its_quotes_is_not_shown(secrets):
+    text = resolved('a.LoginModule required password="${env:APP_PW}";', secrets, {"APP_PW": 'x";s3cret y'})
+    with pytest.raises(JaasError) as raised:
+        parse_single(text)
+    assert "s3cret" not in str(raised.value)

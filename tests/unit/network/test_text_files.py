@@ -12,6 +12,7 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network import text_files
+from odradek.network.sasl.jaas import parse_single
 from odradek.network.sasl.java_options import JaasFile
 from odradek.network.text_files import TextError, decode, read_text
 from odradek.spark_jobs.jobs.session import security_options
@@ -96,3 +97,10 @@ def test_lines_to_produce():
 @pytest.mark.parametrize("data", [b"\xff\xfe\x01\x00\x02\x00", b"\xfe\xff\x80\x81", b"\xef\xbb\xbf\xff\x00"])
 def test_binary_input_that_begins_like_a_mark_is_untouched(data):
     assert records(data + b"\n", None) == [(None, data)]
+
+
+def test_a_backslash_in_a_librdkafka_file_is_no_escape(tmp_path):
+    file = tmp_path / "kcat.conf"
+    file.write_text("sasl.mechanisms=PLAIN\nsasl.password=a\\n\\\nsasl.username=ann\n")
+    module = parse_single(security_options(file)["kafka.sasl.jaas.config"])
+    assert module.options == {"username": "ann", "password": "a\\n\\"}

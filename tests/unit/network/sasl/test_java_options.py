@@ -44,3 +44,24 @@ def test_the_file_is_named_as_for_java_and_an_empty_section_is_absent(tmp_path, 
 def test_precedence_of_variables():
     assert java_property({"JAVA_TOOL_OPTIONS": "-Da=1", "KAFKA_OPTS": "-Da=2 -Da=3"}, "a") == "3"
     assert java_property({"EXTRA_ARGS": "-Db=1", "KAFKA_OPTS": "-Da=2"}, "b") == "1"
+
+
+@pytest.mark.parametrize(
+    ("options", "value"),
+    [
+        ("-Dx=it's -Da=true -Dy=it's", "true"),
+        ("-Dx='1 -Da=true -Dy=2'", "true"),
+        (r"-Da=x\y", r"x\y"),
+        ('-Da=x"y"z', 'x"y"z'),
+        ("-Da=it's", "it's"),
+        ("-Da='/my files/a'", "/my files/a"),
+        ('"-Da=/my files/a" -Db=1', "/my files/a"),
+    ],
+)
+def test_a_quote_hides_no_option(options, value):
+    assert java_property({"KAFKA_OPTS": options}, "a") == value
+
+
+def test_quotes_in_a_password_count_unless_the_jvm_reads_them():
+    assert java_property({"KAFKA_OPTS": '-Da="x"'}, "a", literal=True) == '"x"'
+    assert java_property({"JAVA_TOOL_OPTIONS": r'-Da="x \y"'}, "a", literal=True) == r"x \y"

@@ -46,10 +46,11 @@ def test_certificates_beside_a_key_are_not_trusted(tmp_path, encryption):
 
 
 @pytest.mark.parametrize("encryption", [MODERN, LEGACY], ids=["AES", "3DES"])
-def test_a_store_without_a_key_is_trusted_whole(tmp_path, encryption):
+def test_a_store_without_a_key_is_trusted_whole(tmp_path, encryption, caplog):
     assert set(read_trust_store(*store(tmp_path, None, [UNRELATED, AUTHORITY], encryption))) == set(
         der(UNRELATED, AUTHORITY)
     )
+    assert ("Kafka would trust none" in caplog.text) == (encryption is MODERN)
 
 
 def test_a_legacy_store_with_a_key_is_read_only_if_it_is_unambiguous(tmp_path):
