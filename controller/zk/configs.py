@@ -34,18 +34,21 @@ class ConfigZnodes(ControllerZnodes):
         """Names (as in the path) of the entities of a type that have a config znode."""
         return sorted(self.children(paths.config_entity(entity_type), watch=False))
 
-    def set_config(self, entity_path: str, config: Mapping[str, str]) -> None:
+    def set_config(self, entity_path: str, config: Mapping[str, str], *, needs_controller: bool = True) -> None:
         """Replace all overrides of an entity.
 
         Refused with `ControllerMovedError` while there is no ZooKeeper controller: nobody may write configs behind
         the back of a KRaft controller that takes the cluster over. Concurrent writers: the last one wins.
+        Without `needs_controller` only a KRaft controller refuses it, so that a new cluster can be given its users.
         """
         path, data = paths.config_entity(entity_path), encode_config(config)
         while True:
-            response = self._one(Multi((self._controller_guard(), SetData(path, data))))
+            is_guarded = needs_controller or self.controller_with_version() is not None
+            guards = [self._controller_guard()] if is_guarded else []
+            response = self._one(Multi((*guards, SetData(path, data))))
             if response.ok:
                 return
-            if response.results and not response.results[0].ok and response.results[0].code is not Code.NO_NODE:
+            if guards and response.results and response.results[0].code not in (Code.OK, Code.NO_NODE):
                 raise ZkError(response.code, paths.CONTROLLER)
             if response.code is not Code.NO_NODE:
                 raise ZkError(response.code, path)

@@ -49,6 +49,7 @@ _CODES = {code.value: code for code in Code}
 # A waiter looks at the state of the handle this often, in case kazoo dropped its request without an answer.
 _RECHECK_SECONDS = 1.0
 _CLOSE_SECONDS = 5.0
+_STOP_CHECK_MS = 500
 _REQUEST_HEADER_BYTES = 8
 
 
@@ -68,6 +69,7 @@ class KazooHandle:
         tls: TlsContext | None = None,
         client_options: dict[str, Any] | None = None,
         meters: SessionMeters | None = None,
+        socket_path: str | None = None,
     ) -> None:
         self._meters = meters or SessionMeters()
         self._chroot = chroot
@@ -84,7 +86,7 @@ class KazooHandle:
         # Whether the servers know multiRead (3.6 and newer); found out by the first one.
         self.reads_many = True
         self._watches = Watches()
-        self._threads = OneSessionThreads(tls, news)
+        self._threads = OneSessionThreads(tls, news, socket_path)
         self._client = KazooClient(
             hosts=hosts,
             timeout=session_timeout_ms / 1000,
@@ -96,14 +98,20 @@ class KazooHandle:
         FailoverConnection(self._client, session_timeout_ms, self._watches, self._on_event, self._on_connected)
         self._client.add_listener(self._on_state)
 
-    def start(self, timeout_ms: int) -> None:
-        """Connect; raises `ConnectTimeoutError` or `AuthenticationFailedError`."""
+    def start(self, timeout_ms: int, must_stop: Callable[[], bool] = lambda: False) -> None:
+        """Connect; raises `ConnectTimeoutError` or `AuthenticationFailedError`, and `SessionExpiredError` if
+        `must_stop` ends the wait."""
         self._client.start_async()
         with self._state_changed:
-            self._state_changed.wait_for(lambda: self._connected or self.lost, timeout_ms / 1000)
+            for waited_ms in range(0, timeout_ms, _STOP_CHECK_MS):
+                wait_s = min(_STOP_CHECK_MS, timeout_ms - waited_ms) / 1000
+                if self._state_changed.wait_for(lambda: self._connected or self.lost, wait_s) or must_stop():
+                    break
             if self._connected:
                 return
         self.close()
+        if must_stop():
+            raise SessionExpiredError("stopped while connecting to ZooKeeper")
         if self.auth_failed:
             raise AuthenticationFailedError
         cause = self._threads.tls_error

@@ -11,7 +11,7 @@ import contextlib
 import logging
 import threading
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from odradek.controller.zk.handlers import HandlerTable
@@ -73,9 +73,12 @@ class KazooSession:
         clock: Clock | None = None,
         metrics: Metrics | None = None,
         workers: Workers | None = None,
+        socket_path: str | None = None,
+        must_stop: Callable[[], bool] = lambda: False,
     ) -> None:
         """`connect` as in `zookeeper.connect`. `client_options` go to kazoo (SASL); `tls` is asked for the
-        context of each connection, which is in plain text without it.
+        context of each connection, which is in plain text without it. With `socket_path`, connections go to that Unix
+        socket instead of the hosts. `must_stop` ends the wait for the first connection.
 
         `max_in_flight` bounds the requests on the wire; a submitter waits at the bound. Without a `clock` neither
         latencies nor waits are measured.
@@ -88,6 +91,8 @@ class KazooSession:
         self._permits = threading.BoundedSemaphore(max_in_flight)
         self._secure_acls = secure_acls
         self._tls = tls
+        self._socket_path = socket_path
+        self._must_stop = must_stop
         self._client_options = client_options
         self._clock = clock
         self._news = ServerNews(clock or SystemClock())
@@ -310,8 +315,9 @@ class KazooSession:
             tls=self._tls,
             client_options=self._client_options,
             meters=self._meters,
+            socket_path=self._socket_path,
         )
-        handle.start(self._connection_timeout_ms)
+        handle.start(self._connection_timeout_ms, lambda: not self._renewer.is_started and self._must_stop())
         return handle
 
     def _ensure_chroot(self, handle: KazooHandle) -> None:

@@ -12,6 +12,7 @@ import atexit
 import contextlib
 import errno
 import selectors
+import socket
 import ssl
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -29,7 +30,7 @@ TlsContext = Callable[[], ssl.SSLContext]
 class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
     """kazoo's threads, but once the session is `lost` no connection is ever made again."""
 
-    def __init__(self, tls: TlsContext | None, news: ServerNews) -> None:
+    def __init__(self, tls: TlsContext | None, news: ServerNews, socket_path: str | None = None) -> None:
         super().__init__()
         self.lost = False
         self.server = ""
@@ -37,6 +38,7 @@ class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
         self.tls_error = ""
         """Why the last connection could not be secured; empty when it could."""
         self._tls = tls
+        self._socket_path = socket_path
         self._news = news
         self._clock = SystemClock()  # sockets wait in real time
         self._socket: Any = None
@@ -87,7 +89,11 @@ class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
         self.server = f"{host}:{port}"
         try:
             with self.waiting_for_network():
-                made = super().create_connection(*args, **{**kwargs, "timeout": self._capped(kwargs.get("timeout"))})
+                timeout_s = self._capped(kwargs.get("timeout"))
+                if self._socket_path is None:
+                    made = super().create_connection(*args, **{**kwargs, "timeout": timeout_s})
+                else:
+                    made = _connect_unix(self._socket_path, timeout_s)
                 if self._tls is not None:
                     made.settimeout(self._capped(made.gettimeout()))
                     made = self._secure(made, host, self._tls())
@@ -134,6 +140,17 @@ class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
             raise OSError(errno.EPROTO, self.tls_error) from error  # kazoo logs the text that stands beside a number
         self.tls_error = ""
         return secured
+
+
+def _connect_unix(path: str, timeout_s: float | None) -> socket.socket:
+    made = socket.socket(socket.AF_UNIX)
+    try:
+        made.settimeout(timeout_s)
+        made.connect(path)
+    except OSError:
+        made.close()
+        raise
+    return made
 
 
 def _cause(host: str, error: OSError) -> str:

@@ -64,8 +64,12 @@ class Server:
         self._last: tuple[Message, bytes] | None = None
 
     async def start(self, host: str, port: int) -> int:
-        """Listen; returns the port. Raises OSError."""
+        """Listen; returns the port. A `host` that is an absolute path is a Unix socket, port 0. Raises OSError."""
         loop = asyncio.get_running_loop()
+        if host.startswith("/"):
+            self._listener = await loop.create_unix_server(lambda: ClientProtocol(self), host, backlog=1024)
+            self._schedule()
+            return 0
         self._listener = await loop.create_server(lambda: ClientProtocol(self), host, port, backlog=1024)
         self._schedule()
         found: int = self._listener.sockets[0].getsockname()[1]
