@@ -125,9 +125,14 @@ class BrokerServer:
         *,
         make_session: Callable[..., KazooSession] = KazooSession,
         make_socket_server: Callable[..., SocketServer] = SocketServer,
+        prepare_zookeeper: Callable[[ZkClient], None] = lambda _: None,
     ) -> None:
-        """`must_stop` is asked while the start waits for others. The factories take the arguments of their defaults."""
+        """`must_stop` is asked while the start waits for others. The factories take the arguments of their defaults.
+
+        `prepare_zookeeper` is called once connected, before the cluster id or any configuration is read.
+        """
         self.config = config
+        self._prepare_zookeeper = prepare_zookeeper
         self._new_session = make_session
         self._new_socket_server = make_socket_server
         self._must_stop = must_stop
@@ -179,6 +184,7 @@ class BrokerServer:
         self.zk = context.zk = ZkClient(self.session)
         self._parts.add(_ZOOKEEPER, self.zk.close)
         self.zk.create_startup_paths()
+        self._prepare_zookeeper(self.zk)
         context.cluster_id = self.zk.create_or_get_cluster_id(self.chance)
         self._determine_broker_id()
         context.broker_id = config.broker_id
@@ -564,6 +570,10 @@ class BrokerServer:
             logger.critical("exiting without a clean shutdown: a stuck thread keeps the broker from stopping")
             _halt()
         return WATCH_MS
+
+    def halt(self) -> None:
+        """End the process with status 1, without a clean shutdown."""
+        _halt()
 
     def _stop_everything(self) -> None:
         self.state = BrokerState.SHUTTING_DOWN

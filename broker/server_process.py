@@ -9,7 +9,7 @@ from __future__ import annotations
 import gc
 import logging
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from odradek.broker.assembly.logging import start_logging
@@ -48,7 +48,12 @@ def _spare_the_collector() -> None:
     gc.set_threshold(*_GC_THRESHOLDS)
 
 
-def run_server(config_file: Path | None, overrides: Sequence[str] = (), log_level: str | None = None) -> int:
+def run_server(
+    config_file: Path | None,
+    overrides: Sequence[str] = (),
+    log_level: str | None = None,
+    make_server: Callable[..., BrokerServer] | None = None,
+) -> int:
     """Run one broker until SIGTERM or SIGINT; returns the exit status. `log_level` goes before any log4j.properties."""
     properties: dict[str, str] = {}
     try:
@@ -62,15 +67,15 @@ def run_server(config_file: Path | None, overrides: Sequence[str] = (), log_leve
         print(f"odradek server: {error}", file=sys.stderr)
         return WRONG_CONFIGURATION
     try:
-        return _run(config)
+        return _run(config, make_server or BrokerServer)
     finally:
         stop_logging()
 
 
-def _run(config: KafkaConfig) -> int:
+def _run(config: KafkaConfig, make_server: Callable[..., BrokerServer]) -> int:
     keep_freed_memory()
     stop = catch_stop_signals()
-    server = BrokerServer(config, must_stop=stop.has_come)
+    server = make_server(config, must_stop=stop.has_come)
     Worker("watchdog", server.watch, server.clock).start()  # runs until the process exits
     try:
         server.startup()

@@ -20,7 +20,9 @@ from odradek.log.files.names import CLEAN_SHUTDOWN_FILE, LOCK_FILE
 
 logger = logging.getLogger("log.management.log_dir")
 
-SKIPPED_DIRECTORIES = ("remote-log-index-cache",)
+EMBEDDED_ZOOKEEPER = "embedded-zookeeper"
+"""Where a container keeps the data of its own ZooKeeper: the log directory may be the root of its only volume."""
+SKIPPED_DIRECTORIES = ("remote-log-index-cache", EMBEDDED_ZOOKEEPER)
 
 
 class LogDirLockedError(LogError):
