@@ -23,6 +23,8 @@ _SECURITY_KEY = re.compile(
 
 
 def apply_variables(plan: Plan) -> None:
+    if not plan.variable("KAFKA_BROKER_ID"):  # an unset Compose variable; wurstmeister's image generates an id
+        plan.variables.pop("KAFKA_BROKER_ID", None)
     given = [name for name in sorted(plan.variables) if names.is_key(name)]
     if plan.image is not Image.BITNAMI:
         plan.settings |= {names.key_of(name): plan.variables[name] for name in given}

@@ -226,6 +226,10 @@ def test_commands_for_id_and_rack(container):
     )
 
 
+def test_an_empty_broker_id_is_generated(container):
+    assert KafkaConfig(container.plan(**ZOOKEEPER, KAFKA_BROKER_ID="").settings).broker_id == -1
+
+
 def test_a_command_has_a_time_limit(container, monkeypatch):
     monkeypatch.setattr(variables, "COMMAND_TIMEOUT_S", 0.05)
     with pytest.raises(RefusedError, match="RACK_COMMAND did not finish"):
