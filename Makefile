@@ -121,9 +121,11 @@ KEEP_DATA ?= yes
 # As the brokers are seen from this machine: ports of the shell, else of docker/.env.
 BOOTSTRAP = $$(eval "$$(sed -n 's/^\(PORT_[0-9]\)=\(.*\)/: $${\1:=\2}/p' docker/.env)"; echo localhost:$$PORT_0,localhost:$$PORT_1,localhost:$$PORT_2)
 
+# The extras are those of docker/Dockerfile; EXTRAS='[kerberos]' adds to them.
+COMMA := ,
 wheelhouse: $(VENV)/.dev
 	rm -rf docker/wheelhouse && mkdir -p docker/wheelhouse
-	$(BIN)/python -m pip wheel --quiet --disable-pip-version-check --use-pep517 --wheel-dir docker/wheelhouse '.$(EXTRAS)'
+	$(BIN)/python -m pip wheel --quiet --disable-pip-version-check --use-pep517 --wheel-dir docker/wheelhouse '.[security,oauth,zookeeper-sasl$(subst ],,$(subst [,$(COMMA),$(EXTRAS)))]'
 
 cluster-up: wheelhouse
 	$(CLUSTER) up -d --build
@@ -148,7 +150,6 @@ cluster-monitoring: wheelhouse
 	$(CLUSTER) -f docker-compose.monitoring.yml up -d --build
 
 # The same on SASL_SSL with users and ACLs; what clients need is in docker/security.
-cluster-secure: EXTRAS := [security]
 cluster-secure: wheelhouse
 	export SECURITY_DIRECTORY=$(CURDIR)/docker/security; $(CLUSTER) -f docker-compose.secure.yml up -d --build
 	rm -rf docker/security && docker cp $$($(CLUSTER) -f docker-compose.secure.yml ps -q broker-0):/security/host docker/security

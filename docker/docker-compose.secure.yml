@@ -11,7 +11,6 @@ x-image: &image
       BASE_IMAGE: ${BASE_IMAGE}
       PIP_ARGS: ${PIP_ARGS}
       VERSION: ${ODRADEK_VERSION}
-      EXTRAS: "[security]"
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]

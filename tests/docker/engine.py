@@ -179,7 +179,6 @@ def build_java_image(own: Engine, directory: Path, tag: str, jars: Sequence[Path
     for jar in jars:
         shutil.copy(jar, files)
     (files / "start.sh").write_text(script)
-    shutil.copy(ROOT / "docker" / "entrypoint.py", files)
     (context / "Dockerfile").write_text(
         _JAVA_DOCKERFILE.format(base=BASE_TAG, command='["/bin/bash", "/files/start.sh"]')
     )
@@ -202,8 +201,10 @@ exec java -Xmx256m -XX:+UseSerialGC -cp '/files/*' org.apache.zookeeper.server.q
 """
 
 KAFKA_SCRIPT = """\
-exec python3 /files/entrypoint.py java -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '/files/*' \\
-    kafka.Kafka /tmp/odradek/effective.properties
+for name in ${!KAFKA_@}; do
+    echo "$(echo "${name#KAFKA_}" | tr A-Z_ a-z.)=${!name}"
+done > /tmp/server.properties
+exec java -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '/files/*' kafka.Kafka /tmp/server.properties
 """
 
 

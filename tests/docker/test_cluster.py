@@ -14,8 +14,11 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 
 from odradek.broker.dev.polling import wait_until
+from odradek.broker.dev.processes import free_ports
+from tests.docker.engine import BASE_TAG, Engine
 from tests.docker.stack import SERVICES, Load, Stack, busy
 from tests.support.cluster import CLOCK
+from tests.support.polling import eventually
 
 pytestmark = pytest.mark.timeout(2400)
 
@@ -125,3 +128,44 @@ def test_a_secured_cluster(secured: Stack, tmp_path: Path) -> None:
     assert secured.exec("broker-1", "stat", "-c", "%a", "/security/passwords.properties").strip() == "600"
     secured.down()
     assert secured.left_behind() == ""
+
+
+def test_the_image_in_place_of_another(docker: Engine) -> None:
+    """What only a real container shows: mounts, owners, links and process 1. tests/container has the rest."""
+    image, name, port = "odradek-test:alone", "odradek-test-alone", free_ports(1)[0]
+    arguments = (f"--build-arg=BASE_IMAGE={BASE_TAG}", "--build-arg=PIP_ARGS=--no-index")
+    docker.run("docker", "build", "-q", "-f", "docker/Dockerfile", "-t", image, *arguments, ".")
+    volume = f"--volume={name}:/bitnami/kafka"
+
+    def inside(script: str) -> str:
+        return docker.run("docker", "exec", name, "sh", "-c", script).stdout
+
+    def start(*options: str) -> None:
+        docker.run("docker", "run", "-d", "--name", name, "--read-only", "--tmpfs=/tmp", volume, *options)
+        check = ("docker", "exec", name, "python", "/opt/odradek/docker/healthcheck.py")
+        eventually(
+            lambda: docker.run(*check, check=False).returncode == 0, lambda: docker.run("docker", "logs", name).stderr
+        )
+
+    def stop() -> None:
+        docker.run("docker", "stop", "--time", "60", name)
+        assert docker.run("docker", "wait", name).stdout.strip() == "0"
+        docker.run("docker", "rm", "-v", name)
+
+    try:
+        advertised = f"--env=KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:{port}"
+        start(f"--publish=127.0.0.1:{port}:{port}", advertised, image, "/opt/bitnami/scripts/kafka/run.sh")
+        assert produce({"bootstrap.servers": f"127.0.0.1:{port}"}, "orders") is None
+        stop()
+
+        start(image)  # no variables
+        assert "orders-0" in inside("ls /bitnami/kafka/data").split()
+        assert "orders" in inside("nc -z localhost 9092 && kafka-topics.sh --bootstrap-server localhost:9092 --list")
+        stop()
+
+        refused = docker.run("docker", "run", "--rm", "--user=1001", volume, image, check=False)
+        assert refused.returncode == 2
+        assert 'belongs to user 10001. Add `user: "10001"`' in refused.stderr
+    finally:
+        docker.run("docker", "rm", "-f", "-v", name, check=False)
+        docker.run("docker", "volume", "rm", name, check=False)
