@@ -71,6 +71,7 @@ nav:
   - Operate:
       - operations/README.md
       - Production checklist: production.md
+      - The container image: image.md
       - Upgrading: operations/upgrading.md
       - Rolling restart and upgrade: operations/rolling-restart.md
       - Replacing a broker: operations/replacing-a-broker.md
