@@ -87,11 +87,13 @@ nav:
       - The console: console.md
       - Logging: logging.md
       - Metrics: metrics.md
+      - Dashboards: dashboards.md
       - Metrics of clients: client-telemetry.md
       - Errors and their cures: errors.md
       - The embedded ZooKeeper: zookeeper.md
   - Security:
       - security.md
+      - Configuration files and secrets: security/configuration-files.md
       - ACLs: security/acls.md
       - Quotas: security/quotas.md
   - Kafka:
@@ -107,6 +109,7 @@ nav:
       - Commands: commands.md
       - Requests: apis.md
       - Python: python.md
+      - Moving from testcontainers: testcontainers.md
   - Performance: performance.md
   - Contribute:
       - Contributing: contributing.md

@@ -10,19 +10,21 @@ from kazoo.exceptions import ConnectionDropped, NoAuthError
 
 from odradek.broker.dev.processes import free_ports
 from odradek.broker.dev.zookeeper import ZooKeeperServer
+from odradek.broker.metrics import MetricsRegistry
 from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.ops import SetData
 from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster
+from tests.support.sasl import PLAIN_MODULE
 from tests.support.zookeeper import zookeeper_client
 
 MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"
 LOGIN = "-Djava.security.auth.login.config="
 
 
-def jaas(file: Path, context: str, **options: str) -> Path:
+def jaas(file: Path, context: str, module: str = MODULE, **options: str) -> Path:
     text = " ".join(f'{name}="{value}"' for name, value in options.items())
-    file.write_text(f"{context} {{ {MODULE} required {text}; }};\n")
+    file.write_text(f"{context} {{ {module} required {text}; }};\n")
     return file
 
 
@@ -55,9 +57,11 @@ def log_in_by(cluster: Cluster, file: Path) -> None:
         broker.environment[name] = f"{LOGIN}{file}"
 
 
-def test_both_kinds_share_znodes_that_nobody_else_may_change(secured: str, directory: Path) -> None:
-    file = jaas(directory / "client.conf", "Client", username="odradek", password="between us")
-    cluster = Cluster(["odradek", "kafka"], directory, secured, {"zookeeper.set.acl": "true"})
+@pytest.mark.parametrize("module", [MODULE, PLAIN_MODULE], ids=["digest", "plain"])
+def test_both_kinds_share_znodes_that_nobody_else_may_change(secured: str, tmp_path: Path, module: str) -> None:
+    file = jaas(tmp_path / "client.conf", "Client", module, username="odradek", password="between us")
+    secured = f"{secured}/{tmp_path.name}"
+    cluster = Cluster(["odradek", "kafka"], tmp_path, secured, {"zookeeper.set.acl": "true"})
     log_in_by(cluster, file)
     try:
         cluster.start()
@@ -99,9 +103,11 @@ def test_a_broker_that_cannot_log_in_does_not_start(
 
 def test_a_connection_lost_during_a_repeated_login_does_not_end_the_session(secured, monkeypatch):
     login = {"sasl_options": {"mechanism": "DIGEST-MD5", "username": "odradek", "password": "between us"}}
-    session = KazooSession(f"{secured}/interrupted", secure_acls=True, client_options=login)
+    metrics = MetricsRegistry()
+    session = KazooSession(f"{secured}/interrupted", secure_acls=True, client_options=login, metrics=metrics)
     session.start()
     try:
+        assert metrics.value("kafka.server", "SessionExpireListener", "ZooKeeperSaslAuthenticationsPerSec") == 1
         session_id, connection = session.session_id, session._handle._client._connection
         read_header = connection._read_header
         drops = [ConnectionDropped("during the login"), ConnectionDropped("the first connection")]
