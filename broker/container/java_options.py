@@ -10,6 +10,7 @@ from odradek.broker.container.plan import Image, Plan, RefusedError
 
 _OPTIONS = "KAFKA_OPTS"
 _JAAS = "-Djava.security.auth.login.config="
+_ABOVE_OPTIONS = ("EXTRA_ARGS", "_JAVA_OPTIONS")
 _SOURCES = (
     "JAVA_TOOL_OPTIONS",
     "JDK_JAVA_OPTIONS",
@@ -18,7 +19,7 @@ _SOURCES = (
     "KAFKA_JMX_OPTS",
     "KAFKA_LOG4J_OPTS",
     _OPTIONS,
-    "EXTRA_ARGS",
+    *_ABOVE_OPTIONS,
 )
 """Every variable that reaches Kafka's JVM; later ones win."""
 
@@ -38,6 +39,8 @@ def collect(plan: Plan) -> None:
             )
     if properties:
         plan.exports[_OPTIONS] = shlex.join(properties)
+    # Left in place, they would hide a JAAS file that is relocated or generated here.
+    plan.exports |= {name: "" for name in _ABOVE_OPTIONS if plan.variable(name)}
     is_named = any(word.startswith(_JAAS) for word in properties)
     if plan.image is Image.BITNAMI and not is_named and (found := mounted.find_bitnami(plan, "kafka_jaas.conf")):
         use_jaas_file(plan, found)

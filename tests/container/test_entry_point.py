@@ -310,3 +310,23 @@ def test_users_of_a_single_kraft_node_are_created_only_once(container):
     container.start(**variables, KAFKA_CLIENT_PASSWORDS="second")
     assert produce(login(port, "ann", "first", "SCRAM-SHA-512")) is None
     assert produce(login(port, "ann", "second", "SCRAM-SHA-512")) == KafkaError._AUTHENTICATION
+
+
+def test_placeholders_are_left_to_the_broker(container):
+    port, internal = free_ports(2)
+    module = "org.apache.kafka.common.security.plain.PlainLoginModule"
+    container.start(
+        KAFKA_CONFIG_PROVIDERS="env",
+        KAFKA_CONFIG_PROVIDERS_ENV_CLASS="org.apache.kafka.common.config.provider.EnvVarConfigProvider",
+        KAFKA_LISTENERS=f"CLIENT://127.0.0.1:{port},PLAINTEXT://127.0.0.1:{internal}",
+        KAFKA_LISTENER_SECURITY_PROTOCOL_MAP="CLIENT:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT",
+        KAFKA_SASL_ENABLED_MECHANISMS="PLAIN",
+        KAFKA_LISTENER_NAME_CLIENT_PLAIN_SASL_JAAS_CONFIG=f'{module} required user_ann="${{env:SECRET}}";',
+        KAFKA_LOG_DIRS="${env:DATA}",
+        SECRET="ann-secret",
+        DATA=str(container.path("/data")),
+    )
+    assert produce(login(port, "ann", "ann-secret")) is None
+    assert produce(login(port, "ann", "${env:SECRET}")) == KafkaError._AUTHENTICATION
+    assert container.path("/data/embedded-zookeeper").is_dir()
+    assert "ann-secret" not in container.log + container.path("/tmp/odradek/effective.properties").read_text()

@@ -137,6 +137,15 @@ def test_login_and_tls_to_zookeeper(container):
     assert JaasFile(plan.exports).context("KafkaServer") is not None
 
 
+def test_the_zookeeper_login_survives_a_jaas_file_in_extra_args(container):
+    path = container.mount("/etc/kafka/jaas.conf", JAAS)
+    login = {"KAFKA_ZOOKEEPER_PROTOCOL": "SASL", "KAFKA_ZOOKEEPER_USER": "kafka", "KAFKA_ZOOKEEPER_PASSWORD": "p"}
+    plan = container.plan(**BITNAMI, **login, EXTRA_ARGS=f"-Djava.security.auth.login.config={path}")
+    write_files(plan)
+    found = zookeeper_login(needed=True, environment=plan.environment | plan.exports)
+    assert found["sasl_options"]["username"] == "kafka"
+
+
 def test_secret_files_win_only_where_the_original_read_them(container):
     store = container.mount("/etc/kafka/secrets/store", "")
     given = {"KAFKA_SSL_TRUSTSTORE_FILENAME": "store", "KAFKA_SSL_TRUSTSTORE_LOCATION": "/other"}

@@ -272,7 +272,7 @@ def test_jvm_variables_are_noted_and_their_system_properties_kept(container):
         EXTRA_ARGS="-Dzookeeper.client.secure=true",
         KAFKA_CUB_ZK_TIMEOUT="90",
     )
-    assert plan.exports == {"KAFKA_OPTS": "-Da=1 -Dzookeeper.client.secure=true"}
+    assert plan.exports == {"KAFKA_OPTS": "-Da=1 -Dzookeeper.client.secure=true", "EXTRA_ARGS": ""}
     assert [note.split()[:3] for note in plan.notes] == [["KAFKA_HEAP_OPTS", "has", "no"], ["the", "Java", "agent"]]
     assert plan.settings["zookeeper.connection.timeout.ms"] == "90000"
     assert "heap.opts" not in plan.settings
