@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from odradek.broker.container import java_options, listeners, settings
 from odradek.broker.container.bitnami_tls import zookeeper_protocol
 from odradek.broker.container.plan import Image, Plan, RefusedError, has_placeholder, items, read_file
+from odradek.network import config_providers
 from odradek.network.sasl.clients import LOGIN_MODULES
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.java_options import JaasFile
@@ -46,6 +47,9 @@ def secure_listeners(plan: Plan) -> None:
         plan.scram_users = clients | plan.scram_users
         if plan.variable("KAFKA_INTER_BROKER_PASSWORD") and plan.settings[_INTER_BROKER_MECHANISM].startswith("SCRAM"):
             plan.scram_users |= [_inter_broker(plan)]
+    for user, password in plan.scram_users.items():
+        if config_providers.has_placeholder(password):
+            raise RefusedError(f"the SCRAM password of {user} cannot be a placeholder; use a _FILE variable")
 
 
 def _jaas_file(plan: Plan) -> JaasFile:

@@ -1,4 +1,4 @@
-"""JVM options. The broker reads system properties, such as the path of the JAAS file, from `KAFKA_OPTS`."""
+"""JVM options: system properties that name a file of another image are pointed to where that file is mounted."""
 
 from __future__ import annotations
 
@@ -7,49 +7,37 @@ from pathlib import Path
 
 from odradek.broker.container import mounted
 from odradek.broker.container.plan import Image, Plan, RefusedError
+from odradek.network.sasl.jaas import JaasError
+from odradek.network.sasl.java_options import VARIABLES, split_options
 
-_OPTIONS = "KAFKA_OPTS"
-_JAAS = "-Djava.security.auth.login.config="
-_ABOVE_OPTIONS = ("EXTRA_ARGS", "_JAVA_OPTIONS")
-_SOURCES = (
-    "JAVA_TOOL_OPTIONS",
-    "JDK_JAVA_OPTIONS",
-    "KAFKA_HEAP_OPTS",
-    "KAFKA_JVM_PERFORMANCE_OPTS",
-    "KAFKA_JMX_OPTS",
-    "KAFKA_LOG4J_OPTS",
-    _OPTIONS,
-    *_ABOVE_OPTIONS,
-)
-"""Every variable that reaches Kafka's JVM; later ones win."""
+_JAAS = "-Djava.security.auth.login.config"
+_OVERRIDES = VARIABLES[0]
 
 
 def collect(plan: Plan) -> None:
-    """Gathers the system properties of all sources in `KAFKA_OPTS`."""
-    properties = []
-    for name in _SOURCES:
+    properties: dict[str, str] = {}
+    for name in reversed(VARIABLES):
         try:
-            words = shlex.split(plan.variable(name))
-        except ValueError:
-            raise RefusedError(f"{name} has a quote that is not closed") from None
-        properties += [_located(plan, word) for word in words if word.startswith("-D")]
+            words = split_options(name, plan.variable(name))
+        except JaasError as error:
+            raise RefusedError(str(error)) from None
+        properties |= (word.partition("=")[::2] for word in words if word.startswith("-D"))
         if any(word.startswith("-javaagent") for word in words):
             plan.notes.append(
                 f"the Java agent in {name} is not run; set KAFKA_ODRADEK_HTTP_PORT for Prometheus metrics"
             )
-    if properties:
-        plan.exports[_OPTIONS] = shlex.join(properties)
-    # Left in place, they would hide a JAAS file that is relocated or generated here.
-    plan.exports |= {name: "" for name in _ABOVE_OPTIONS if plan.variable(name)}
-    is_named = any(word.startswith(_JAAS) for word in properties)
+    for option, value in properties.items():
+        if (located := mounted.original_of(plan, value)) != value:
+            _override(plan, option, located)
+    is_named = _JAAS in properties
     if plan.image is Image.BITNAMI and not is_named and (found := mounted.find_bitnami(plan, "kafka_jaas.conf")):
         use_jaas_file(plan, found)
 
 
-def _located(plan: Plan, option: str) -> str:
-    name, equals, value = option.partition("=")
-    return name + equals + mounted.original_of(plan, value)
-
-
 def use_jaas_file(plan: Plan, path: Path) -> None:
-    plan.exports[_OPTIONS] = f"{plan.exports.get(_OPTIONS, '')} {shlex.quote(f'{_JAAS}{path}')}".strip()
+    _override(plan, _JAAS, str(path))
+
+
+def _override(plan: Plan, option: str, value: str) -> None:
+    before = plan.exports.get(_OVERRIDES, plan.variable(_OVERRIDES))
+    plan.exports[_OVERRIDES] = f"{before} {shlex.quote(f'{option}={value}')}".strip()

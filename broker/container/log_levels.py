@@ -36,7 +36,7 @@ def collect(plan: Plan) -> None:
 
 def _source(plan: Plan) -> Path | None:
     if named := re.search(r"-Dlog4j\.configuration=(?:file:(?://)?)?(\S+)", plan.variable(_OPTIONS)):
-        plan.exports[_OPTIONS] = ""
+        plan.exports[_OPTIONS] = plan.variable(_OPTIONS).replace(named[0], "")
         path = mounted.original_of(plan, named[1])
         if os.path.isfile(path):
             return Path(path)

@@ -13,10 +13,11 @@ from odradek.network.sasl.jaas import JaasError, LoginModule, parse_file
 from odradek.network.text_files import TextError, read_text
 
 _FILE = "java.security.auth.login.config"
-_VARIABLES = (
+VARIABLES = (
     "_JAVA_OPTIONS",
     "EXTRA_ARGS",
     "KAFKA_OPTS",
+    "KAFKA_LOG4J_OPTS",
     "KAFKA_JMX_OPTS",
     "KAFKA_JVM_PERFORMANCE_OPTS",
     "KAFKA_HEAP_OPTS",
@@ -37,23 +38,25 @@ _REFERENCE = re.compile(r"\$\{\{.*?(?:\}\}|\Z)|\$\{([^}]*)\}", re.DOTALL)
 
 
 def java_property(environment: Mapping[str, str], name: str, *, literal: bool = False) -> str | None:
-    """The value of `-Dname=value`. Raises `JaasError` for what Java could not read.
+    """The value of `-Dname=value`. Raises `JaasError` for what Java could not read."""
+    option = f"-D{name}="
+    for variable in VARIABLES:
+        text = environment.get(variable, "")
+        words = split_options(variable, text, literal=literal) if name in text else []
+        if found := [word.removeprefix(option) for word in words if word.startswith(option)]:
+            return found[-1]
+    return None
+
+
+def split_options(variable: str, text: str, *, literal: bool = False) -> list[str]:
+    """The options in one of `VARIABLES`. Raises `JaasError`.
 
     Kafka's scripts split their variables at whitespace and know no quoting. Unless `literal` is set, quotes around a
     whole option or value are removed all the same, so that a path can have spaces.
     """
-    option = f"-D{name}="
-    for variable in _VARIABLES:
-        text = environment.get(variable, "")
-        if name not in text:
-            continue
-        if "JAVA" in variable:
-            words = _jvm_words(variable, text)
-        else:
-            words = text.split() if literal else [_unquoted(each) for each in _WORD.finditer(text)]
-        if found := [word.removeprefix(option) for word in words if word.startswith(option)]:
-            return found[-1]
-    return None
+    if "JAVA" in variable:
+        return _jvm_words(variable, text)
+    return text.split() if literal else [_unquoted(each) for each in _WORD.finditer(text)]
 
 
 def _unquoted(word: re.Match[str]) -> str:

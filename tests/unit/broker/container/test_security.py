@@ -179,3 +179,8 @@ def test_refusals_name_the_cause_and_no_secret(container, given, cause):
     with pytest.raises(RefusedError, match=cause) as refused:
         container.plan(**given)
     assert "s3cret" not in str(refused.value)
+
+
+def test_a_placeholder_never_becomes_a_scram_password(container):
+    with pytest.raises(RefusedError, match="SCRAM password of ann cannot be a placeholder"):
+        container.plan(**SASL, KAFKA_CLIENT_USERS="ann", KAFKA_CLIENT_PASSWORDS="${env:PASSWORD}")

@@ -12,6 +12,7 @@ from odradek.broker.container.plan import Image, RefusedError, Topic
 from odradek.broker.container.planning import write_files
 from odradek.broker.logging import log4j
 from odradek.log.files.properties_text import parse_properties
+from odradek.network.sasl.java_options import java_property
 from tests.support.paths import ROOT
 
 ZOOKEEPER = {"KAFKA_ZOOKEEPER_CONNECT": "zookeeper:2181"}
@@ -268,11 +269,13 @@ def test_jvm_variables_are_noted_and_their_system_properties_kept(container):
     plan = container.plan(
         **ZOOKEEPER,
         KAFKA_HEAP_OPTS="-Xmx1g",
-        KAFKA_OPTS="-javaagent:/jmx.jar=7071:/jmx.yml -Da=1",
+        KAFKA_OPTS="-javaagent:/jmx.jar=7071:/jmx.yml -Da=it's\\$1",
         EXTRA_ARGS="-Dzookeeper.client.secure=true",
         KAFKA_CUB_ZK_TIMEOUT="90",
     )
-    assert plan.exports == {"KAFKA_OPTS": "-Da=1 -Dzookeeper.client.secure=true", "EXTRA_ARGS": ""}
+    of_broker = plan.environment | plan.exports
+    assert java_property(of_broker, "a", literal=True) == "it's\\$1"
+    assert java_property(of_broker, "zookeeper.client.secure") == "true"
     assert [note.split()[:3] for note in plan.notes] == [["KAFKA_HEAP_OPTS", "has", "no"], ["the", "Java", "agent"]]
     assert plan.settings["zookeeper.connection.timeout.ms"] == "90000"
     assert "heap.opts" not in plan.settings
