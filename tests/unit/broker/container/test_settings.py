@@ -319,7 +319,7 @@ def test_a_dynamic_quorum_of_this_node_alone(container):
         ({"KAFKA_CREATE_TOPICS": "a:1"}, "is not name:partitions:replicas"),
         ({"KAFKA_CREATE_TOPICS": "a b:1:1"}, "KAFKA_CREATE_TOPICS: "),
         ({"KAFKA_LOG4J_LOGGERS": "kafka"}, "takes entries like"),
-        ({"KAFKA_OPTS": '-Dpassword="s3cret'}, "quote that is not closed"),
+        ({"JAVA_TOOL_OPTIONS": '-Dpassword="s3cret'}, "quote that is not closed"),
         ({"ODRADEK_MOUNTED": "/no/such/file"}, "cannot read /no/such/file"),
         ({"KAFKA_CLIENT_PASSWORDS_FILE": "/no/such/file"}, "cannot read /no/such/file"),
         (BITNAMI | {"ALLOW_PLAINTEXT_LISTENER": "no"}, "forbids"),
