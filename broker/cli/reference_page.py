@@ -72,6 +72,8 @@ VARIABLES = {
     "ODRADEK_DISK_WARNING": "`--disk-warning` of `cluster health`.",
     "ODRADEK_DISK_CRITICAL": "`--disk-critical` of `cluster health`.",
     "ODRADEK_ZOOKEEPER_LIBS": "The folder of the jars for `odradek zookeeper --java`, in place of pyspark's.",
+    "ODRADEK_MOUNTED": "In the image: the path of a mounted `server.properties`.",
+    "ODRADEK_CONTAINER_ROOT": "Runs the image's entry point outside a container, with this directory in place of `/`.",
     "ODRADEK_CHECK_BOUNDS": "With `1`, the Spark source and sink check every array index in their compiled loops.",
     "XDG_CONFIG_HOME": "Below it the profile file is looked for.",
     "XDG_STATE_HOME": "Below it `odradek dev` notes where it runs, for the other commands.",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping
+from contextlib import suppress
 
 from odradek.broker.admin.users import new_password
 from odradek.broker.container.plan import Plan, Topic
@@ -14,6 +15,7 @@ from odradek.controller.replica_placement import assign_replicas
 from odradek.controller.zk import paths
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.payloads import encode_cluster_id
+from odradek.controller.zk.session import SessionExpiredError
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.sasl.scram_credential import MECHANISMS
 
@@ -48,6 +50,11 @@ def prepare_zookeeper(plan: Plan, zk: ZkClient) -> None:
         for user, error, text in scram_changes.alter(zk, _EarlyWriter(zk), [], credentials):
             if error is not ErrorCode.NONE:
                 raise ApiError(error, f"the SCRAM user {user!r} cannot be created: {text}")
+    elif plan.scram_users:
+        say(
+            "SCRAM users were created at the first start and do not follow KAFKA_CLIENT_USERS or "
+            "KAFKA_CLIENT_PASSWORDS; change or delete them with `odradek users`"
+        )
     if plan.cluster_id is not None and stored_id is None:
         zk.create_recursive(paths.CLUSTER_ID, encode_cluster_id(plan.cluster_id))
     elif plan.cluster_id not in (None, stored_id):
@@ -68,7 +75,8 @@ class TopicCreator:
 
         A topic that waits for other brokers is no problem: their containers may be waiting for this one's health.
         """
-        self._waiting = [topic for topic in self._waiting if not self._is_done(topic)]
+        with suppress(SessionExpiredError):  # the next step has a new session, unless the broker is stopping
+            self._waiting = [topic for topic in self._waiting if not self._is_done(topic)]
         self._created = [name for name in self._created if not self._context.metadata_cache.contains_topic(name)]
         return f"topic {self._created[0]} is being created" if self._created else None
 

@@ -194,6 +194,6 @@ def test_versions() -> None:
 
 def test_a_file_that_is_no_text_is_named(tmp_path: Path) -> None:
     file = tmp_path / "server.properties"
-    file.write_bytes(b"broker.rack=caf\xe9\n")
-    with pytest.raises(ConfigError, match=r"server\.properties is not text in UTF-8"):
+    file.write_bytes(b"broker.rack=caf\0\0\n")
+    with pytest.raises(ConfigError, match=r"server\.properties: the file contains NUL bytes"):
         KafkaConfig.from_file(file)

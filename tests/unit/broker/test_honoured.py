@@ -123,6 +123,8 @@ def other_value(name: str) -> str:
     special = {
         "security.inter.broker.protocol": "SSL",
         "ssl.client.auth": "required",
+        "ssl.keymanager.algorithm": "PKIX",
+        "ssl.trustmanager.algorithm": "SunX509",
         "auto.include.jmx.reporter": "false",
         "log.message.format.version": "2.8",
         "group.share.delivery.count.limit": "7",
