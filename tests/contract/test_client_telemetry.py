@@ -238,14 +238,19 @@ def test_librdkafka_and_the_java_client_push_unasked(world: World) -> None:
 
     assert wait_until(has_pushed, CLOCK, WAIT_MS)
     assert producer.flush(30) == 0
-    done = kafka.run_tool(
-        "org.apache.kafka.tools.ProducerPerformance", "--topic", topic, "--num-records", str(RECORDS),
-        "--record-size", "50", "--throughput", "150", "--producer-props",
-        f"bootstrap.servers={world.cluster.bootstrap}", "client.id=java",
-    )  # fmt: skip
-    assert done.returncode == 0, done.stderr
+    sent = "org_apache_kafka_producer_record_send_total"
+    records = 0
+    # On a busy machine the tool can finish before its first push.
+    while records < 5 * RECORDS and not pushed(world, "java").get(sent):
+        done = kafka.run_tool(
+            "org.apache.kafka.tools.ProducerPerformance", "--topic", topic, "--num-records", str(RECORDS),
+            "--record-size", "50", "--throughput", "150", "--producer-props",
+            f"bootstrap.servers={world.cluster.bootstrap}", "client.id=java",
+        )  # fmt: skip
+        assert done.returncode == 0, done.stderr
+        records += RECORDS
     # Differences that are added up. The push with which the client ends does not come while another is pending.
-    assert 0 < pushed(world, "java")["org_apache_kafka_producer_record_send_total"] <= RECORDS
+    assert 0 < pushed(world, "java")[sent] <= records
 
 
 def test_everybody_may_push_and_not_everybody_may_list(world: World) -> None:

@@ -3,7 +3,8 @@
 import random
 
 import pytest
-from py4j.protocol import Py4JJavaError
+from py4j.protocol import Py4JError
+from pyspark.errors import PySparkException
 
 from odradek.network.java_regex.pattern import PatternError, compile_java, replace
 from tests.contract.test_principal_names import jvm  # noqa: F401
@@ -29,7 +30,7 @@ def test_generated_patterns(jvm):  # noqa: F811
         replacement = rng.choice(["<$0>", "<$0>", "<$1>", "$10\\$", "${n}"])
         try:
             theirs = jvm.java.util.regex.Pattern.compile(pattern).matcher(text).replaceAll(replacement)
-        except Py4JJavaError:
+        except (Py4JError, PySparkException):  # once Spark has run in this process, it wraps Java's exceptions
             theirs = None
         try:
             ours = replace(compile_java(pattern), text, replacement)
