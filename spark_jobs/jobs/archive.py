@@ -7,24 +7,33 @@ crash left undone are done at the next start. The checkpoint lies in the archive
 
 from __future__ import annotations
 
+import functools
 import json
+import re
 from pathlib import Path
 from typing import Any
 
 import click
 
-from odradek.spark_jobs.jobs.delta import LOG, SETTINGS, DeltaArchive
+from odradek.spark_jobs.jobs.archive_origins import correct_path, file_name, misplaced_topics
+from odradek.spark_jobs.jobs.batches import reported_errors, run_batches
+from odradek.spark_jobs.jobs.checkpoint import Checkpoint
+from odradek.spark_jobs.jobs.delta import COLUMNS, LOG, DeltaArchive
 from odradek.spark_jobs.jobs.session import F, Files, Launch, kafka_options, say, spark_options, topic_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics
+from odradek.spark_jobs.tables.jars import with_jars
 
 STATE = "_odradek"
 STAGING = f"{STATE}/staging"
 MANIFESTS = f"{STATE}/manifests"
 DONE = f"{STATE}/done"
 CHECKPOINT = f"{STATE}/checkpoint"
+TABLE_STATE = "_odradek_table"
 PARTITIONS = ("topic", "date", "hour")
 PARQUET, DELTA = "parquet", "delta"
 SMALL_BYTES = 32 * 1024 * 1024
+# A legal topic name, which Spark reads from a directory's name as null.
+_NULL_PARTITION = "__HIVE_DEFAULT_PARTITION__"
 
 
 class Archive:
@@ -32,8 +41,8 @@ class Archive:
 
     def __init__(self, spark: Any, path: str) -> None:
         self._spark = spark
-        self._path = path.rstrip("/")
-        self.files = Files(spark, self._path)
+        self.files = Files(spark, path.rstrip("/"))
+        self._path = self.files.uri
 
     @property
     def checkpoint(self) -> str:
@@ -48,6 +57,23 @@ class Archive:
         self.files.delete(STAGING)
         return len(pending)
 
+    def repair(self) -> int:
+        """Move the files that an earlier release compacted into the wrong directory. Returns their number."""
+        topics = misplaced_topics(self.files, (DONE, MANIFESTS))
+        moves = [[name, correct_path(name, topics)] for name, _ in self._data_files()]
+        moves = [[source, target] for source, target in moves if source != target]
+        # Each rename is complete in itself, but on an object store it is a copy and a deletion.
+        if moves:
+            number = sum(name.startswith("repair-") for name in self.files.children(DONE))
+            manifest = f"{MANIFESTS}/repair-{number:06d}.json"
+            self.files.write(manifest, json.dumps({"move": moves, "delete": []}))
+            self._apply(manifest)
+        return len(moves)
+
+    def is_empty(self) -> bool:
+        """Whether no record has been archived yet."""
+        return not any(name.startswith("topic=") for name in self.files.children(""))
+
     def write_batch(self, frame: Any, batch_id: int) -> int:
         """Add a micro-batch, unless it is there already. Returns the number of files."""
         name = f"batch-{batch_id:012d}"
@@ -60,38 +86,64 @@ class Archive:
 
     def compact(self, small_bytes: int = SMALL_BYTES) -> int:
         """Join the small files of every folder that has several. Returns how many files went."""
+        self.repair()
         folders: dict[str, list[str]] = {}
-        for name, size in self.files.list("", ".parquet"):
-            folder = name.rpartition("/")[0]
-            if size < small_bytes and not name.startswith(STATE):
-                folders.setdefault(folder, []).append(name)
+        for name, size in self._data_files():
+            if size < small_bytes:
+                folders.setdefault(name.rpartition("/")[0], []).append(name)
         gone = 0
-        for _, names in sorted(folders.items()):
+        for folder, names in sorted(folders.items()):
             if len(names) > 1:
-                paths = [f"{self._path}/{name}" for name in names]
-                frame = self._spark.read.option("basePath", self._path).parquet(*paths)
+                # Without the partition columns, so that Spark cannot reinterpret their values.
+                paths = [_literal(f"{self._path}/{name}") for name in names]
+                frame = self._spark.read.option("mergeSchema", "true").parquet(*paths)
                 one = frame.coalesce(1).sortWithinPartitions("partition", "offset")
-                self._commit(f"compact-{names[0].rpartition('/')[2].removesuffix('.parquet')}", one, names)
+                self._commit(f"compact-{names[0].rpartition('/')[2].removesuffix('.parquet')}", one, names, folder)
                 gone += len(names) - 1
         return gone
 
     def read(self) -> Any:
         """All archived records. Names of topics stay text, whatever they look like."""
+        from pyspark.sql import functions as f
+
+        if self.is_empty():
+            return self._spark.createDataFrame([], COLUMNS)
         self._spark.conf.set("spark.sql.sources.partitionColumnTypeInference.enabled", "false")
-        return self._spark.read.parquet(self._path)
+        frame = self._spark.read.parquet(_literal(self._path))
+        file = f.col("_metadata.file_name")
+        if replaced := self._replaced_files():
+            frame = frame.where(~file.isin(replaced))
+        topic = f.coalesce("topic", f.lit(_NULL_PARTITION))
+        if topics := misplaced_topics(self.files, (DONE, MANIFESTS)):
+            by_file = f.create_map(*(f.lit(each) for pair in topics.items() for each in pair))
+            topic = f.coalesce(f.try_element_at(by_file, file), topic)
+        return frame.withColumns({"topic": topic, "hour": f.lpad("hour", 2, "0")})
+
+    def _data_files(self) -> list[tuple[str, int]]:
+        return [(name, size) for name, size in self.files.list("", ".parquet") if not name.startswith(STATE)]
+
+    def _replaced_files(self) -> list[str]:
+        """Files that an interrupted compaction has replaced and not yet deleted."""
+        pending = [json.loads(self.files.read(name)) for name, _ in self.files.list(MANIFESTS, ".json")]
+        moved = [each for each in pending if each["delete"] and all(self.files.exists(to) for _, to in each["move"])]
+        return [file_name(name) for each in moved for name in each["delete"]]
 
     def _is_committed(self, name: str) -> bool:
         return self.files.exists(f"{MANIFESTS}/{name}.json") or self.files.exists(f"{DONE}/{name}.json")
 
-    def _commit(self, name: str, frame: Any, replaces: list[str]) -> int:
+    def _commit(self, name: str, frame: Any, replaces: list[str], into: str | None = None) -> int:
+        """``into`` is the directory of all rows; by default the partition columns decide."""
         staged = f"{STAGING}/{name}"
-        frame.write.mode("overwrite").partitionBy(*PARTITIONS).parquet(f"{self._path}/{staged}")
+        writer = frame.write.mode("overwrite")
+        (writer if into else writer.partitionBy(*PARTITIONS)).parquet(f"{self._path}/{staged}")
         moves = []
         for number, (source, _) in enumerate(self.files.list(staged, ".parquet")):
-            folder = source[len(staged) :].lstrip("/").rpartition("/")[0]
+            folder = into or source[len(staged) :].lstrip("/").rpartition("/")[0]
             moves.append([source, f"{folder}/{name}-{number:05d}.parquet"])
+        if not moves and not self.files.exists(staged) and not frame.isEmpty():
+            raise click.ClickException(f"cannot find the files that Spark wrote to {self._path}; give it as a full URL")
         manifest = f"{MANIFESTS}/{name}.json"
-        self.files.write(manifest, json.dumps({"move": moves, "delete": replaces}))
+        self.files.write(manifest, json.dumps({"move": moves, "delete": replaces, "in_place": into is not None}))
         self._apply(manifest)
         self.files.delete(staged)
         return len(moves)
@@ -99,12 +151,13 @@ class Archive:
     def _apply(self, manifest: str) -> None:
         """May be repeated: a file that is not there has been moved or deleted already."""
         changes = json.loads(self.files.read(manifest))
-        for source, target in changes["move"]:
-            if self.files.exists(source):
-                self.files.move(source, target)
-        for name in changes["delete"]:
-            self.files.delete(name)
+        self.files.change(changes["move"], changes["delete"])
         self.files.move(manifest, f"{DONE}/{manifest.rpartition('/')[2]}")
+
+
+def _literal(path: str) -> str:
+    """The path for a reader, which takes it for a glob pattern."""
+    return re.sub(r"([\\*?\[\]{}])", r"\\\1", path)
 
 
 def open_archive(spark: Any, path: str, kind: str | None = None) -> Archive | DeltaArchive:
@@ -113,6 +166,8 @@ def open_archive(spark: Any, path: str, kind: str | None = None) -> Archive | De
     Raises click.ClickException where another kind is there, or Delta Lake is not installed.
     """
     files = Files(spark, path.rstrip("/"))
+    if files.exists(TABLE_STATE):
+        raise click.ClickException(f"{path} belongs to odradek spark table and is not an archive")
     there = DELTA if files.exists(LOG) else PARQUET if files.exists(DONE) else None
     if there is not None and kind not in (None, there):
         raise click.ClickException(f"{path} is an archive of {there}, not {kind}")
@@ -122,10 +177,9 @@ def open_archive(spark: Any, path: str, kind: str | None = None) -> Archive | De
 
 
 def with_settings(launch: Launch, path: str, kind: str | None) -> Launch:
-    """With what Delta Lake needs of a session; where the archive is on another machine, only if ``kind`` says so."""
-    if kind == DELTA or Path(path.removeprefix("file://"), LOG).is_dir():
-        return launch._replace(confs=(*(f"{key}={value}" for key, value in SETTINGS.items()), *launch.confs))
-    return launch
+    """With the jars and settings of Delta Lake and S3. A Delta archive on another machine needs ``kind``."""
+    is_delta = kind == DELTA or Path(path.removeprefix("file://"), LOG).is_dir()
+    return with_jars(launch, path, DELTA if is_delta else None)
 
 
 def format_option(function: F) -> F:
@@ -147,28 +201,26 @@ def run(
     recovered = archive.recover()
     if recovered:
         say(f"finished {recovered} changes that were interrupted")
-    totals = {"batches": 0, "files": 0}
-
-    def write(frame: Any, batch_id: int) -> None:
-        files = archive.write_batch(frame, batch_id)
-        totals["batches"] += 1
-        totals["files"] += files
-        say(f"batch {batch_id}: {files} files")
-
-    options = {"startingOffsets": "earliest", "includeHeaders": "true", **source_options}
-    stream = spark.readStream.format("odradek").options(**options).load()
-    writer = stream.writeStream.foreachBatch(write).option("checkpointLocation", archive.checkpoint)
-    trigger = writer.trigger(processingTime=every) if every else writer.trigger(availableNow=True)
-    trigger.start().awaitTermination()
+    write = functools.partial(_write_batch, archive.files.uri, DELTA if isinstance(archive, DeltaArchive) else PARQUET)
+    totals = run_batches(spark, Checkpoint(archive.files, CHECKPOINT), source_options, every, write)
     compacted = archive.compact() if compact else 0
-    return {**totals, "files_compacted": compacted}
+    return {"batches": totals["batches"], "files": totals["files"], "files_compacted": compacted}
+
+
+def _write_batch(path: str, kind: str, frame: Any, batch_id: int) -> dict[str, int]:
+    spark = frame.sparkSession
+    archive = DeltaArchive(spark, path, CHECKPOINT, PARTITIONS) if kind == DELTA else Archive(spark, path)
+    return {"files": archive.write_batch(frame, batch_id)}
 
 
 def summary(spark: Any, path: str) -> list[dict[str, Any]]:
     """Records and offsets by partition in an archive; ``missing`` counts offsets that are not there."""
     from pyspark.sql import functions as f
 
-    frame = open_archive(spark, path).read()
+    archive = open_archive(spark, path)
+    if archive.is_empty():
+        return []
+    frame = archive.read()
     rows = (
         frame.groupBy("topic", "partition")
         .agg(f.count("*").alias("records"), f.min("offset").alias("first"), f.max("offset").alias("last"))
@@ -197,9 +249,10 @@ def main(
 ) -> None:
     """Archive topics to Parquet or Delta Lake below PATH. Run it again to go on."""
     source = {**chosen, **kafka}
-    spark = open_for_topics(with_settings(launch, path, kind), "archive", source, endless=every is not None)
-    result = run(spark, path, source, every, compact, kind)
-    launch.show({**result, "partitions": summary(spark, path)})
+    with reported_errors():
+        spark = open_for_topics(with_settings(launch, path, kind), "archive", source, endless=every is not None)
+        result = run(spark, path, source, every, compact, kind)
+        launch.show({**result, "partitions": summary(spark, path)})
 
 
 if __name__ == "__main__":

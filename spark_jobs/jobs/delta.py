@@ -1,36 +1,52 @@
 """An archive as a table of Delta Lake: each micro-batch is one transaction of the table, which remembers the batch's
 number, so a batch that is repeated is not written again.
 
-Delta Lake is no part of odradek: its jars have to be there (``spark.jars.packages``).
+`odradek.spark_jobs.tables.jars` selects Delta Lake's jars.
 """
 
 from __future__ import annotations
 
-import json
 from typing import Any
 
 import click
 
-from odradek.spark_jobs.jobs.session import Files, class_is_there
+from odradek.spark_jobs.jobs.checkpoint import Checkpoint
+from odradek.spark_jobs.jobs.session import Files, class_is_there, is_connect
+from odradek.spark_jobs.tables.jars import DELTA, DELTA_SETTINGS, format_jars
+from odradek.spark_jobs.tables.sql import execute, quoted
 
 LOG = "_delta_log"
-SETTINGS = {
-    "spark.sql.extensions": "io.delta.sql.DeltaSparkSessionExtension",
-    "spark.sql.catalog.spark_catalog": "org.apache.spark.sql.delta.catalog.DeltaCatalog",
-}
+# Of an archive in either format.
+COLUMNS = (
+    "key binary, value binary, partition int, offset bigint, timestamp timestamp, timestampType int, "
+    "headers array<struct<key:string,value:binary>>, topic string, date string, hour string"
+)
+SETTINGS = DELTA_SETTINGS
 """What a session needs beside the jar."""
 _CLASS = SETTINGS["spark.sql.extensions"]
 CURE = (
-    "Delta Lake is not there: give --conf spark.jars.packages=io.delta:delta-spark_4.2_2.13:4.4.0, or that of your "
-    "Spark; with spark-submit also " + " ".join(f"--conf {key}={value}" for key, value in SETTINGS.items())
+    "Delta Lake is not loaded in this Spark session. Give --format delta; or, with spark-submit or Spark Connect, "
+    "start Spark with " + " ".join(f"--conf {key}={value}" for key, value in SETTINGS.items())
 )
 
 
 def require_delta(spark: Any) -> None:
     """Raise click.ClickException, naming the package, where the session has no Delta Lake."""
-    conf = spark.sparkContext.getConf()
-    if not class_is_there(spark, _CLASS) or any(value not in conf.get(key, "") for key, value in SETTINGS.items()):
-        raise click.ClickException(CURE)
+    is_configured = _CLASS in (spark.conf.get("spark.sql.extensions", None) or "")
+    has_catalog = spark.conf.get("spark.sql.catalog.spark_catalog", None) not in (None, "builtin")
+    if not (is_configured and has_catalog and (is_connect(spark) or class_is_there(spark, _CLASS))):
+        raise click.ClickException(f"{CURE} --packages {format_jars(DELTA, spark.version)[0]}")
+
+
+def has_commits(files: Files) -> bool:
+    """Whether a table exists. A crash during its creation can leave the log's directory without a commit."""
+    return any(name.endswith(".json") and name[0].isdigit() for name in files.children(LOG))
+
+
+def optimize(spark: Any, path: str) -> int:
+    """Compact a table's small files, and return by how many their number fell."""
+    (row,) = execute(spark, f"OPTIMIZE delta.{quoted(path)}")
+    return int(row["metrics"]["numFilesRemoved"] - row["metrics"]["numFilesAdded"])
 
 
 class DeltaArchive:
@@ -39,10 +55,11 @@ class DeltaArchive:
     def __init__(self, spark: Any, path: str, state: str, partitions: tuple[str, ...]) -> None:
         require_delta(spark)
         self._spark = spark
-        self._path = path.rstrip("/")
         self._state = state
         self._partitions = partitions
-        self.files = Files(spark, self._path)
+        self.files = Files(spark, path.rstrip("/"))
+        # Delta Lake takes a relative path in SQL for the name of a table.
+        self._path = self.files.uri
 
     @property
     def checkpoint(self) -> str:
@@ -56,7 +73,7 @@ class DeltaArchive:
     def write_batch(self, frame: Any, batch_id: int) -> int:
         """Add a micro-batch, unless it is there already. Returns the number of files."""
         # Numbers begin anew with another checkpoint, so they count for the query that this one is of.
-        query = json.loads(self.files.read(f"{self._state}/metadata"))["id"]
+        query = Checkpoint(self.files, self._state).query_id()
         before = self._version()
         stamped = frame.selectExpr(
             "*", "date_format(timestamp, 'yyyy-MM-dd') as date", "date_format(timestamp, 'HH') as hour"
@@ -69,22 +86,23 @@ class DeltaArchive:
 
     def compact(self) -> int:
         """Join small files. Returns how many files went."""
-        if not self.files.exists(LOG):
-            return 0
-        row = self._spark.sql(f"OPTIMIZE delta.`{self._path}`").select("metrics.*").first()
-        return int(row["numFilesRemoved"] - row["numFilesAdded"])
+        return 0 if self.is_empty() else optimize(self._spark, self._path)
+
+    def is_empty(self) -> bool:
+        """Whether nothing has been written yet."""
+        return not has_commits(self.files)
 
     def read(self) -> Any:
         """All archived records."""
+        if self.is_empty():
+            return self._spark.createDataFrame([], COLUMNS)
         return self._spark.read.format("delta").load(self._path)
 
     def _version(self) -> int:
-        if not self.files.exists(LOG):
-            return -1
-        return int(self._history().select("version").first()[0])
+        return -1 if self.is_empty() else int(self._history()["version"])
 
     def _last_metrics(self) -> dict[str, str]:
-        return dict(self._history().select("operationMetrics").first()[0])
+        return dict(self._history()["operationMetrics"])
 
     def _history(self) -> Any:
-        return self._spark.sql(f"DESCRIBE HISTORY delta.`{self._path}` LIMIT 1")
+        return execute(self._spark, f"DESCRIBE HISTORY delta.{quoted(self._path)} LIMIT 1")[0]

@@ -8,21 +8,27 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 import click
 
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.connection import connection_options
-from odradek.spark_jobs.jobs.archive import format_option, open_archive, with_settings
+from odradek.spark_jobs.jobs.archive import CHECKPOINT, STATE, format_option, open_archive, with_settings
+from odradek.spark_jobs.jobs.archive_origins import MIXED
+from odradek.spark_jobs.jobs.batches import reported_errors
+from odradek.spark_jobs.jobs.checkpoint import Checkpoint
 from odradek.spark_jobs.jobs.session import Launch, kafka_options, say, spark_options
 from odradek.spark_jobs.jobs.sizing import fit_shuffle, local_bytes, open_fitted
+from odradek.spark_jobs.jobs.target_topics import ensure_topics
 from odradek.spark_jobs.options import LATEST, Partition, ReadOptions
 
 # Where the number and the checksum of a group of records stand: by target topic, and partition where it is kept.
 Place = tuple[str, int]
 ANY_PARTITION = -1
+# Restored records keep their timestamps, so the default retention would delete old ones within minutes.
+NEW_TOPIC_CONFIGS = {"retention.ms": "-1", "message.timestamp.type": "CreateTime"}
 
 
 def run(
@@ -41,13 +47,27 @@ def run(
     Returns the number of records, and with ``verify`` a row for each place where what was written is not what was
     archived.
     """
-    frame = open_archive(spark, path).read()
+    if target is None:
+        target = next((value for name, value in sink_options.items() if name.lower() == "topic"), None)
+    archive = open_archive(spark, path)
+    if archive.is_empty() and not archive.files.exists(STATE):
+        raise click.ClickException(f"there is no archive at {path}")
+    frame = archive.read()
+    partitions = _partition_counts(frame, Checkpoint(archive.files, CHECKPOINT))
     if topics is not None:
-        frame = frame.where(frame.topic.isin(topics))
+        frame = frame.where(frame.topic.isin(_select_topics(topics, partitions)))
     if where is not None:
         frame = frame.where(where)
-    wanted = _sums(_placed(frame, target, keep_partitions))
+    by_source = _sums(_placed(frame, None, keep_partitions))
+    sources = {topic for topic, _ in by_source}
+    _check_mixed(partitions, sources, target)
+    if not by_source:
+        reason = f"no archived record matches --where {where}" if where and partitions else "no record is selected"
+        say(f"warning: nothing was restored: {reason if partitions else 'the archive is empty'}")
+        return {"records": 0}
+    wanted = _by_target(by_source, target)
     server = connection_options(sink_options)
+    _prepare_topics(server, wanted, {name: partitions[name] for name in sources}, target)
     names = sorted({topic for topic, _ in wanted})
     before = _ends(server, names) if verify else {}
     columns = ["key", "value", "headers", "timestamp", "topic", "partition"]
@@ -62,6 +82,67 @@ def run(
         written = _written(spark, server, before, _ends(server, names))
         result["mismatches"] = differences(wanted, _sums(_placed(written, None, keep_partitions)))
     return result
+
+
+def _partition_counts(frame: Any, checkpoint: Checkpoint) -> dict[str, int]:
+    """The number of partitions of each archived topic. The checkpoint also knows those that had no records."""
+    counts = {row[0]: row[1] + 1 for row in frame.groupBy("topic").max("partition").collect()}
+    for topic, partition in checkpoint.offsets():
+        if topic in counts:
+            counts[topic] = max(counts[topic], partition + 1)
+    return counts
+
+
+def _select_topics(topics: list[str], archived: Collection[str]) -> list[str]:
+    """The archived topics that ``--topics`` selects. Raises click.ClickException if it would split merged topics."""
+    selected = []
+    for name in sorted(archived):
+        members = set(name.split(MIXED))
+        if name in topics or members <= set(topics):
+            selected.append(name)
+        elif members & set(topics):
+            raise click.ClickException(f"{_mixed(name)}; name all of them in --topics, and give --to")
+    found = {*selected, *(member for name in selected for member in name.split(MIXED))}
+    if unknown := [name for name in topics if name not in found]:
+        say(f"warning: --topics: no records of {', '.join(unknown)}; archived: {', '.join(sorted(archived)) or 'none'}")
+    return selected
+
+
+def _check_mixed(archived: Collection[str], selected: Collection[str], target: str | None) -> None:
+    for name in sorted(archived):
+        if MIXED in name and name in selected and target is None:
+            raise click.ClickException(f"{_mixed(name)}; give --to, or leave them out with --where")
+        if MIXED in name:
+            say(f"warning: {_mixed(name)}")
+
+
+def _mixed(name: str) -> str:
+    return (
+        f"an earlier release merged records of the topics {' and '.join(name.split(MIXED))} when it compacted this "
+        f"archive; they cannot be told apart, and are listed as topic {name!r}"
+    )
+
+
+def _by_target(by_source: Mapping[Place, tuple[int, int]], target: str | None) -> dict[Place, tuple[int, int]]:
+    found: dict[Place, tuple[int, int]] = {}
+    for (topic, partition), (count, checksum) in by_source.items():
+        before = found.get((target or topic, partition), (0, 0))
+        found[target or topic, partition] = (before[0] + count, before[1] + checksum)
+    return found
+
+
+def _prepare_topics(
+    server: Mapping[str, str], places: Collection[Place], partitions: Mapping[str, int], target: str | None
+) -> None:
+    """Create the missing topics. Raises click.ClickException if an existing one has too few partitions."""
+    wanted = partitions if target is None else {target: max(partitions.values())}
+    existing = ensure_topics(server, wanted, NEW_TOPIC_CONFIGS)
+    for topic, partition in sorted(places):
+        if partition >= existing.get(topic, wanted[topic]):
+            raise click.ClickException(
+                f"topic {topic} has {existing[topic]} partitions and the archive has {wanted[topic]}; "
+                "add partitions, or give --by-key"
+            )
 
 
 def differences(
@@ -131,7 +212,7 @@ def _written(
 @click.argument("path")
 @format_option
 @click.option("--topics", help="Only these, separated by commas.")
-@click.option("--to", "target", help="Write everything to this topic instead of the archived names.")
+@click.option("--to", "target", help="Write all records to this topic. A missing topic is created.")
 @click.option("--where", help="Only records that this SQL condition holds for, such as \"date >= '2026-01-01'\".")
 @click.option("--keep-partitions/--by-key", default=True, help="Partition numbers as archived, or by key anew.")
 @click.option("--verify/--no-verify", default=True, help="Read what was written and compare number and checksum.")
@@ -150,19 +231,20 @@ def main(
 ) -> None:
     """Write the archive at PATH back to topics. Exit code 1 when what was written is not what was archived."""
     total = local_bytes(path)
-    spark = open_fitted(with_settings(launch, path, kind), "restore", total)
-    if total is None:
-        fit_shuffle(spark, sum(size for _, size in open_archive(spark, path, kind).files.list("", ".parquet")))
-    result = run(
-        spark,
-        path,
-        kafka,
-        topics=None if topics is None else [name.strip() for name in topics.split(",")],
-        target=target,
-        where=where,
-        keep_partitions=keep_partitions,
-        verify=verify,
-    )
+    with reported_errors():
+        spark = open_fitted(with_settings(launch, path, kind), "restore", total)
+        if total is None:
+            fit_shuffle(spark, sum(size for _, size in open_archive(spark, path, kind).files.list("", ".parquet")))
+        result = run(
+            spark,
+            path,
+            kafka,
+            topics=None if topics is None else [name.strip() for name in topics.split(",")],
+            target=target,
+            where=where,
+            keep_partitions=keep_partitions,
+            verify=verify,
+        )
     launch.show(result)
     if result.get("mismatches"):
         say("what was written is not what was archived: a task was repeated, or somebody else wrote at the same time")

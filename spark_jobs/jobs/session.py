@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import builtins
 import functools
 import json
 import os
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar, cast
 
@@ -17,6 +18,7 @@ from odradek.network.client.librdkafka_keys import parse_client_file, with_java_
 from odradek.network.text_files import read_text
 from odradek.spark_jobs.connection import BOOTSTRAP, SECURITY_KEYS
 from odradek.spark_jobs.jobs import RUNNING_CLUSTER
+from odradek.spark_jobs.jobs.connect_files import ConnectFiles
 from odradek.spark_jobs.package import python_with_folder
 
 PYTHON = "spark.pyspark.python"
@@ -57,7 +59,8 @@ def spark_options(function: F) -> F:
     decorated = click.option(
         "--conf", "confs", multiple=True, metavar="KEY=VALUE", help="Spark configuration; repeatable."
     )(decorated)
-    return cast(F, click.option("--master", help="Spark master; local[*] when nothing else says one.")(decorated))
+    help_text = "Spark master, or sc://HOST:PORT of a Spark Connect server. Default: SPARK_REMOTE, else local[*]."
+    return cast(F, click.option("--master", help=help_text)(decorated))
 
 
 def kafka_options(function: F) -> F:
@@ -162,12 +165,14 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
     try:
         from pyspark.sql import SparkSession
     except ImportError:
-        raise click.ClickException("PySpark is not installed: pip install 'odradek[spark]'") from None
+        raise click.ClickException("PySpark is not installed: in the checkout, run pip install '.[spark]'") from None
     from odradek.spark_jobs.source import register
 
-    active = SparkSession.getActiveSession()
+    remote = remote_url(master)
     builder = SparkSession.builder.appName(f"odradek {name}")
-    if active is None:
+    if remote is not None:
+        builder = builder.remote(remote).config(map=pairs(confs, "--conf"))
+    elif SparkSession.getActiveSession() is None:
         said = pairs(confs, "--conf")
         launched = launch_settings(master, short)
         if PYTHON in launched and PYTHON not in said:
@@ -186,6 +191,18 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
     spark.conf.set("spark.sql.session.timeZone", "UTC")
     register(spark)
     return spark
+
+
+def remote_url(master: str | None) -> str | None:
+    """The Spark Connect server that ``--master`` names or, without that option, SPARK_REMOTE."""
+    if master is None:
+        return os.environ.get("SPARK_REMOTE") or None
+    return master if master.startswith("sc://") else None
+
+
+def is_connect(spark: Any) -> bool:
+    """Whether the session is a Spark Connect client, which has no JVM and no SparkContext."""
+    return type(spark).__module__.startswith("pyspark.sql.connect")
 
 
 def launch_settings(master: str | None, short: bool, environment: Mapping[str, str] = os.environ) -> dict[str, str]:
@@ -231,11 +248,15 @@ def class_is_there(spark: Any, name: str) -> bool:
 class Files:
     """Files below a base path, through Hadoop's file systems: local, HDFS, object stores."""
 
+    def __new__(cls, spark: Any, base: str) -> Files:
+        return cast(Files, ConnectFiles(spark, base)) if is_connect(spark) else super().__new__(cls)
+
     def __init__(self, spark: Any, base: str) -> None:
         self._jvm = spark._jvm
         self._base = self._jvm.org.apache.hadoop.fs.Path(base)
         self._fs = self._base.getFileSystem(spark._jsc.hadoopConfiguration())
         self._root = self._fs.makeQualified(self._base).toUri().getPath()
+        self.uri = str(self._fs.makeQualified(self._base).toString())
 
     def path(self, name: str) -> Any:
         """A path below the base."""
@@ -257,6 +278,20 @@ class Files:
             if path.endswith(suffix):
                 found.append((path[len(self._root) :].lstrip("/"), int(each.getLen())))
         return sorted(found)
+
+    def children(self, name: str) -> builtins.list[str]:
+        """The sorted names of a directory's entries. Empty if it does not exist."""
+        if not self.exists(name):
+            return []
+        return sorted(str(each.getPath().getName()) for each in self._fs.listStatus(self.path(name)))
+
+    def change(self, moves: Sequence[Sequence[str]], deletions: Sequence[str]) -> None:
+        """Move the files that still exist, then delete others. Safe to repeat."""
+        for source, target in moves:
+            if self.exists(source):
+                self.move(source, target)
+        for name in deletions:
+            self.delete(name)
 
     def move(self, source: str, target: str) -> None:
         """Rename; the target's folder is made. Raises OSError when the file system refuses."""

@@ -14,7 +14,7 @@ from typing import Any
 from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs.connection import open_cluster
 from odradek.spark_jobs.jobs.reassignment_plan import replica_sizes
-from odradek.spark_jobs.jobs.session import Launch, say
+from odradek.spark_jobs.jobs.session import Launch, is_connect, say
 from odradek.spark_jobs.options import Partition, ReadOptions
 
 SETTING = "spark.sql.shuffle.partitions"
@@ -32,6 +32,8 @@ def shuffle_partitions(total_bytes: int, cores: int) -> int:
 
 def fit_shuffle(spark: Any, total_bytes: int) -> None:
     """Set the session's shuffle partitions for that much input, unless the user has set them."""
+    if is_connect(spark):
+        return  # the server's cores are unknown here, and its configuration applies
     if not spark.sparkContext.getConf().contains(SETTING):
         spark.conf.set(SETTING, str(shuffle_partitions(total_bytes, spark.sparkContext.defaultParallelism)))
 

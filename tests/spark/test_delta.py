@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 from pathlib import Path
@@ -13,25 +12,9 @@ import pytest
 from click.testing import CliRunner
 
 from odradek.spark_jobs.jobs import archive as archive_job
-from tests.reference.kafka import cache_folder
+from tests.spark.table_driver import jar_environment
 from tests.spark.topics import fill, make_topic
-from tests.support.cluster import ROOT, Cluster, python_environment
-from tests.support.fetched import fetched_once
-from tests.support.prerequisites import require
-
-VERSION = "4.4.0"
-FETCH_TIMEOUT_S = 900
-POM = f"""<project xmlns="http://maven.apache.org/POM/4.0.0">
-  <modelVersion>4.0.0</modelVersion>
-  <groupId>odradek.tests</groupId><artifactId>delta</artifactId><version>1</version><packaging>pom</packaging>
-  <dependencies>
-    <dependency>
-      <groupId>io.delta</groupId><artifactId>delta-spark_4.2_2.13</artifactId><version>{VERSION}</version>
-    </dependency>
-  </dependencies>
-</project>
-"""
-COPY = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
+from tests.support.cluster import Cluster
 
 # Archived, more archived, the last batch once more, joined, and brought back.
 SCRIPT = """
@@ -40,8 +23,8 @@ from tests.spark.topics import fill
 from odradek.spark_jobs.jobs import archive, restore
 from odradek.spark_jobs.jobs.session import Launch
 
-bootstrap, topic, copy, path, jars = sys.argv[1:]
-launch = archive.with_settings(Launch("local[2]", (f"spark.jars={jars}",)), path, "delta")
+bootstrap, topic, copy, path = sys.argv[1:]
+launch = archive.with_settings(Launch("local[2]", ("spark.driver.host=127.0.0.1", "spark.driver.bindAddress=127.0.0.1")), path, "delta")
 spark = launch.open("delta", short=True)
 spark.conf.set("spark.sql.shuffle.partitions", "2")
 spark.conf.set("spark.databricks.delta.snapshotPartitions", "2")
@@ -62,34 +45,18 @@ print("RESULT " + json.dumps(result))
 """
 
 
-def jars() -> list[Path]:
-    """Delta Lake's jars, fetched once by Maven. Skips without Maven, and fails where the reference is required."""
-    folder = cache_folder() / f"delta-{VERSION}"
-    return sorted(fetched_once(folder, lambda: _fetch(folder)).glob("*.jar"))
-
-
-def _fetch(folder: Path) -> None:
-    maven = require("mvn", "maven")
-    (folder / "pom.xml").write_text(POM)
-    command = [maven, "-q", "-B", "-ntp", "-f", str(folder / "pom.xml"), COPY, f"-DoutputDirectory={folder}"]
-    # Spark and what it brings is there already.
-    command += ["-DincludeGroupIds=io.delta,io.unitycatalog,org.antlr"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S, check=False)
-    if done.returncode:
-        pytest.fail(f"Maven could not fetch Delta Lake {VERSION}: {done.stdout[-500:]}")
-
-
 @pytest.mark.timeout(600)  # a session of its own
 def test_exactly_once_into_a_table_and_back(cluster: Cluster, tmp_path: Path) -> None:
+    """At a relative path with characters that mean something in SQL."""
     topic, copy = make_topic(cluster), make_topic(cluster)
     fill(cluster, topic, 150)
-    path = tmp_path / "archive"
-    arguments = [cluster.bootstrap, topic, copy, str(path), ",".join(map(str, jars()))]
+    path = tmp_path / "an `archive` ${x}"
+    arguments = [cluster.bootstrap, topic, copy, path.name]
     with (tmp_path / "errors.log").open("wb") as errors:
         done = subprocess.run(
             [sys.executable, "-c", SCRIPT, *arguments],
-            cwd=ROOT,
-            env={**os.environ, **python_environment()},
+            cwd=tmp_path,
+            env=jar_environment(),
             stdout=subprocess.PIPE,
             stderr=errors,
             timeout=500,

@@ -1,0 +1,144 @@
+"""Runs the streaming query behind ``archive`` and ``table``: committed records, one micro-batch at a time."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import threading
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+import click
+
+from odradek.spark_jobs.cluster import ClusterMetadata
+from odradek.spark_jobs.jobs.checkpoint import Checkpoint
+from odradek.spark_jobs.jobs.session import Files, is_connect, say
+from odradek.spark_jobs.options import LATEST, Partition, ReadOptions
+from odradek.timer.clock import SystemClock
+
+Write = Callable[[Any, int], Mapping[str, int]]
+"""Writes a micro-batch unless it was written before, and returns counts. Spark Connect pickles it."""
+
+DEFAULTS = {"startingOffsets": "earliest", "includeHeaders": "true", "kafka.isolation.level": "read_committed"}
+# Longer than the brokers' default transaction.max.timeout.ms.
+OPEN_TRANSACTION_WAIT_MS = 16 * 60_000
+_POLL_MS = 500
+_TOTALS = "odradek-totals.json"
+
+
+def with_defaults(options: Mapping[str, str]) -> dict[str, str]:
+    """The source's options with the jobs' defaults. Option names are case-insensitive."""
+    given = {name.lower() for name in options}
+    return {**{name: value for name, value in DEFAULTS.items() if name.lower() not in given}, **options}
+
+
+class _Counting:
+    """The function for ``foreachBatch``. Under Spark Connect it runs on the server and reports through a file."""
+
+    def __init__(self, write: Write, location: str) -> None:
+        self._write = write
+        self._location = location
+        self.totals: Counter[str] = Counter()
+        self.error: click.ClickException | None = None
+
+    def __call__(self, frame: Any, batch_id: int) -> None:
+        try:
+            counts = self._write(frame, batch_id)
+        except click.ClickException as error:
+            self.error = error
+            raise
+        self.totals.update({"batches": 1, **counts})
+        say(f"batch {batch_id}: " + ", ".join(f"{count} {name.replace('_', ' ')}" for name, count in counts.items()))
+        if is_connect(frame.sparkSession):
+            Files(frame.sparkSession, self._location).write(_TOTALS, json.dumps(self.totals))
+
+
+def run_batches(
+    spark: Any, checkpoint: Checkpoint, source_options: Mapping[str, str], every: str | None, write: Write
+) -> Counter[str]:
+    """Pass each micro-batch to ``write`` until caught up, or forever with ``every``. Returns the summed counts."""
+    options = with_defaults(source_options)
+    _await_open_transactions(ReadOptions.parse(options, streaming=True), checkpoint.offsets())
+    # Before 4.2, availableNow runs a single batch. That may be a replay, or the empty batch that fixes the start.
+    planned = checkpoint.planned()
+    has_start = any(name.lower().startswith("starting") for name in source_options)
+    is_single = spark.version.startswith(("4.0.", "4.1."))
+    is_twice = is_single and (planned != checkpoint.committed() or (planned is None and has_start))
+    totals = _run_query(spark, checkpoint, options, every, write)
+    if is_twice:
+        totals.update(_run_query(spark, checkpoint, options, every, write))
+    return totals
+
+
+def _run_query(
+    spark: Any, checkpoint: Checkpoint, options: Mapping[str, str], every: str | None, write: Write
+) -> Counter[str]:
+    counting = _Counting(write, checkpoint.location)
+    report = f"{checkpoint.name}/{_TOTALS}"
+    if is_connect(spark):
+        checkpoint.files.delete(report)
+    stream = spark.readStream.format("odradek").options(**options).load()
+    writer = stream.writeStream.foreachBatch(counting).option("checkpointLocation", checkpoint.location)
+    query = (writer.trigger(processingTime=every) if every else writer.trigger(availableNow=True)).start()
+    try:
+        query.awaitTermination()
+    except KeyboardInterrupt:
+        query.stop()  # on a Spark Connect server it would outlive this process
+        raise
+    except Exception:
+        if counting.error is not None:
+            raise counting.error from None
+        raise
+    if is_connect(spark) and checkpoint.files.exists(report):
+        return Counter(json.loads(checkpoint.files.read(report)))
+    return counting.totals
+
+
+def _await_open_transactions(options: ReadOptions, position: Mapping[Partition, int]) -> None:
+    """Wait while the checkpoint is past the last stable offset, where a read_uncommitted run can leave it.
+
+    The source would take the lower end offset for data loss.
+    """
+    if not options.read_committed or not position:
+        return
+    clock, pause = SystemClock(), threading.Condition()
+    deadline = clock.monotonic_ms() + OPEN_TRANSACTION_WAIT_MS
+    with ClusterMetadata(options) as stable, ClusterMetadata(replace(options, read_committed=False)) as written:
+        existing = [each for each in stable.partitions(options, tolerate_missing=True) if each in position]
+        ends = written.offsets(dict.fromkeys(existing, LATEST))
+        waiting = [each for each in existing if position[each] <= ends[each]]
+        is_reported = False
+        while True:
+            ends = stable.offsets(dict.fromkeys(waiting, LATEST))
+            waiting = [each for each in waiting if ends[each] < position[each]]
+            if not waiting:
+                return
+            names = ", ".join(f"{topic}-{partition}" for topic, partition in waiting)
+            if clock.monotonic_ms() >= deadline:
+                raise click.ClickException(
+                    f"the checkpoint is inside a transaction that is still open on {names}; end the transaction, "
+                    "or add --option kafka.isolation.level=read_uncommitted"
+                )
+            if not is_reported:
+                say(f"waiting for an open transaction on {names} to end")
+                is_reported = True
+            with pause:
+                clock.wait(pause, _POLL_MS)
+
+
+@contextlib.contextmanager
+def reported_errors() -> Iterator[None]:
+    """Report invalid options and failed queries as errors of the command, without the JVM's stack trace."""
+    from odradek.spark_jobs.option_table import OptionError
+
+    try:
+        yield
+    except OptionError as error:
+        raise click.ClickException(str(error)) from None
+    except Exception as error:
+        if not type(error).__module__.startswith("pyspark.errors"):
+            raise
+        lines = str(error).partition("JVM stacktrace:")[0].splitlines()
+        raise click.ClickException("\n".join(each for each in lines if not each.startswith("\tat ")).strip()) from None

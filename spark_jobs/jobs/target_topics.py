@@ -1,0 +1,47 @@
+"""Creates the topics that a job writes to."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import click
+
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
+from odradek.spark_jobs.connection import open_cluster
+from odradek.spark_jobs.jobs.session import say
+
+BROKER_DEFAULT = -1
+_TIMEOUT_MS = 60_000
+
+
+def ensure_topics(server: Mapping[str, str], wanted: Mapping[str, int], configs: Mapping[str, str]) -> dict[str, int]:
+    """Create the missing topics with the wanted partition counts, and return the counts of those that existed.
+
+    Raises click.ClickException.
+    """
+    try:
+        with open_cluster(server) as client:
+            known = client.metadata(wanted).topics
+            existing = {name: len(each.partitions) for name, each in known.items() if each.partitions}
+            for name in sorted(wanted.keys() - existing.keys()):
+                _create(client, name, wanted[name], configs)
+    except (ApiError, OSError) as error:
+        raise click.ClickException(f"cannot prepare the topics {', '.join(sorted(wanted))}: {error}") from None
+    return existing
+
+
+def _create(client: ClusterClient, name: str, partitions: int, configs: Mapping[str, str]) -> None:
+    topic = CreatableTopic(
+        name=name,
+        num_partitions=partitions,
+        replication_factor=BROKER_DEFAULT,
+        configs=[CreatableTopicConfig(name=key, value=value) for key, value in configs.items()],
+    )
+    (result,) = client.call_controller(CreateTopicsRequest(topics=[topic], timeout_ms=_TIMEOUT_MS)).topics
+    if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
+        raise ApiError(ErrorCode.of(result.error_code), f"creating {name}: {result.error_message}")
+    if not result.error_code:
+        count = [] if partitions == BROKER_DEFAULT else [f"{partitions} partitions"]
+        say(", ".join([f"created topic {name}", *count, *map("=".join, configs.items())]))

@@ -1,0 +1,1 @@
+"""Delta Lake and Apache Iceberg tables: their jars, their schemas, and how records become their rows."""

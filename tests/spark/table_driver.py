@@ -1,0 +1,119 @@
+"""A child process that runs `odradek spark` commands one after another, so that they share one JVM and its jars."""
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import sys
+import traceback
+from importlib.metadata import version
+from typing import NamedTuple
+
+from click.testing import CliRunner
+
+from odradek.broker.cli.spark import command
+from tests.reference.kafka import cache_folder
+from tests.spark import releases
+from tests.support.cluster import python_environment
+
+SMALL = {
+    "spark.driver.host": "127.0.0.1",
+    "spark.driver.bindAddress": "127.0.0.1",
+    "spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",
+    "spark.ui.enabled": "false",
+    "spark.ui.showConsoleProgress": "false",
+    "spark.sql.shuffle.partitions": "1",
+    "spark.databricks.delta.snapshotPartitions": "1",
+    # Compiling a query takes longer than interpreting it over a few rows.
+    "spark.sql.codegen.wholeStage": "false",
+}
+SPARK_ARGUMENTS = ["--master", "local[1]", *(f"--conf={key}={value}" for key, value in SMALL.items())]
+
+
+def jar_environment(release=None):
+    """The environment of a job on a minor version of Spark (default: the installed one), with the tests' jar cache."""
+    if release is None or version("pyspark").startswith(f"{release}."):
+        environment = {**os.environ, **python_environment()}
+    else:
+        environment = releases.environment(releases.SUPPORTED[release])
+    return {**environment, "ODRADEK_JAR_DIR": str(cache_folder() / "spark-jars")}
+
+
+class Outcome(NamedTuple):
+    exit_code: int
+    stdout: str
+    stderr: str
+
+
+class Driver:
+    def __init__(self, process, log):
+        self._process = process
+        self._log = log
+
+    def _ask(self, request):
+        print(json.dumps(request), file=self._process.stdin, flush=True)
+        for line in self._process.stdout:
+            if line.startswith("RESULT "):
+                return json.loads(line.removeprefix("RESULT "))
+        raise AssertionError(self._log.read_text()[-4000:])
+
+    def run(self, *arguments):
+        """The result of a command that must succeed."""
+        outcome = Outcome(*self._ask([*map(str, arguments), "--json", *SPARK_ARGUMENTS]))
+        assert outcome.exit_code == 0, outcome.stderr[-6000:]
+        return json.loads(outcome.stdout)
+
+    def fail(self, *arguments):
+        """The error message of a command that must fail."""
+        outcome = Outcome(*self._ask([*map(str, arguments), *SPARK_ARGUMENTS]))
+        assert outcome.exit_code != 0
+        assert "Error: " in outcome.stderr, outcome.stderr[-6000:]
+        return outcome.stderr.partition("Error: ")[2]
+
+    def sql(self, statement):
+        """The rows of a statement, in the session of the last command."""
+        return self._ask(statement)
+
+
+@contextlib.contextmanager
+def driver(directory, environment):
+    """A driver whose working directory is `directory`."""
+    log = directory / "driver.log"
+    with log.open("wb") as errors:
+        process = subprocess.Popen(
+            [sys.executable, "-m", "tests.spark.table_driver"],
+            cwd=directory,
+            env={**environment, "SPARK_LOCAL_DIRS": str(directory)},
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=errors,
+            text=True,
+            start_new_session=True,
+        )
+    with process:
+        try:
+            yield Driver(process, log)
+        finally:
+            os.killpg(process.pid, signal.SIGKILL)
+
+
+def _serve():
+    from pyspark.sql import SparkSession
+
+    for line in sys.stdin:
+        request = json.loads(line)
+        if isinstance(request, str):
+            response = [row.asDict(True) for row in SparkSession.getActiveSession().sql(request).collect()]
+        else:
+            done = CliRunner().invoke(command, request)
+            is_crash = done.exception is not None and not isinstance(done.exception, SystemExit)
+            trace = (
+                "".join(traceback.format_exception(done.exception)).replace("Error: ", "Error - ") if is_crash else ""
+            )
+            response = [done.exit_code, done.stdout, done.stderr + trace]
+        print("RESULT " + json.dumps(response, default=str), flush=True)
+
+
+if __name__ == "__main__":
+    _serve()
