@@ -32,12 +32,14 @@ def from_schema_registry(
     ca: str | None = None,
     timeout_ms: int = 10_000,
     cache_size: int = 1000,
+    context: str | None = None,
 ) -> DataFrame:
     """The frame with ``column`` decoded, in its place or ``into`` another.
 
-    ``registry`` is a URL or a folder (docs/spark.md says what is in it). The reader schema, which gives the type, is a
+    ``registry`` is a URL or a folder (see docs/spark-schemas.md). The reader schema, which gives the type, is a
     ``version`` of a ``subject``, or the schema with an id; each record is read by the schema that it names, and
-    becomes the reader's form. ``message`` says which of a Protobuf file.
+    becomes the reader's form. ``message`` says which of a Protobuf file. Schema ids are looked up in the registry
+    context of ``subject`` (``:.eu:orders-value``), or in ``context`` (``.eu``).
 
     A record that can't be decoded fails the query (``mode="fail"``), is null (``"null"``), or goes as it was to a
     topic (``"dead-letter"``), which ``dead_letter`` names in the sink's options, with the headers error, topic,
@@ -63,7 +65,8 @@ def from_schema_registry(
     options = None if dead_letter is None else WriteOptions.parse(dead_letter)
     if options is not None and options.topic is None:
         raise ValueError("dead_letter has no topic")
-    found = open_registry(registry, user=user, password=password, ca=ca, timeout_ms=timeout_ms, cache_size=cache_size)
+    client: dict[str, Any] = {"ca": ca, "timeout_ms": timeout_ms, "cache_size": cache_size}
+    found = open_registry(registry, user=user, password=password, subject=subject, context=context, **client)
     reader = found.by_id(schema_id) if schema_id is not None else found.by_subject(str(subject), str(version))
     target = into or column
     kept = [field for field in frame.schema.fields if field.name != target]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import re
 import ssl
 import threading
 import urllib.parse
@@ -27,6 +28,9 @@ _SUFFIXES = {".avsc": AVRO, ".proto": PROTOBUF, ".json": JSON}
 _SUBJECTS = "subjects.json"
 _BACKOFF_MS = 200
 _TRIES = 4
+# The registry's error codes for an unknown subject, version and schema. A 404 without one says nothing about a schema.
+_NOT_FOUND = (40401, 40402, 40403)
+_CONTEXT = re.compile(r":\.[^:]*:")
 
 
 class RegistryError(Exception):
@@ -67,6 +71,9 @@ class HttpRegistry:
 
     It travels to the executors with what it needs: the certificate is the text of a PEM file. Schemas never change, so
     each process remembers what an id stands for, the last `cache_size`. Times are ms; a call is tried four times.
+
+    Ids are unique only within a registry context. They are looked up under `subject`, which is a subject
+    (``orders-value``), a subject in a context (``:.eu:orders-value``) or a context alone (``:.eu:``).
     """
 
     url: str
@@ -75,18 +82,19 @@ class HttpRegistry:
     ca_pem: str | None = field(default=None, repr=False)
     timeout_ms: int = 10_000
     cache_size: int = 1000
+    subject: str | None = None
 
     @property
     def place(self) -> str:
         """What tells it from other registries."""
-        return self.url
+        return self.url if self.subject is None else f"{self.url} {self.subject}"
 
     def by_id(self, number: int) -> Schema:
         """The schema with this id."""
-        cache = _known(self.url)
+        cache = _known(self.place)
         known = cache.get(number)
         if known is None:
-            known = self._schema(number, self._get(f"schemas/ids/{number}"))
+            known = self._schema(number, self._id(number), self.subject or "")
             cache[number] = known
             while len(cache) > self.cache_size:
                 cache.popitem(last=False)
@@ -96,26 +104,52 @@ class HttpRegistry:
 
     def by_subject(self, subject: str, version: str) -> Schema:
         """A version of a subject, asked anew each time."""
+        subject = _qualified(subject, self.subject or "")
         answer = self._version(subject, version)
-        return self._schema(int(answer["id"]), answer)
+        if not isinstance(answer.get("id"), int):
+            raise RegistryError(f"the registry's response for version {version} of {subject} has no schema id")
+        return self._schema(answer["id"], answer, subject)
 
-    def _version(self, subject: str, version: str) -> dict[str, Any]:
-        return self._get(f"subjects/{urllib.parse.quote(subject, safe='')}/versions/{version}")
+    def _id(self, number: int) -> dict[str, Any]:
+        """Looks under the subject, then in its whole context: a topic may hold records of several subjects."""
 
-    def _schema(self, number: int, answer: Mapping[str, Any]) -> Schema:
+        def under(subject: str) -> dict[str, Any]:
+            query = f"?subject={urllib.parse.quote(subject, safe='')}" if subject else ""
+            return self._get(f"schemas/ids/{number}{query}")
+
+        subject = self.subject or ""
+        try:
+            return under(subject)
+        except UnknownSchemaError:
+            if subject == _context_of(subject):
+                raise
+        return under(_context_of(subject))
+
+    def _version(self, subject: str, version: str, query: str = "") -> dict[str, Any]:
+        return self._get(f"subjects/{urllib.parse.quote(subject, safe='')}/versions/{version}{query}")
+
+    def _schema(self, number: int, answer: Mapping[str, Any], subject: str) -> Schema:
         found: dict[str, str] = {}
-        self._follow(answer, found)
+        self._follow(answer, subject, found, ())
         return Schema(number, answer.get("schemaType") or AVRO, answer["schema"], tuple(found.items()))
 
-    def _follow(self, answer: Mapping[str, Any], found: dict[str, str]) -> None:
+    def _follow(self, answer: Mapping[str, Any], subject: str, found: dict[str, str], within: tuple[str, ...]) -> None:
+        # The registry may have found an unqualified subject in another context; the response then names it.
+        parent = _qualified(str(answer.get("subject") or ""), subject)
         for each in answer.get("references") or ():
-            if each["name"] in found:
+            name = each["name"]
+            if name in found or name in within:
                 continue
-            if len(found) >= MAX_REFERENCES:
+            if len(found) + len(within) >= MAX_REFERENCES:
                 raise RegistryError(f"more than {MAX_REFERENCES} references")
-            referred = self._version(each["subject"], str(each["version"]))
-            self._follow(referred, found)
-            found[each["name"]] = referred["schema"]
+            target = _qualified(each["subject"], parent)
+            try:
+                referred = self._version(target, str(each["version"]), "?deleted=true")
+            except UnknownSchemaError as error:
+                # The id is known and its records are valid, so they must not become nulls or dead letters.
+                raise RegistryError(f"the schema reference {name} cannot be resolved: {error}") from None
+            self._follow(referred, target, found, (*within, name))
+            found[name] = referred["schema"]
 
     def _get(self, path: str) -> dict[str, Any]:
         failure: Exception | None = None
@@ -142,17 +176,65 @@ class HttpRegistry:
             raise OSError(f"HTTP Error {status}")
         if status >= 300:
             said = body[:1000].decode(errors="replace")
-            if status == 404:
+            if status == 404 and _error_code(body) in _NOT_FOUND:
                 raise UnknownSchemaError(f"the registry has no {path}: {said}")
+            if status == 404:
+                raise OSError(f"HTTP 404 without a schema registry error code; check the URL and any proxy: {said}")
             raise RegistryError(f"the registry answers {status} to {path}: {said}")
         found = parse_json(body)
         if not isinstance(found, dict):
             raise ValueError("no JSON object")
+        _check_schema_response(found)
         return found
 
 
+def _error_code(body: bytes) -> object:
+    try:
+        found = parse_json(body)
+    except ValueError:
+        return None
+    return found.get("error_code") if isinstance(found, dict) else None
+
+
+def _check_schema_response(response: Mapping[str, Any]) -> None:
+    if not isinstance(response.get("schema"), str):
+        raise ValueError("the response contains no schema")
+    references = response.get("references") or []
+    if not isinstance(references, list) or not all(
+        isinstance(each, dict)
+        and isinstance(each.get("name"), str)
+        and isinstance(each.get("subject"), str)
+        and "version" in each
+        for each in references
+    ):
+        raise ValueError("the response has a reference without a name, subject or version")
+
+
+def _context_of(subject: str) -> str:
+    """The ``:.context:`` prefix of a subject; empty if it has none."""
+    match = _CONTEXT.match(subject)
+    return match[0] if match else ""
+
+
+def _qualified(subject: str, parent: str) -> str:
+    """The subject in the context of `parent`, unless it names a context itself."""
+    return subject if _context_of(subject) else _context_of(parent) + subject
+
+
+def _in_context(subject: str | None, context: str | None) -> str | None:
+    if context is None:
+        return subject
+    name = context.strip(":").removeprefix(".")
+    if ":" in name:
+        raise RegistryError(f"context {context!r} is not a context name, such as '.staging'")
+    prefix = f":.{name}:"
+    if _context_of(subject or "") not in ("", prefix):
+        raise RegistryError(f"subject {subject!r} is not in context {context!r}")
+    return _qualified(subject or "", prefix)
+
+
 @functools.lru_cache(maxsize=16)
-def _known(url: str) -> OrderedDict[int, Schema]:
+def _known(place: str) -> OrderedDict[int, Schema]:
     """Schemas of a registry that this process has seen, the last used last. Python workers live longer than a task."""
     return OrderedDict()
 
@@ -216,9 +298,16 @@ def open_registry(
     ca: str | None = None,
     timeout_ms: int = 10_000,
     cache_size: int = 1000,
+    subject: str | None = None,
+    context: str | None = None,
 ) -> Registry:
-    """The registry at a URL, or the schemas of a folder. `ca` is a PEM file. Raises RegistryError."""
+    """The registry at a URL, or the schemas of a folder. `ca` is a PEM file. Raises RegistryError.
+
+    Schema ids are looked up under `subject`, the reader schema's, and in the registry context `context`.
+    """
     if not place.startswith(("http://", "https://")):
+        if context is not None:
+            raise RegistryError(f"context {context!r} needs a registry URL: the folder {place} has no contexts")
         return FolderRegistry.read(place)
     try:
         pem = None if ca is None else read_text(ca)
@@ -226,4 +315,4 @@ def open_registry(
         raise RegistryError(f"ca {ca}: {error}") from None
     except OSError as error:
         raise RegistryError(f"ca {ca}: {error.strerror}") from None
-    return HttpRegistry(place, user, password, pem, timeout_ms, cache_size)
+    return HttpRegistry(place, user, password, pem, timeout_ms, cache_size, _in_context(subject, context))

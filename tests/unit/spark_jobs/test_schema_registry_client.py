@@ -21,6 +21,7 @@ from odradek.spark_jobs.schemas.registry import (
     PROTOBUF,
     HttpRegistry,
     RegistryError,
+    Schema,
     UnknownSchemaError,
     open_registry,
 )
@@ -37,6 +38,9 @@ class Answers:
         self.asked: Counter[str] = Counter()
         self.failures = 0
         self.login: str | None = None
+        self.not_found = b'{"error_code": 40403, "message": "Schema not found"}'
+        self.redirects: dict[str, str] = {}
+        self.logins: dict[str, str | None] = {}
 
 
 @pytest.fixture
@@ -57,7 +61,12 @@ def server(answers: Answers, monkeypatch: pytest.MonkeyPatch) -> Iterator[Thread
             if answers.login not in (None, self.headers["Authorization"]):
                 status = 401
             body = json.dumps(found if status == 200 else {"error_code": status}).encode()
-            self.send_response(status)
+            if status == 404:
+                body = answers.not_found
+            answers.logins[self.path] = self.headers["Authorization"]
+            self.send_response(307 if self.path in answers.redirects else status)
+            if self.path in answers.redirects:
+                self.send_header("Location", answers.redirects[self.path])
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
             self.wfile.write(body)
@@ -66,8 +75,9 @@ def server(answers: Answers, monkeypatch: pytest.MonkeyPatch) -> Iterator[Thread
             pass
 
     monkeypatch.setattr(registry_module, "_BACKOFF_MS", 1)
+    registry_module._known.cache_clear()  # a port may be used again
     made = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    thread = threading.Thread(target=made.serve_forever, daemon=True)
+    thread = threading.Thread(target=made.serve_forever, args=(0.01,), daemon=True)
     thread.start()
     yield made
     made.shutdown()
@@ -109,8 +119,12 @@ def test_references_come_before_what_refers_to_them(answers: Answers, server: Th
         "schemaType": "PROTOBUF",
         "references": [reference("a"), reference("b")],
     }
-    answers.by_path["/subjects/s%2Fa/versions/3"] = {"id": 2, "schema": "A", "references": [reference("b")]}
-    answers.by_path["/subjects/s%2Fb/versions/3"] = {"id": 3, "schema": "B"}
+    answers.by_path["/subjects/s%2Fa/versions/3?deleted=true"] = {
+        "id": 2,
+        "schema": "A",
+        "references": [reference("b")],
+    }
+    answers.by_path["/subjects/s%2Fb/versions/3?deleted=true"] = {"id": 3, "schema": "B"}
     found = HttpRegistry(url(server)).by_id(1)
     assert found == (1, PROTOBUF, "main", (("b.proto", "B"), ("a.proto", "A")))
 
@@ -138,3 +152,123 @@ def test_a_registry_that_fails_and_the_next(answers: Answers, server: ThreadingH
     answers.by_path["/schemas/ids/1"] = ["no object"]
     with pytest.raises(RegistryError, match="no JSON object"):
         HttpRegistry(url(server)).by_id(1)
+
+
+def test_an_id_is_looked_up_in_the_context_of_the_subject(answers: Answers, server: ThreadingHTTPServer) -> None:
+    answers.by_path = {
+        "/schemas/ids/1": {"schema": "default"},
+        "/schemas/ids/1?subject=%3A.eu%3Aorders": {"schema": "eu"},
+        "/schemas/ids/1?subject=%3A.us%3A": {"schema": "us"},
+        "/schemas/ids/1?subject=linked": {"schema": "linked"},
+        "/schemas/ids/2": {"schema": "only in the default context"},
+    }
+
+    def text(number: int = 1, **scope: Any) -> str:
+        return pickle.loads(pickle.dumps(open_registry(url(server), **scope))).by_id(number).text
+
+    assert text() == "default"
+    assert text(subject=":.eu:orders") == text(subject="orders", context=".eu") == "eu"
+    assert text(context="us") == text(context=":.us:") == "us"
+    assert text(subject="linked") == "linked"
+    # Registered under another subject of the same context.
+    assert text(subject=":.us:orders") == "us"
+    assert text(subject="orders") == "default"
+    with pytest.raises(UnknownSchemaError):
+        text(2, subject=":.eu:orders")
+    assert open_registry(url(server), context="eu").place != open_registry(url(server), context="us").place
+
+
+def test_contexts_that_are_refused(tmp_path: Path) -> None:
+    with pytest.raises(RegistryError, match="is not in context"):
+        open_registry("http://127.0.0.1:1", subject=":.eu:orders", context=".us")
+    with pytest.raises(RegistryError, match="not a context name"):
+        open_registry("http://127.0.0.1:1", context=":.eu:orders")
+    with pytest.raises(RegistryError, match="has no contexts"):
+        open_registry(str(tmp_path), context=".eu")
+
+
+def refer(name: str, subject: str) -> dict[str, Any]:
+    return {"name": name, "subject": subject, "version": 1}
+
+
+def test_references_are_in_the_context_of_their_parent(answers: Answers, server: ThreadingHTTPServer) -> None:
+    main = {"id": 1, "schema": "main", "references": [refer("a", "a"), refer("b", ":.shared:b")]}
+    answers.by_path = {
+        "/schemas/ids/1?subject=%3A.eu%3A": main,
+        "/subjects/%3A.eu%3Aorders/versions/latest": main,
+        "/schemas/ids/1?subject=linked": {**main, "subject": ":.eu:linked"},
+        "/subjects/a/versions/1?deleted=true": {"schema": "another a"},
+        "/subjects/%3A.eu%3Aa/versions/1?deleted=true": {"schema": "A"},
+        "/subjects/%3A.shared%3Ab/versions/1?deleted=true": {"schema": "B", "references": [refer("c", "c")]},
+        "/subjects/%3A.shared%3Ac/versions/1?deleted=true": {"schema": "C"},
+    }
+    expected = (1, AVRO, "main", (("a", "A"), ("c", "C"), ("b", "B")))
+    assert open_registry(url(server), context=".eu").by_id(1) == expected
+    assert open_registry(url(server), context=".eu").by_subject("orders", "latest") == expected
+    assert open_registry(url(server)).by_subject(":.eu:orders", "latest") == expected
+    assert open_registry(url(server), subject="linked").by_id(1) == expected
+
+
+def test_references_that_form_a_cycle(answers: Answers, server: ThreadingHTTPServer) -> None:
+    answers.by_path["/schemas/ids/1"] = {"schema": "main", "references": [refer("a", "a")]}
+    answers.by_path["/subjects/a/versions/1?deleted=true"] = {"schema": "A", "references": [refer("a", "a")]}
+    assert HttpRegistry(url(server)).by_id(1).references == (("a", "A"),)
+
+
+def null_mode_errors(server: ThreadingHTTPServer) -> dict[int, str]:
+    """The errors of decoding one record with schema id 1 in the mode that tolerates unknown ids."""
+    import pyarrow as pa
+
+    from odradek.spark_jobs.schemas.apply import NULL, Decode, make_decoder
+
+    client, reader = HttpRegistry(url(server)), Schema(2, AVRO, '"int"')
+    work = Decode(client, reader, None, "value", "value", NULL, None)
+    return work.decode(make_decoder(client.place, reader, None), pa.array([b"\0\0\0\0\1\2"]))[1]
+
+
+@pytest.mark.parametrize(
+    "body", [b"<html>404 Not Found</html>", b"", b"[]", b'{"message": "no route"}', b'{"error_code": 404}', b"\xff"]
+)
+def test_only_the_registrys_error_code_means_an_unknown_id(
+    answers: Answers, server: ThreadingHTTPServer, body: bytes
+) -> None:
+    assert "the registry has no schemas/ids/1" in null_mode_errors(server)[0]
+    answers.not_found = body
+    with pytest.raises(RegistryError, match="404 without a schema registry error code"):
+        null_mode_errors(server)
+
+
+@pytest.mark.parametrize(
+    ("response", "message"),
+    [
+        ({"schema": '"A"', "references": [refer("A", "gone")]}, "reference A cannot be resolved"),
+        ({"status": "ok"}, "contains no schema"),
+        ({"schema": '"A"', "references": [{"name": "A"}]}, "a reference without"),
+    ],
+)
+def test_a_broken_response_is_not_an_unknown_id(
+    answers: Answers, server: ThreadingHTTPServer, response: Any, message: str
+) -> None:
+    answers.by_path["/schemas/ids/1"] = response
+    with pytest.raises(RegistryError, match=message):
+        null_mode_errors(server)
+
+
+def test_the_next_url_is_tried_after_a_proxys_404(answers: Answers, server: ThreadingHTTPServer) -> None:
+    answers.not_found = b"no route"
+    answers.by_path["/second/schemas/ids/1"] = {"schema": "x"}
+    assert HttpRegistry(f"{url(server)}/first,{url(server)}/second").by_id(1).text == "x"
+
+
+def test_the_password_does_not_follow_a_redirect_to_another_origin(
+    answers: Answers, server: ThreadingHTTPServer
+) -> None:
+    with ThreadingHTTPServer(("127.0.0.1", 0), server.RequestHandlerClass) as other:
+        other.timeout = 30
+        thread = threading.Thread(target=other.handle_request, daemon=True)
+        thread.start()
+        answers.redirects = {"/schemas/ids/1": "/moved", "/moved": f"{url(other)}/elsewhere"}
+        answers.by_path["/elsewhere"] = {"schema": "x"}
+        assert HttpRegistry(url(server), "me", "secret").by_id(1).text == "x"
+        thread.join(10)
+    assert answers.logins == {"/schemas/ids/1": LOGIN, "/moved": LOGIN, "/elsewhere": None}
