@@ -20,6 +20,8 @@ from odradek.spark_jobs.schemas.avro_hazards import (
     has_items_without_bytes,
     largest_without_bytes,
 )
+from odradek.spark_jobs.schemas.avro_resolution import Plan, resolve
+from odradek.spark_jobs.schemas.avro_types import SCALARS, avro_type, column_type
 from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, missing, remembered
 from odradek.spark_jobs.schemas.registry import Schema
 
@@ -27,27 +29,6 @@ MAX_READER_TYPES = 200_000
 """Types in a reader schema once its named types are expanded, as a Spark schema needs them."""
 MAX_VALUES_WITHOUT_BYTES = 1_000
 """Values in one record type that is written as nothing."""
-
-_PRIMITIVES = {
-    "null": pa.null(),
-    "boolean": pa.bool_(),
-    "int": pa.int32(),
-    "long": pa.int64(),
-    "float": pa.float32(),
-    "double": pa.float64(),
-    "bytes": pa.binary(),
-    "string": pa.string(),
-    "enum": pa.string(),
-    "fixed": pa.binary(),
-}
-_LOGICAL = {
-    "date": pa.date32(),
-    "timestamp-millis": pa.timestamp("us", tz="UTC"),
-    "timestamp-micros": pa.timestamp("us", tz="UTC"),
-    "local-timestamp-millis": pa.timestamp("us"),
-    "local-timestamp-micros": pa.timestamp("us"),
-}
-_NUMBERS = {frozenset({"int", "long"}): pa.int64(), frozenset({"float", "double"}): pa.float64()}
 
 
 class AvroDecoder:
@@ -59,21 +40,21 @@ class AvroDecoder:
         except ImportError:
             raise missing("fastavro") from None
         self._read = fastavro.schemaless_reader
-        self._validate = fastavro.validation.validate
-        self._reader, self._named = _parse(reader)
-        if expanded_size(self._reader, self._named) > MAX_READER_TYPES:
+        parsed, named = _parse(reader)
+        if expanded_size(parsed, named) > MAX_READER_TYPES:
             raise UnsupportedSchemaError(f"schema {reader.id} expands to more than {MAX_READER_TYPES} types")
-        self._text = (reader.text, reader.references)
-        self._unions = False
-        self.arrow_type = self._type(self._reader)
-        self._writers: dict[int, tuple[Any, Any]] = {}
+        self._reader = avro_type(parsed, named)
+        self.arrow_type = column_type(self._reader)
+        self._writers: dict[int, Plan] = {}
 
     def read(self, writer: Schema, payload: bytes) -> Any:
-        """The value as Python objects. Bytes that a field lacks which the reader passes over are not missed."""
-        schema, reader = remembered(self._writers, writer, self._pair)
+        """The value as Python objects."""
+        schema, convert = remembered(self._writers, writer, self._plan)
         stream = io.BytesIO(payload)
         try:
-            value = self._read(stream, schema, reader)
+            value = self._read(stream, schema, None)
+            if convert is not None:
+                value = convert(value)
         except Exception as error:  # whatever garbage leads to
             raise RecordError(f"schema {writer.id}: {type(error).__name__} {error}".rstrip()) from None
         left = len(payload) - stream.tell()
@@ -83,76 +64,13 @@ class AvroDecoder:
 
     def to_arrow(self, values: Sequence[Any]) -> pa.Array:
         """One array of the reader's type."""
-        if self._unions:
-            values = [self._placed(self._reader, value) for value in values]
         return pa.array(values, self.arrow_type)
 
-    def _pair(self, writer: Schema) -> tuple[Any, Any]:
-        """The parsed schema, and the reader's where it is another: resolving costs a fifth of the time."""
-        schema, _ = _parse(writer)
-        return schema, None if (writer.text, writer.references) == self._text else self._reader
+    def _plan(self, writer: Schema) -> Plan:
+        from fastavro import parse_schema
 
-    def _type(self, schema: Any) -> pa.DataType:
-        if isinstance(schema, list):
-            return self._union(schema)
-        if isinstance(schema, str):
-            return _PRIMITIVES[schema] if schema in _PRIMITIVES else self._type(self._named[schema])
-        kind = schema["type"]
-        if isinstance(kind, dict | list):
-            return self._type(kind)
-        if kind in ("record", "error"):
-            return pa.struct([pa.field(each["name"], self._type(each["type"])) for each in schema["fields"]])
-        if kind == "array":
-            return pa.list_(self._type(schema["items"]))
-        if kind == "map":
-            return pa.map_(pa.string(), self._type(schema["values"]))
-        logical = schema.get("logicalType")
-        if logical == "decimal":
-            return pa.decimal128(schema["precision"], schema.get("scale", 0))
-        if logical in _LOGICAL:
-            return _LOGICAL[logical]
-        return self._type(kind)
-
-    def _union(self, branches: list[Any]) -> pa.DataType:
-        others = [each for each in branches if each != "null"]
-        if len(others) == 1:
-            return self._type(others[0])
-        number = _NUMBERS.get(frozenset(each for each in others if isinstance(each, str)))
-        if number is not None and len(others) == 2:
-            return number
-        self._unions = True
-        return pa.struct([pa.field(f"member{n}", self._type(each)) for n, each in enumerate(others)])
-
-    def _placed(self, schema: Any, value: Any) -> Any:
-        """The value with each union's at the member that it is of."""
-        if value is None:
-            return None
-        if isinstance(schema, str):
-            named = self._named.get(schema)
-            return value if named is None else self._placed(named, value)
-        if isinstance(schema, list):
-            others = [each for each in schema if each != "null"]
-            if len(others) == 1:
-                return self._placed(others[0], value)
-            if frozenset(each for each in others if isinstance(each, str)) in _NUMBERS and len(others) == 2:
-                return value
-            for number, each in enumerate(others):
-                if self._validate(value, self._with_names(each), raise_errors=False):
-                    return {f"member{number}": self._placed(each, value)}
-            raise RecordError("a value is of no branch of its union")
-        kind = schema["type"]
-        if isinstance(kind, dict | list):
-            return self._placed(kind, value)
-        if kind in ("record", "error"):
-            return {each["name"]: self._placed(each["type"], value[each["name"]]) for each in schema["fields"]}
-        if kind == "array":
-            return [self._placed(schema["items"], each) for each in value]
-        if kind == "map":
-            return {key: self._placed(schema["values"], each) for key, each in value.items()}
-        return value
-
-    def _with_names(self, schema: Any) -> Any:
-        return self._named.get(schema, schema) if isinstance(schema, str) else schema
+        schema, convert = resolve(avro_type(*_parse(writer)), self._reader)
+        return Plan(parse_schema(schema), convert)
 
 
 def _parse(schema: Schema) -> tuple[Any, dict[str, Any]]:
@@ -162,8 +80,8 @@ def _parse(schema: Schema) -> tuple[Any, dict[str, Any]]:
     named: dict[str, Any] = {}
     try:
         for _, text in schema.references:
-            parse_schema(_stored(json.loads(text)), named_schemas=named)
-        parsed = parse_schema(_stored(json.loads(schema.text)), named_schemas=named)
+            parse_schema(_plain(json.loads(text)), named_schemas=named)
+        parsed = parse_schema(_plain(json.loads(schema.text)), named_schemas=named)
     except Exception as error:
         raise UnsupportedSchemaError(f"schema {schema.id} is no Avro schema: {error}") from None
     name = endless(parsed, named)
@@ -178,16 +96,17 @@ def _parse(schema: Schema) -> tuple[Any, dict[str, Any]]:
     return parsed, named
 
 
-def _stored(schema: Any) -> Any:
-    """The schema without the logical types that Spark has no type for."""
+def _plain(schema: Any) -> Any:
+    """The schema with ``{"type": X}`` reduced to X where X is a type name or a schema: fastavro rejects that form."""
     if isinstance(schema, list):
-        return [_stored(each) for each in schema]
+        return [_plain(each) for each in schema]
     if not isinstance(schema, Mapping):
         return schema
-    found = {
-        name: _stored(each) if name in ("type", "items", "values", "fields") else each for name, each in schema.items()
-    }
-    logical = found.get("logicalType")
-    if logical is not None and logical not in _LOGICAL and (logical != "decimal" or found.get("precision", 0) > 38):
-        del found["logicalType"]
-    return found
+    kind = schema["type"]
+    if kind in ("record", "error"):
+        return {**schema, "fields": [{**each, "type": _plain(each["type"])} for each in schema.get("fields", ())]}
+    if kind == "array":
+        return {**schema, "items": _plain(schema["items"])}
+    if kind == "map":
+        return {**schema, "values": _plain(schema["values"])}
+    return schema if isinstance(kind, str) and kind in SCALARS else _plain(kind)
