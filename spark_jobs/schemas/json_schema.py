@@ -6,19 +6,40 @@ single type comes as its JSON text. What a record lacks is null, or the reader's
 
 from __future__ import annotations
 
+import functools
 import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
+from urllib.parse import unquote
 
 import pyarrow as pa
 
 from odradek.network.json_text import parse_json
 from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, missing, remembered
+from odradek.spark_jobs.schemas.json_references import bundled
 from odradek.spark_jobs.schemas.registry import Schema
 
 Reader = Callable[[Any], Any]
 _PRIMITIVES = {"string": pa.string(), "integer": pa.int64(), "number": pa.float64(), "boolean": pa.bool_()}
 _MAX_DEPTH = 64
+_KINDS = {
+    type(None): "null",
+    bool: "boolean",
+    int: "integer",
+    float: "number",
+    str: "string",
+    list: "array",
+    dict: "object",
+}
+_SHAPE = frozenset(
+    {"$ref", "type", "const", "enum", "allOf", "anyOf", "oneOf", "if", "items", "dependencies", "dependentSchemas"}
+    | {"properties", "additionalProperties", "patternProperties"}
+)
+_ONLY_LOCAL = "only references within it and to its registry references are supported"
+
+
+class _RecursiveSchemaError(UnsupportedSchemaError):
+    """A schema that contains itself."""
 
 
 class JsonDecoder:
@@ -27,7 +48,7 @@ class JsonDecoder:
     def __init__(self, reader: Schema) -> None:
         self._root = _parse(reader)
         _validator(reader)  # what is wrong with it, or not installed, is told now
-        self.arrow_type, self._convert = self._type(self._root, 0)
+        self.arrow_type, self._convert = self._type(self._root, ())
         self._validators: dict[int, Callable[[Any], Any]] = {}
 
     def read(self, writer: Schema, payload: bytes) -> Any:
@@ -37,48 +58,84 @@ class JsonDecoder:
             value = json.loads(payload)
             validate(value)
             return self._convert(value)
-        except (ValueError, RecursionError) as error:  # also what fastjsonschema says
+        except (ValueError, OverflowError, RecursionError) as error:  # also what fastjsonschema says
             raise RecordError(f"schema {writer.id}: {error}") from None
 
     def to_arrow(self, values: Sequence[Any]) -> pa.Array:
         """One array of the reader's type."""
         return pa.array(values, self.arrow_type)
 
-    def _type(self, schema: Any, depth: int) -> tuple[pa.DataType, Reader]:
-        """The Arrow type, and how to read a value as it."""
-        if depth > _MAX_DEPTH:
-            raise UnsupportedSchemaError("the schema contains itself, which no type of Spark can")
+    def _type(self, schema: Any, within: tuple[int, ...]) -> tuple[pa.DataType, Reader]:
+        """The Arrow type, and how to read a value as it. `within` are the identities of the enclosing schemas."""
         if not isinstance(schema, Mapping):
             return pa.string(), _as_text
+        if id(schema) in within or len(within) > _MAX_DEPTH:
+            raise _RecursiveSchemaError("the schema contains itself, which no type of Spark can")
+        within = (*within, id(schema))
         if "$ref" in schema:
-            return self._type(self._referred(schema["$ref"]), depth + 1)
-        kinds = schema.get("type")
-        if kinds is None and "properties" in schema:
-            kinds = "object"
-        if isinstance(kinds, list):
-            kinds = [each for each in kinds if each != "null"]
-            kinds = kinds[0] if len(kinds) == 1 else None
-        for name in ("oneOf", "anyOf"):
-            others = [each for each in schema.get(name) or () if each != {"type": "null"}]
-            if kinds is None and len(others) == 1:
-                return self._type(others[0], depth + 1)
-        if kinds in _PRIMITIVES:
-            return _PRIMITIVES[kinds], _of_kind(kinds)
-        if kinds == "array" and "items" in schema:
-            inner, read = self._type(schema["items"], depth + 1)
+            return self._type(self._referred(schema["$ref"]), within)
+        kind = _single(_declared(schema))
+        if kind is None:
+            branch = self._only_branch(schema)
+            if branch is not None:
+                try:
+                    return self._type(branch, within)
+                except _RecursiveSchemaError:  # such as the optional `next` of a linked list
+                    return pa.string(), _as_text
+            kind = _single(self._kinds(schema, ()))
+            if kind not in _PRIMITIVES:
+                return pa.string(), _as_text
+        if kind in _PRIMITIVES:
+            return _PRIMITIVES[kind], _of_kind(kind)
+        if kind == "array" and "items" in schema:
+            inner, read = self._type(schema["items"], within)
             return pa.list_(inner), _array(read)
-        if kinds == "object" and schema.get("properties"):
-            return self._struct(schema["properties"], depth)
-        if kinds == "object":
-            inner, read = self._type(schema.get("additionalProperties", True), depth + 1)
+        if kind == "object" and schema.get("properties"):
+            return self._struct(schema["properties"], within)
+        if kind == "object":
+            inner, read = self._type(schema.get("additionalProperties", True), within)
             return pa.map_(pa.string(), inner), _map(read)
         return pa.string(), _as_text
 
-    def _struct(self, properties: Mapping[str, Any], depth: int) -> tuple[pa.DataType, Reader]:
+    def _only_branch(self, schema: Mapping[str, Any]) -> Any:
+        """The one subschema that describes every value but null, or None."""
+        for name in ("oneOf", "anyOf"):
+            others = [each for each in schema.get(name) or () if self._kinds(each, ()) not in (set(), {"null"})]
+            if len(others) == 1:
+                return others[0]
+        parts = [each for each in schema.get("allOf") or () if not _is_annotation(each)]
+        is_wrapper = _is_annotation({name: each for name, each in schema.items() if name != "allOf"})
+        return parts[0] if len(parts) == 1 and is_wrapper else None
+
+    def _kinds(self, schema: Any, within: tuple[int, ...]) -> set[str] | None:
+        """The JSON types that a schema's values can have; None for any."""
+        if schema is False:
+            return set()
+        if not isinstance(schema, Mapping) or id(schema) in within:
+            return None
+        within = (*within, id(schema))
+        if "$ref" in schema:
+            try:
+                return self._kinds(self._referred(schema["$ref"]), within)
+            except UnsupportedSchemaError:  # the validator may resolve more, such as anchors
+                return None
+        limits = [_declared(schema), *(self._kinds(each, within) for each in schema.get("allOf") or ())]
+        if "const" in schema:
+            limits.append({_KINDS[type(schema["const"])]})
+        if "enum" in schema:
+            limits.append({_KINDS[type(each)] for each in schema["enum"]})
+        for name in ("oneOf", "anyOf"):
+            branches = [self._kinds(each, within) for each in schema.get(name) or ()]
+            if branches and None not in branches:
+                limits.append({kind for each in branches for kind in each or ()})
+        known = [each for each in limits if each is not None]
+        return functools.reduce(_common, known) if known else None
+
+    def _struct(self, properties: Mapping[str, Any], within: tuple[int, ...]) -> tuple[pa.DataType, Reader]:
         fields = []
         readers: list[tuple[str, Reader, Any]] = []
         for name, schema in properties.items():
-            inner, read = self._type(schema, depth + 1)
+            inner, read = self._type(schema, within)
             fields.append(pa.field(name, inner))
             readers.append((name, read, schema.get("default") if isinstance(schema, Mapping) else None))
 
@@ -93,19 +150,44 @@ class JsonDecoder:
 
     def _referred(self, reference: str) -> Any:
         if not reference.startswith("#"):
-            raise UnsupportedSchemaError(f"the schema refers to {reference}: only references within it are served")
+            raise UnsupportedSchemaError(f"the schema refers to {reference}: {_ONLY_LOCAL}")
+        if reference[1:2] not in ("", "/"):
+            raise UnsupportedSchemaError(f"the schema refers to the anchor {reference}: use a JSON pointer")
         found = self._root
-        for part in reference[1:].split("/")[1:]:
+        for part in unquote(reference[1:]).split("/")[1:]:
             try:
-                found = found[part.replace("~1", "/").replace("~0", "~")]
-            except (KeyError, TypeError):
+                found = found[int(part) if isinstance(found, list) else part.replace("~1", "/").replace("~0", "~")]
+            except (LookupError, TypeError, ValueError):
                 raise UnsupportedSchemaError(f"the schema has no {reference}") from None
         return found
 
 
+def _is_annotation(schema: Any) -> bool:
+    """Whether a schema adds nothing to the shape of a value."""
+    return isinstance(schema, Mapping) and _SHAPE.isdisjoint(schema)
+
+
+def _declared(schema: Mapping[str, Any]) -> set[str] | None:
+    kinds = schema.get("type", "object" if "properties" in schema else None)
+    if kinds is None:
+        return None
+    return set(kinds) if isinstance(kinds, list) else {kinds}
+
+
+def _single(kinds: set[str] | None) -> str | None:
+    others = (kinds or set()) - {"null"}
+    return others.pop() if len(others) == 1 else None
+
+
+def _common(one: set[str], other: set[str]) -> set[str]:
+    """Every integer is a number."""
+    is_mixed = ("integer" in one and "number" in other) or ("number" in one and "integer" in other)
+    return (one & other) | ({"integer"} if is_mixed else set())
+
+
 def _parse(schema: Schema) -> Any:
     try:
-        return parse_json(schema.text)
+        return bundled(parse_json(schema.text), {name: parse_json(text) for name, text in schema.references})
     except ValueError as error:
         raise UnsupportedSchemaError(f"schema {schema.id} is no JSON: {error}") from None
 
@@ -117,11 +199,11 @@ def _validator(schema: Schema) -> Callable[[Any], Any]:
         raise missing("fastjsonschema") from None
 
     def refuse(uri: str) -> Any:
-        raise UnsupportedSchemaError(f"schema {schema.id} refers to {uri}: only references within it are served")
+        raise UnsupportedSchemaError(f"schema {schema.id} refers to {uri}: {_ONLY_LOCAL}")
 
     try:
         found: Callable[[Any], Any] = fastjsonschema.compile(
-            _parse(schema), handlers={"": refuse, "http": refuse, "https": refuse}, use_default=False
+            _parse(schema), handlers=dict.fromkeys(("", "http", "https", "file", "ftp"), refuse), use_default=False
         )
     except fastjsonschema.JsonSchemaDefinitionException as error:
         raise UnsupportedSchemaError(f"schema {schema.id} is no JSON schema: {error}") from None
