@@ -10,7 +10,7 @@ from typing import Any
 import pyarrow as pa
 
 from odradek.spark_jobs.schemas.avro import AvroDecoder
-from odradek.spark_jobs.schemas.decoders import Decoder, RecordError, UnsupportedSchemaError
+from odradek.spark_jobs.schemas.decoders import Decoder, MissingPackageError, RecordError, UnsupportedSchemaError
 from odradek.spark_jobs.schemas.framing import take_apart
 from odradek.spark_jobs.schemas.json_schema import JsonDecoder
 from odradek.spark_jobs.schemas.protobuf import ProtobufDecoder
@@ -94,6 +94,8 @@ class Decode:
             for row in rows.tolist():
                 try:
                     values[row] = decoder.read(writer, framed.payloads[row])
+                except MissingPackageError:
+                    raise
                 except (RecordError, UnsupportedSchemaError) as error:
                     errors[row] = str(error)
         try:

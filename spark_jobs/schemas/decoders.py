@@ -18,6 +18,10 @@ class UnsupportedSchemaError(Exception):
     """A schema that Spark has no type for, or that needs a package which is not installed."""
 
 
+class MissingPackageError(UnsupportedSchemaError):
+    """A package of the ``schemas`` extra is not installed. No record is at fault, so it fails a query in every mode."""
+
+
 class RecordError(ValueError):
     """A record that can't be decoded."""
 
@@ -47,4 +51,4 @@ def remembered(cache: dict[int, T], schema: Schema, make: Callable[[Schema], T])
 
 def missing(package: str) -> UnsupportedSchemaError:
     """For a package of the extra that is not there."""
-    return UnsupportedSchemaError(f"{package} is not installed: pip install 'odradek[schemas]', on executors too")
+    return MissingPackageError(f"{package} is not installed: pip install 'odradek[schemas]', on executors too")

@@ -8,23 +8,18 @@ wrap; uint64 as decimal(20,0).
 
 from __future__ import annotations
 
-import base64
 import datetime
-import importlib
-import re
-import tempfile
 from collections.abc import Callable, Iterable, Sequence
-from pathlib import Path
 from typing import Any
 
 import pyarrow as pa
 
 from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, missing, remembered
 from odradek.spark_jobs.schemas.framing import FrameError, message_path
+from odradek.spark_jobs.schemas.protobuf_decimal import decimal_converter, decimal_type, is_decimal
+from odradek.spark_jobs.schemas.protobuf_files import MAIN, files_of, is_descriptor
 from odradek.spark_jobs.schemas.registry import Schema
 
-_MAIN = "odradek_main.proto"
-_BASE64 = re.compile(r"[A-Za-z0-9+/]+={0,2}")
 _UINT64 = pa.decimal128(20, 0)
 _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 _WRAPPED = "BoolValue BytesValue DoubleValue FloatValue Int32Value Int64Value StringValue UInt32Value UInt64Value"
@@ -75,79 +70,18 @@ def _compile(schema: Schema) -> Any:
         from google.protobuf import descriptor_pool
     except ImportError:
         raise missing("protobuf") from None
-    files = _given(schema) if _is_descriptor(schema.text) else _by_protoc(schema)
+    files = files_of(schema)
     pool = descriptor_pool.DescriptorPool()
     try:
         for each in files:
             pool.Add(each)
-        return pool.FindFileByName(_MAIN)
+        return pool.FindFileByName(MAIN)
     except (KeyError, TypeError) as error:
         raise UnsupportedSchemaError(f"schema {schema.id} is not whole: {error}") from None
 
 
-def _is_descriptor(text: str) -> bool:
-    """Whether it is a FileDescriptorProto in base64, which Confluent's serializers for Python and Go register."""
-    return _BASE64.fullmatch(text) is not None
-
-
-def _given(schema: Schema) -> list[Any]:
-    """The files of a schema whose text is a descriptor, each after those that it imports."""
-    from google.protobuf import descriptor_pb2, descriptor_pool
-
-    referred = dict(schema.references)
-    found: dict[str, Any] = {}
-
-    def add(name: str, text: str | None) -> None:
-        if name in found:
-            return
-        file = descriptor_pb2.FileDescriptorProto()
-        if text is not None:
-            file.ParseFromString(base64.b64decode(text))
-        else:
-            importlib.import_module(name.removesuffix(".proto").replace("/", ".") + "_pb2")
-            descriptor_pool.Default().FindFileByName(name).CopyToProto(file)
-        file.name = name
-        for each in file.dependency:
-            if each not in referred and not each.startswith("google/protobuf/"):
-                raise UnsupportedSchemaError(f"schema {schema.id} imports {each}, which it has no reference for")
-            add(each, referred.get(each))
-        found[name] = file
-
-    try:
-        add(_MAIN, schema.text)
-    except (ImportError, KeyError, ValueError) as error:
-        raise UnsupportedSchemaError(f"schema {schema.id} is no Protobuf file: {error}") from None
-    return list(found.values())
-
-
-def _by_protoc(schema: Schema) -> Iterable[Any]:
-    """The files of a schema in Protobuf's language, compiled."""
-    try:
-        from google.protobuf import descriptor_pb2
-        from grpc_tools import protoc
-    except ImportError:
-        raise missing("grpcio-tools") from None
-    with tempfile.TemporaryDirectory() as folder:
-        root = Path(folder).resolve()
-        for name, text in ((_MAIN, schema.text), *schema.references):
-            place = (root / name).resolve()
-            if not place.is_relative_to(root):
-                raise UnsupportedSchemaError(f"schema {schema.id} refers to {name}, which leads out of its folder")
-            place.parent.mkdir(parents=True, exist_ok=True)
-            place.write_text(text)
-        target = root / "set.bin"
-        known = Path(protoc.__file__).parent / "_proto"
-        arguments = ["protoc", f"-I{root}", f"-I{known}", "--include_imports", f"--descriptor_set_out={target}", _MAIN]
-        if protoc.main(arguments) != 0:
-            raise UnsupportedSchemaError(
-                f"schema {schema.id} is no Protobuf file: protoc's words are on standard error"
-            )
-        files: Iterable[Any] = descriptor_pb2.FileDescriptorSet.FromString(target.read_bytes()).file
-        return files
-
-
 def _paths(schema: Schema) -> dict[tuple[int, ...], str]:
-    return {path: name for name, path in _names(_compile(schema), entries=_is_descriptor(schema.text)).items()}
+    return {path: name for name, path in _names(_compile(schema), entries=is_descriptor(schema.text)).items()}
 
 
 def _names(file: Any, *, entries: bool = False) -> dict[str, tuple[int, ...]]:
@@ -206,6 +140,8 @@ def _single_type(field: Any, within: tuple[str, ...]) -> pa.DataType:
     }
     if field.cpp_type in kinds:
         return kinds[field.cpp_type]
+    if is_decimal(field):
+        return decimal_type(field)
     name = field.message_type.full_name
     if name == _TIMESTAMP:
         return pa.timestamp("us", tz="UTC")
@@ -252,6 +188,8 @@ def _converter(field: Any) -> Callable[[Any], Any]:
         return lambda value: names.get(value, str(value))
     if field.message_type is None:
         return lambda value: value
+    if is_decimal(field):
+        return decimal_converter(field)
     if field.message_type.full_name == _TIMESTAMP:
         return lambda value: _EPOCH + datetime.timedelta(seconds=value.seconds, microseconds=value.nanos // 1000)
     if field.message_type.full_name in _WRAPPERS:
