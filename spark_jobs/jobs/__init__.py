@@ -6,6 +6,7 @@ JOBS = {
     "reassignment-plan": "A balanced, rack-aware plan for odradek reassign, moving as few bytes as possible.",
     "restore": "Archived Parquet back to topics, with keys, headers and timestamps.",
     "segment-audit": "Check all data directories of a cluster, and replicas against each other.",
+    "table": "Topics to a Delta Lake or Iceberg table with typed columns, exactly once.",
     "topic-report": "Records, sizes, keys, skew and late data of topics as one HTML page.",
     "windowed-counts": "Count records by event-time window and key into an output topic.",
 }

@@ -19,15 +19,14 @@ from tests.support.cluster import Cluster
 # Archived, more archived, the last batch once more, joined, and brought back.
 SCRIPT = """
 import json, sys
+from tests.spark.table_driver import SMALL
 from tests.spark.topics import fill
 from odradek.spark_jobs.jobs import archive, restore
 from odradek.spark_jobs.jobs.session import Launch
 
 bootstrap, topic, copy, path = sys.argv[1:]
-launch = archive.with_settings(Launch("local[2]", ("spark.driver.host=127.0.0.1", "spark.driver.bindAddress=127.0.0.1")), path, "delta")
+launch = archive.with_settings(Launch("local[2]", tuple(map("=".join, SMALL.items()))), path, "delta")
 spark = launch.open("delta", short=True)
-spark.conf.set("spark.sql.shuffle.partitions", "2")
-spark.conf.set("spark.databricks.delta.snapshotPartitions", "2")
 server = {"kafka.bootstrap.servers": bootstrap}
 source = {**server, "subscribe": topic}
 result = {"first": archive.run(spark, path, source, None, compact=False, kind="delta")}

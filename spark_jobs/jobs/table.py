@@ -1,0 +1,205 @@
+"""Keeps topics in a Delta Lake or Iceberg table, exactly once, with typed columns.
+
+The checkpoint is in the table's directory. After a crash Spark replays the last micro-batch with the same offsets, and
+neither the table nor the dead-letter topic takes it twice.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from odradek.network.text_files import read_text
+from odradek.spark_jobs.connection import connection_options
+from odradek.spark_jobs.jobs.archive import STATE, TABLE_STATE
+from odradek.spark_jobs.jobs.batches import reported_errors, run_batches, with_defaults
+from odradek.spark_jobs.jobs.checkpoint import Checkpoint
+from odradek.spark_jobs.jobs.session import Files, Launch, kafka_options, spark_options, topic_options
+from odradek.spark_jobs.jobs.sizing import open_for_topics
+from odradek.spark_jobs.jobs.target_topics import BROKER_DEFAULT, ensure_topics
+from odradek.spark_jobs.options import ALL_COLUMNS, ReadOptions
+from odradek.spark_jobs.tables.jars import DELTA, ICEBERG, with_jars
+from odradek.spark_jobs.write_options import WriteOptions
+
+if TYPE_CHECKING:
+    from odradek.spark_jobs.tables.decoding import Values
+    from odradek.spark_jobs.tables.formats import Table
+
+PASSWORD_VARIABLE = "ODRADEK_REGISTRY_PASSWORD"
+
+
+def checkpoint_name(kind: str) -> str:
+    """The checkpoint's directory below the table's. Both formats' cleanup skips names that start with ``_``."""
+    return f"{TABLE_STATE}/{kind}"
+
+
+def open_table(kind: str, path: str, identifier: str | None, spark: Any) -> Table:
+    """The table, which need not exist yet. Raises click.ClickException if the session lacks the format."""
+    from odradek.spark_jobs.tables.formats import DeltaTable, IcebergTable
+
+    return DeltaTable(spark, path) if kind == DELTA else IcebergTable(spark, path, identifier)
+
+
+def run(
+    spark: Any,
+    path: str,
+    source_options: Mapping[str, str],
+    values: Values,
+    *,
+    kind: str = DELTA,
+    identifier: str | None = None,
+    upsert: bool = False,
+    dead_letter_topic: str | None = None,
+    every: str | None = None,
+    compact: bool = True,
+) -> dict[str, Any]:
+    """Write new records to the table until caught up, or forever with ``every``. Raises click.ClickException."""
+    from odradek.spark_jobs.tables.writer import BatchWriter
+
+    dead_letters = _check_options(source_options, dead_letter_topic)
+    files = Files(spark, path.rstrip("/"))
+    checkpoint = Checkpoint(files, checkpoint_name(kind))
+    opener = functools.partial(open_table, kind, files.uri, identifier)
+    table = opener(spark)
+    _prepare(table, checkpoint, kind, "upsert" if upsert else "append")
+    if dead_letter_topic is not None:
+        ensure_topics(connection_options(source_options), {dead_letter_topic: BROKER_DEFAULT}, {})
+    write = BatchWriter(opener, files.uri, checkpoint.name, values, upsert, dead_letters, compact)
+    totals = run_batches(spark, checkpoint, source_options, every, write)
+    compacted = table.compact() if compact and totals["records"] else 0
+    return {**{name: totals[name] for name in ("batches", "records", "dead_letters")}, "files_compacted": compacted}
+
+
+def _check_options(source_options: Mapping[str, str], dead_letter_topic: str | None) -> dict[str, str] | None:
+    """Validate the options, and return those of the dead-letter sink."""
+    options = ReadOptions.parse(with_defaults(source_options), streaming=True)
+    if not {*ALL_COLUMNS, "headers"} <= set(options.columns):
+        raise click.UsageError("a table needs all columns of a record; remove --option columns and includeHeaders")
+    if dead_letter_topic is None:
+        return None
+    if options.subscription.matches(dead_letter_topic):
+        raise click.UsageError(f"--dead-letter-topic {dead_letter_topic} is one of the topics that are read")
+    sink = {**connection_options(source_options), "topic": dead_letter_topic}
+    WriteOptions.parse(sink)
+    return sink
+
+
+def _prepare(table: Table, checkpoint: Checkpoint, kind: str, mode: str) -> None:
+    """Create the table, or check that the existing one belongs to the checkpoint and has this mode."""
+    files = checkpoint.files
+    if files.exists(STATE):
+        raise click.ClickException(f"{files.uri} is an archive; give the table a directory of its own")
+    if others := set(files.children(TABLE_STATE)) & {DELTA, ICEBERG} - {kind}:
+        raise click.ClickException(f"{files.uri} is not a {kind} table; give --format {others.pop()}")
+    is_new = checkpoint.planned() is None
+    if not table.exists():
+        if not is_new:
+            raise click.ClickException(
+                f"the table of the checkpoint {checkpoint.location} does not exist; check --iceberg-table if you use "
+                "it, or delete the checkpoint to rebuild the table from the topic"
+            )
+        table.create(mode)
+        return
+    found = table.mode()
+    if found is None:
+        raise click.ClickException("the table exists and was not created by this command; use a new one")
+    if found != mode:
+        raise click.ClickException(f"the table was created {'with' if found == 'upsert' else 'without'} --upsert")
+    if is_new and not table.read().isEmpty():
+        raise click.ClickException(
+            f"the table has rows but its checkpoint {checkpoint.location} is missing, so records would be written "
+            "twice; restore the checkpoint, or use a new table"
+        )
+
+
+def _values(json_schema: Path | None, registry: str | None, message: str | None, **client: str | None) -> Values:
+    """The decoding that the options ask for. Raises click.UsageError."""
+    if json_schema is not None and registry is not None:
+        raise click.UsageError("--json-schema cannot be combined with --registry")
+    if registry is None and any([message, *client.values()]):
+        raise click.UsageError("--message and the --registry-* options need --registry")
+    try:
+        from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError
+        from odradek.spark_jobs.schemas.registry import RegistryError, open_registry
+        from odradek.spark_jobs.tables.decoding import JsonValues, RawValues, RegistryValues
+    except ImportError as error:
+        raise click.ClickException(f"{error}: in the checkout, run pip install '.[spark,schemas]'") from None
+    try:
+        if registry is not None:
+            login: dict[str, Any] = {name.removeprefix("registry_"): value for name, value in client.items()}
+            return RegistryValues(open_registry(registry, password=os.environ.get(PASSWORD_VARIABLE), **login), message)
+        return RawValues() if json_schema is None else JsonValues(read_text(json_schema))
+    except (OSError, ValueError, RegistryError, UnsupportedSchemaError) as error:
+        option = "--registry" if json_schema is None else f"--json-schema {json_schema}"
+        raise click.UsageError(f"{option}: {error}") from None
+
+
+@click.command("table")
+@click.argument("path")
+@topic_options
+@click.option("--format", "kind", type=click.Choice([DELTA, ICEBERG]), required=True, help="Table format.")
+@click.option(
+    "--iceberg-table",
+    "identifier",
+    metavar="CATALOG.NAMESPACE.TABLE",
+    help="Use this table of a catalog that --conf configures. PATH then holds only the checkpoint.",
+)
+@click.option(
+    "--json-schema",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Values are plain JSON; this JSON Schema file validates them and defines the columns.",
+)
+@click.option("--registry", metavar="URL", help="Values use this schema registry, or this directory of schemas.")
+@click.option("--registry-user", help=f"User for the registry. The password is read from {PASSWORD_VARIABLE}.")
+@click.option("--registry-ca", metavar="FILE", help="PEM file with the certificate authority of the registry.")
+@click.option("--registry-context", metavar="NAME", help="Registry context in which schema ids are looked up.")
+@click.option("--message", metavar="NAME", help="Protobuf message type. Default: the first in each schema.")
+@click.option("--upsert", is_flag=True, help="Keep the latest row of each key; a tombstone deletes it.")
+@click.option("--dead-letter-topic", metavar="TOPIC", help="Topic for rejected records. Default: stop at the first.")
+@click.option("--every", metavar="INTERVAL", help="Run continuously, one batch per interval, such as '1 minute'.")
+@click.option("--compact/--no-compact", default=True, help="Compact small files at the end and every 100 batches.")
+@kafka_options
+@spark_options
+def main(
+    path: str,
+    chosen: dict[str, str],
+    kind: str,
+    identifier: str | None,
+    upsert: bool,
+    dead_letter_topic: str | None,
+    every: str | None,
+    compact: bool,
+    kafka: dict[str, str],
+    launch: Launch,
+    **decoding: Any,
+) -> None:
+    """Keep topics in the Delta Lake or Iceberg table at PATH, exactly once. Run it again to continue."""
+    if identifier is not None and kind != ICEBERG:
+        raise click.UsageError("--iceberg-table needs --format iceberg")
+    source = {**chosen, **kafka}
+    with reported_errors():
+        values = _values(**decoding)
+        _check_options(source, dead_letter_topic)
+        spark = open_for_topics(with_jars(launch, path, kind), "table", source, endless=every is not None)
+        result = run(
+            spark,
+            path,
+            source,
+            values,
+            kind=kind,
+            identifier=identifier,
+            upsert=upsert,
+            dead_letter_topic=dead_letter_topic,
+            every=every,
+            compact=compact,
+        )
+    launch.show(result)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,107 @@
+"""Records for the `table` job, and its tables as deltalake and pyiceberg read them."""
+
+import io
+import json
+from typing import NamedTuple
+
+import fastavro
+import pyarrow as pa
+from confluent_kafka import Consumer, Producer, TopicPartition
+
+from tests.support.until_end import until_end
+
+# The Spark version on which each format runs unless another is asked for.
+RELEASES = {"delta": "4.2", "iceberg": "4.1"}
+
+
+class Record(NamedTuple):
+    key: bytes | None
+    value: bytes | None
+    partition: int = 0
+    timestamp: int = 1_700_000_000_000
+
+
+def send(cluster, topic, records, *, abort=False):
+    transactional = {"transactional.id": topic} if abort else {"enable.idempotence": True}
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, **transactional})
+    if abort:
+        producer.init_transactions(60)
+        producer.begin_transaction()
+    errors = []
+    for key, value, partition, timestamp in records:
+        producer.produce(
+            topic,
+            value,
+            key,
+            partition,
+            lambda error, _: errors.append(error),
+            timestamp=timestamp,
+            headers={"h": b"1"},
+        )
+    assert producer.flush(60) == 0
+    assert not any(errors)
+    if abort:
+        producer.abort_transaction(60)
+
+
+def committed_records(cluster, topic):
+    """Of a topic with one partition."""
+    config = {"bootstrap.servers": cluster.bootstrap, "group.id": "reads", "enable.partition.eof": True}
+    consumer = Consumer({**config, "isolation.level": "read_committed"})
+    consumer.assign([TopicPartition(topic, 0, 0)])
+    try:
+        return until_end(consumer)
+    finally:
+        consumer.close()
+
+
+class AvroFolder:
+    """A directory of schemas for --registry."""
+
+    def __init__(self, path):
+        self.path = path
+        path.mkdir()
+
+    def register(self, number, **fields):
+        """Returns a function that encodes a value of the schema."""
+        schema = record("Order", **fields)
+        (self.path / f"{number}.avsc").write_text(json.dumps(schema))
+
+        def encode(**value):
+            out = io.BytesIO()
+            fastavro.schemaless_writer(out, schema, value)
+            return b"\0" + number.to_bytes(4) + out.getvalue()
+
+        return encode
+
+
+def record(name, /, **fields):
+    return {"type": "record", "name": name, "fields": [{"name": key, "type": kind} for key, kind in fields.items()]}
+
+
+def read_table(kind, path, s3=None):
+    """The table as an Arrow table, sorted by partition and offset. No Spark is involved."""
+    if kind == "delta":
+        from deltalake import DeltaTable, QueryBuilder
+
+        table = DeltaTable(str(path), storage_options=s3 and s3.delta_options())
+        rows = pa.table(QueryBuilder().register("t", table).execute("select * from t").read_all())
+        rows = pa.Table.from_pylist(rows.to_pylist(), pa.schema(table.schema().to_arrow()))
+    else:
+        from pyiceberg.table import StaticTable
+
+        rows = StaticTable.from_metadata(str(path), s3.iceberg_properties() if s3 else {}).scan().to_arrow()
+    return rows.sort_by([("_kafka_partition", "ascending"), ("_kafka_offset", "ascending")])
+
+
+def values(table):
+    """The rows without the record's own columns."""
+    return table.select([name for name in table.column_names if not name.startswith("_kafka_")]).to_pylist()
+
+
+def forget_last_commit(path, kind):
+    """Leave the checkpoint as a driver does that is killed just after it committed to the table."""
+    commits = path / "_odradek_table" / kind / "commits"
+    last = max((each for each in commits.iterdir() if each.name.isdigit()), key=lambda each: int(each.name))
+    last.unlink()
+    last.with_name(f".{last.name}.crc").unlink(missing_ok=True)
