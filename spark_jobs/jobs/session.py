@@ -171,7 +171,7 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
     remote = remote_url(master)
     builder = SparkSession.builder.appName(f"odradek {name}")
     if remote is not None:
-        builder = builder.remote(remote).config(map=pairs(confs, "--conf"))
+        builder = builder.remote(remote).config(map={**pairs(confs, "--conf")})
     elif SparkSession.getActiveSession() is None:
         said = pairs(confs, "--conf")
         launched = launch_settings(master, short)

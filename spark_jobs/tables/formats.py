@@ -50,6 +50,10 @@ class Table(ABC):
     def compact(self) -> int:
         """Compact small files, and return by how many their number fell."""
 
+    def can_upsert(self, column: str) -> bool:
+        """Whether the format's MERGE accepts a column of this name."""
+        return True
+
     def mode(self) -> str | None:
         """The mode that it was created with; None for a table that something else created."""
         properties = {row[0]: row[1] for row in execute(self._spark, f"SHOW TBLPROPERTIES {self.name}")}
@@ -119,6 +123,9 @@ class DeltaTable(Table):
         if features:
             execute(self._spark, f"ALTER TABLE {self.name} SET TBLPROPERTIES ({', '.join(features)})")
         super().add_columns(added)
+
+    def can_upsert(self, column: str) -> bool:
+        return "`" not in column
 
     def append(self, rows: Any, query: str, batch: int) -> None:
         options = {"txnAppId": f"odradek-{query}", "txnVersion": str(batch)}

@@ -52,9 +52,8 @@ class BatchWriter:
             if not total:
                 return {"records": 0, "dead_letters": 0}
             current = table.read().schema
-            schema, groups = _fit(
-                current, [each._replace(records=cached(each.records)) for each in self._groups(records)]
-            )
+            groups = [each._replace(records=cached(each.records)) for each in self._groups(records)]
+            schema, groups = self._fit(table, current, groups)
             rejected = _union([each.records.where(f.isnotnull(ERROR)).drop(DECODED) for each in groups])
             failed = rejected.count()
             if failed:
@@ -84,6 +83,22 @@ class BatchWriter:
         except (RegistryError, MissingPackageError) as error:
             raise click.ClickException(str(error)) from None
 
+    def _fit(self, table: Table, schema: Any, groups: list[Group]) -> tuple[Any, list[Group]]:
+        """The table's schema with the groups' new fields, and the groups; those that conflict with it are rejected."""
+        fitted = []
+        for group in groups:
+            try:
+                if group.schema is not None:
+                    columns = c.value_columns(group.records.schema[DECODED].dataType)
+                    for name in columns.names:
+                        if self.upsert and not table.can_upsert(name):
+                            raise c.SchemaConflictError(f"this table format cannot upsert a column named {name!r}")
+                    schema = c.merged(schema, columns)
+                fitted.append(group)
+            except c.SchemaConflictError as error:
+                fitted.append(undecoded(group.records, f"{group.schema} does not fit the table: {error}"))
+        return schema, fitted
+
     def _reject(self, rejected: Any, count: int, write_id: str) -> None:
         """Write records to the dead-letter topic in one transaction, which a replayed batch does not repeat."""
         ordered = rejected.repartition(1).sortWithinPartitions("topic", "partition", "offset")
@@ -104,19 +119,6 @@ class BatchWriter:
             options["odradek.write.id"] = write_id  # its tasks do not know the query and the batch
         letters = ordered.select("key", "value", headers.alias("headers"))
         letters.write.format("odradek").mode("append").options(**options).save()
-
-
-def _fit(schema: Any, groups: list[Group]) -> tuple[Any, list[Group]]:
-    """The table's schema with the groups' new fields, and the groups; those that conflict with it are rejected."""
-    fitted = []
-    for group in groups:
-        try:
-            if group.schema is not None:
-                schema = c.merged(schema, c.value_columns(group.records.schema[DECODED].dataType))
-            fitted.append(group)
-        except c.SchemaConflictError as error:
-            fitted.append(undecoded(group.records, f"{group.schema} does not fit the table: {error}"))
-    return schema, fitted
 
 
 def _rows(group: Group, schema: Any) -> Any:

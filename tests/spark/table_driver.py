@@ -47,9 +47,10 @@ class Outcome(NamedTuple):
 
 
 class Driver:
-    def __init__(self, process, log):
+    def __init__(self, process, log, spark_arguments):
         self._process = process
         self._log = log
+        self._spark_arguments = spark_arguments
 
     def _ask(self, request):
         print(json.dumps(request), file=self._process.stdin, flush=True)
@@ -60,13 +61,13 @@ class Driver:
 
     def run(self, *arguments):
         """The result of a command that must succeed."""
-        outcome = Outcome(*self._ask([*map(str, arguments), "--json", *SPARK_ARGUMENTS]))
+        outcome = Outcome(*self._ask([*map(str, arguments), "--json", *self._spark_arguments]))
         assert outcome.exit_code == 0, outcome.stderr[-6000:]
         return json.loads(outcome.stdout)
 
     def fail(self, *arguments):
         """The error message of a command that must fail."""
-        outcome = Outcome(*self._ask([*map(str, arguments), *SPARK_ARGUMENTS]))
+        outcome = Outcome(*self._ask([*map(str, arguments), *self._spark_arguments]))
         assert outcome.exit_code != 0
         assert "Error: " in outcome.stderr, outcome.stderr[-6000:]
         return outcome.stderr.partition("Error: ")[2]
@@ -77,7 +78,7 @@ class Driver:
 
 
 @contextlib.contextmanager
-def driver(directory, environment):
+def driver(directory, environment, spark_arguments=SPARK_ARGUMENTS):
     """A driver whose working directory is `directory`."""
     log = directory / "driver.log"
     with log.open("wb") as errors:
@@ -93,7 +94,7 @@ def driver(directory, environment):
         )
     with process:
         try:
-            yield Driver(process, log)
+            yield Driver(process, log, spark_arguments)
         finally:
             os.killpg(process.pid, signal.SIGKILL)
 
