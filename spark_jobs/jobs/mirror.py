@@ -19,6 +19,7 @@ from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.connection import BOOTSTRAP, connection_options, open_cluster
+from odradek.spark_jobs.jobs.isolation import committed_by_default
 from odradek.spark_jobs.jobs.session import (
     Files,
     Launch,
@@ -31,6 +32,7 @@ from odradek.spark_jobs.jobs.session import (
 )
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.mirror.groups import bring_group, groups_of
+from odradek.spark_jobs.mirror.tails import record_ends, tail_expression
 from odradek.spark_jobs.mirror.topics import BROKERS_DEFAULT, bring_topics
 from odradek.spark_jobs.mirror.translation import Stretch, extended, from_json, to_json
 from odradek.spark_jobs.options import EARLIEST, LATEST, Partition, ReadOptions
@@ -102,7 +104,7 @@ class Mirror:
         with open_cluster(self._source) as source, open_cluster(self._target) as target:
             if not self._prefix and source.metadata([]).cluster_id == target.metadata([]).cluster_id:
                 raise click.ClickException("source and target are one cluster: give copies other names with --prefix")
-        options = {**self._source, "includeHeaders": "true"}
+        options = {**committed_by_default(self._source), "includeHeaders": "true"}
         options.setdefault("startingOffsets", "earliest")
         stream = self._spark.readStream.format("odradek").options(**options).load()
         writer = stream.writeStream.foreachBatch(self.write).option("checkpointLocation", f"{self._state}/{CHECKPOINT}")
@@ -127,18 +129,23 @@ class Mirror:
             "partition",
             f.concat(f.lit(self._prefix), "topic").alias("topic"),
         ]
-        chosen = frame.select(*columns).observe(counted, f.count(f.lit(1)).alias("records"))
+        metrics = [f.count(f.lit(1)).alias("records")]
+        if self._groups is not None:
+            metrics.append(f.expr(tail_expression(ends)).alias("tails"))
+        chosen = frame.observe(counted, *metrics).select(*columns)
         chosen.write.format("odradek").mode("append").options(**{**self._target, "includeTimestamp": "true"}).save()
         after = self._target_ends(ends)
         records = int(counted.get["records"])
         # Where more came to be than was written, a task was repeated or somebody else wrote: no place is sure then.
         alone = sum(after[place] - before[place] for place in ends) == records
+        last = ends if self._groups is None else record_ends(ends, counted.get["tails"])
         copied = {}
         for place, end in ends.items():
             start = starts.get(place, 0)
             if end > start:
-                even = alone and end - start == after[place] - before[place]
-                copied[place] = Stretch(start, end, before[place], after[place], even)
+                stop = last[place] if last[place] > start else end
+                even = alone and stop - start == after[place] - before[place]
+                copied[place] = Stretch(start, stop, before[place], after[place], even)
         self.table.add(batch, copied)
         self.totals["batches"] += 1
         self.totals["records"] += records
@@ -245,7 +252,10 @@ def main(
     kafka: dict[str, str],
     launch: Launch,
 ) -> None:
-    """Copy topics and groups to another cluster. Run it again to go on."""
+    """Copy topics and groups to another cluster. Run it again to continue.
+
+    Aborted transactions are left out, unless --option kafka.isolation.level=read_uncommitted is given.
+    """
     source = {**chosen, **kafka}
     for name in source:
         if name.lower() in _SPLITTING:

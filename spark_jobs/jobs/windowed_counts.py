@@ -11,6 +11,7 @@ from typing import Any
 import click
 
 from odradek.spark_jobs.connection import connection_options
+from odradek.spark_jobs.jobs.isolation import committed_by_default
 from odradek.spark_jobs.jobs.session import Launch, kafka_options, say, spark_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 
@@ -21,7 +22,7 @@ def counts(
     """The streaming frame of counts, ready for the sink. ``by`` is an SQL expression over the source's columns."""
     from pyspark.sql import functions as f
 
-    stream = spark.readStream.format("odradek").options(**source_options).load()
+    stream = spark.readStream.format("odradek").options(**committed_by_default(source_options)).load()
     grouped = (
         stream.selectExpr("timestamp", f"cast({by} as string) as counted")
         .withWatermark("timestamp", watermark)
@@ -79,7 +80,10 @@ def main(
     kafka: dict[str, str],
     launch: Launch,
 ) -> None:
-    """Count the records of TOPIC by window and key into OUTPUT."""
+    """Count the records of TOPIC by window and key into OUTPUT.
+
+    Aborted transactions are not counted, unless --option kafka.isolation.level=read_uncommitted is given.
+    """
     source = {"startingOffsets": "earliest", "subscribe": topic, **kafka}
     spark = open_for_topics(launch, "windowed-counts", source, endless=not once)
     frame = counts(spark, source, window=window, slide=slide, watermark=watermark, by=by)
