@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Producer
 from confluent_kafka.schema_registry import Schema as RegisteredSchema
-from confluent_kafka.schema_registry import SchemaRegistryClient
+from confluent_kafka.schema_registry import SchemaReference, SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
@@ -200,4 +200,23 @@ def test_what_the_registry_does_not_know(registry: str) -> None:
     with pytest.raises(UnknownSchemaError):
         client.by_id(1 << 20)
     with pytest.raises(UnknownSchemaError):
+        HttpRegistry(registry, subject="nobody").by_id(1 << 20)
+    with pytest.raises(UnknownSchemaError):
         client.by_subject("nobody", "latest")
+
+
+def test_a_top_level_union_of_references(spark: Any, registry: str) -> None:
+    client = SchemaRegistryClient({"url": registry})
+    references = []
+    for name, fields in (("Created", ["id"]), ("Paid", ["id", "amount"])):
+        event = {"type": "record", "name": name, "fields": [{"name": each, "type": "long"} for each in fields]}
+        client.register_schema(name, RegisteredSchema(json.dumps(event), "AVRO"))
+        references.append(SchemaReference(name, name, 1))
+    serializer = AvroSerializer(client, RegisteredSchema('["Created", "Paid"]', "AVRO", references))
+    events = [("Paid", {"id": 7, "amount": 50}), ("Created", {"id": 7})]
+    frame = spark.createDataFrame([(serialize(serializer, "events", each),) for each in events], "value binary")
+    decoded = from_schema_registry(frame, registry, subject="events-value")
+    assert [row.value.asDict(True) for row in decoded.collect()] == [
+        {"member0": None, "member1": {"id": 7, "amount": 50}},
+        {"member0": {"id": 7}, "member1": None},
+    ]
