@@ -24,6 +24,7 @@ from odradek.log.records.batch import RecordBatch
 from odradek.log.topic_partition import TopicPartition
 from odradek.spark_jobs.decode import walk
 from odradek.spark_jobs.decode.decoder import CorruptBatchError, Decoder
+from odradek.spark_jobs.locations import local_path
 from odradek.spark_jobs.pushdown import Bounds
 from odradek.spark_jobs.worker import task
 
@@ -66,14 +67,25 @@ class Piece:
     aborted: tuple[tuple[int, int], ...] = ()
 
 
+def local_directory(location: str) -> Path:
+    """The directory of a path or ``file:`` URI. Raises SegmentsError."""
+    path = local_path(location)
+    if path is None:
+        raise SegmentsError(
+            f"{location} is not a local path: segment files are read only from paths and file: URIs. Copy the "
+            "directories to, or mount the store at, the same path on the driver and every executor, and give that path"
+        )
+    if not path.is_dir():
+        raise SegmentsError(f"{path} is no directory (or the driver can't read it)")
+    return path
+
+
 def partition_directories(paths: Iterable[str]) -> dict[TopicPartition, list[Path]]:
     """Partition directories at or in the given paths, which may be partition directories, log directories or data
     directories of several brokers. Future, deleted and stray ones are left out. Raises SegmentsError."""
     found: dict[TopicPartition, list[Path]] = {}
     for text in paths:
-        path = Path(text)
-        if not path.is_dir():
-            raise SegmentsError(f"{path} is no directory (or the driver can't read it)")
+        path = local_directory(text)
         before = sum(map(len, found.values()))
         for candidate in (path, *sorted(child for child in path.iterdir() if child.is_dir())):
             try:
@@ -164,9 +176,17 @@ def _cut(
     for position in positions.tolist():
         if start < position < stop and position - edges[-1] >= piece_bytes:
             edges.append(position)
-    mine = tuple((first_offset, producer) for producer, first_offset, last in aborted if last >= segment.base_offset)
     for here, there in zip(edges, [*edges[1:], stop], strict=True):
+        # A piece does not see the marker of a transaction that ended before it, and would drop that producer's commits.
+        base = _base_offset_at(segment, here) if aborted else segment.base_offset
+        mine = tuple((first_offset, producer) for producer, first_offset, last in aborted if last >= base)
         yield Piece(segment, here, there, first, end, mine)
+
+
+def _base_offset_at(segment: Segment, position: int) -> int:
+    """From the batch itself: an index entry has the last offset of an append, which may span several batches."""
+    with open(segment.path, "rb", buffering=0) as file:
+        return max(segment.base_offset, int.from_bytes(os.pread(file.fileno(), 8, position), "big", signed=True))
 
 
 def _offset_index(segment: Segment) -> tuple[np.ndarray, np.ndarray]:

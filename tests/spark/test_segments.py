@@ -14,7 +14,8 @@ def test_directories_give_what_the_broker_gives(spark: Any, cluster: Cluster, pu
     topic = make_topic(cluster, 2, **{"segment.bytes": "16384"})  # type: ignore[arg-type]
     fill(cluster, topic, 900, 2, **{"compression.type": "lz4", "batch.num.messages": 20})  # type: ignore[arg-type]
     # Two partitions are on two of the three brokers; a directory without any partition is refused.
-    directories = ",".join(str(broker.data) for broker in cluster.brokers if any(broker.data.glob(f"{topic}-*")))
+    first, *others = (broker.data for broker in cluster.brokers if any(broker.data.glob(f"{topic}-*")))
+    directories = ",".join([first.as_uri(), *map(str, others)])
     source = spark.read.format("odradek-segments").options(subscribe=topic, includeHeaders="true", pieceBytes="4096")
     frame = source.load(directories)
     assert frame.rdd.getNumPartitions() > 4

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
 from odradek.log.records.batch_reader import read_batches
 from odradek.log.records.compression import Codec
 from odradek.log.records.old_formats import LegacyBatch
@@ -174,3 +175,45 @@ def test_aborted_transactions_are_left_out() -> None:
         for row in batch.to_pylist()
     }
     assert committed < everything
+
+
+@pytest.mark.parametrize("piece_bytes", [1, 300, 1 << 26])
+@pytest.mark.parametrize("first", [0, 3, 6])
+def test_commits_after_an_abort_are_read_wherever_a_piece_begins(tmp_path: Path, piece_bytes: int, first: int) -> None:
+    """One producer's transactions of two batches and a marker; the first and the third are aborted."""
+    place = tmp_path / "t-0"
+    place.mkdir()
+    log, index = bytearray(), bytearray()
+    aborted = TransactionIndex(place / f"{0:020}.txnindex", 0)
+    for offset in range(12):
+        is_marker, commits = offset % 3 == 2, offset // 3 % 2
+        key = bytes([0, 0, 0, commits]) if is_marker else None
+        if offset:
+            index += offset.to_bytes(4, "big") + len(log).to_bytes(4, "big")
+        record = Record(offset, 1000, key, bytes(6))
+        log += build_batch([record], producer_id=7, producer_epoch=0, transactional=True, control=is_marker)
+        if is_marker and not commits:
+            aborted.append(AbortedTxn(7, offset - 2, offset, offset + 1))
+    (place / f"{0:020}.log").write_bytes(log)
+    (place / f"{0:020}.index").write_bytes(index)
+    found = [
+        offset
+        for piece in plan_partition(place, Bounds(offset=(first, 99)), piece_bytes, read_committed=True)
+        for batch in read_piece(piece, ("offset",), read_committed=True, verify=True)
+        for offset in batch["offset"].to_pylist()
+    ]
+    assert found == [offset for offset in (3, 4, 9, 10) if offset >= first]
+
+
+def test_file_uris(tmp_path: Path) -> None:
+    place = write_segments(tmp_path / "a b", 1, 1)
+    for uri in (place.as_uri(), f"file:{place}", f"file://localhost{place.parent}"):
+        assert partition_directories([uri]) == {TopicPartition("t", 0): [place]}
+
+
+@pytest.mark.parametrize("uri", ["s3a://bucket/data", "hdfs:///data", "file://elsewhere/data"])
+def test_other_uris_are_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, uri: str) -> None:
+    monkeypatch.chdir(tmp_path)
+    write_segments(Path(uri), 1, 1)
+    with pytest.raises(SegmentsError, match=f"{uri} is not a local path.*mount the store"):
+        partition_directories([uri])
