@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import functools
 import json
 from collections.abc import Mapping
-from pathlib import Path
 
 import click
 
@@ -15,6 +15,7 @@ from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsR
 from odradek.network.text_files import read_text
 from odradek.spark_jobs.connection import open_cluster
 from odradek.spark_jobs.jobs.html import bars, heading, page, paragraph, table
+from odradek.spark_jobs.jobs.output_file import OutputFile
 from odradek.spark_jobs.jobs.session import Launch, cluster_options, say, spark_options
 
 Sizes = dict[tuple[str, int], int]
@@ -101,8 +102,8 @@ def report(plan: Plan) -> str:
 @click.option("--topics", help="Only these topics, separated by commas.")
 @click.option("--traffic", type=click.Path(exists=True, dir_okay=False), help='JSON: {"topic-partition": bytes per s}.')
 @click.option("--tolerance", default=0.05, show_default=True, help="How far above the mean a broker may stay.")
-@click.option("--output", type=click.Path(dir_okay=False), help="Write the plan here instead of standard output.")
-@click.option("--html", "html_path", type=click.Path(dir_okay=False), help="Also write a page with before and after.")
+@click.option("--output", type=click.Path(dir_okay=False), help="Path or URI of the plan. Default: standard output.")
+@click.option("--html", "html_path", type=click.Path(dir_okay=False), help="Path or URI of a before/after page.")
 @spark_options
 def main(
     kafka: dict[str, str],
@@ -114,8 +115,14 @@ def main(
     html_path: str | None,
     launch: Launch,
 ) -> None:
-    """Plan moves that even out the brokers. No Spark is started, so --master and --conf change nothing; of the options
-    of the format only those of login and TLS do. The plan is JSON with --json and without."""
+    """Plan moves that even out the brokers. The plan is JSON, with or without --json.
+
+    Spark is started only to write --output or --html to a URI such as s3a://; otherwise --master and --conf have no
+    effect.
+    """
+    session = functools.partial(launch.open, "reassignment-plan", short=True)
+    plan_file = None if output is None else OutputFile("--output", output, session)
+    html = None if html_path is None else OutputFile("--html", html_path, session)
     loads = _read_traffic(traffic) if traffic else {}
     chosen = None if topics is None else {name.strip() for name in topics.split(",")}
     with open_cluster(kafka) as client:
@@ -132,12 +139,12 @@ def main(
         raise click.ClickException(str(error)) from None
     say(f"{len(plan.changed)} partitions change, {plan.bytes_moved:,} bytes travel")
     text = json.dumps(plan.to_json(), indent=2)
-    if output is None:
+    if plan_file is None:
         click.echo(text)
     else:
-        Path(output).write_text(text + "\n")
-    if html_path is not None:
-        Path(html_path).write_text(report(plan))
+        plan_file.write(text + "\n")
+    if html is not None:
+        html.write(report(plan))
 
 
 if __name__ == "__main__":

@@ -17,10 +17,11 @@ import click
 
 from odradek.log.tools.verify import Finding, Severity, Verifier
 from odradek.spark_jobs.jobs.html import heading, page, paragraph, table
+from odradek.spark_jobs.jobs.output_file import OutputFile
 from odradek.spark_jobs.jobs.replicas import compare_replicas
 from odradek.spark_jobs.jobs.session import Launch, say, spark_options
 from odradek.spark_jobs.jobs.sizing import local_bytes, open_fitted
-from odradek.spark_jobs.segment_files import partition_directories
+from odradek.spark_jobs.segment_files import SegmentsError, local_directory, partition_directories
 
 MAX_FINDINGS_PER_PARTITION = 200
 _POSITION = re.compile(r"^position (\d+)\b")
@@ -124,14 +125,19 @@ def report(rows: Sequence[dict[str, Any]]) -> str:
 
 @click.command("segment-audit")
 @click.argument("paths", nargs=-1, required=True, metavar="DIRECTORY...")
-@click.option("--html", "html_path", type=click.Path(dir_okay=False), help="Also write a page with everything.")
+@click.option("--html", "html_path", type=click.Path(dir_okay=False), help="Path or URI of a page with all findings.")
 @spark_options
 def main(paths: tuple[str, ...], html_path: str | None, launch: Launch) -> None:
     """Check the data directories of all brokers together, so that replicas are compared."""
-    spark = open_fitted(launch, "segment-audit", local_bytes(*paths))
-    rows = run(spark, paths)
-    if html_path is not None:
-        Path(html_path).write_text(report(rows))
+    try:
+        size = local_bytes(*(str(local_directory(path)) for path in paths))
+        spark = open_fitted(launch, "segment-audit", size)
+        html = None if html_path is None else OutputFile("--html", html_path, lambda: spark)
+        rows = run(spark, paths)
+    except SegmentsError as error:
+        raise click.ClickException(str(error)) from None
+    if html is not None:
+        html.write(report(rows))
     findings = [row for row in rows if row["severity"] != "totals"]
     totals = [row for row in rows if row["severity"] == "totals"]
     result = {

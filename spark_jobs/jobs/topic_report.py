@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 from typing import Any
 
 import click
 
 from odradek.spark_jobs.jobs import summary
 from odradek.spark_jobs.jobs.html import bars, heading, page, paragraph, table
+from odradek.spark_jobs.jobs.output_file import OutputFile
 from odradek.spark_jobs.jobs.session import Launch, kafka_options, spark_options, topic_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics, sizes_on_disk
 from odradek.spark_jobs.jobs.summary import SummarySource, Times, bars_of
@@ -88,7 +88,8 @@ def report(numbers: dict[str, Any]) -> str:
     parts = [
         paragraph(
             "Skew is the largest partition over the mean. Late is a record older than one before it in its partition. "
-            "Missing offsets went by compaction or were never records, as transaction markers."
+            "Missing offsets went by compaction or were never records, as transaction markers. "
+            "Records of aborted transactions are counted unless the report was run with read_committed."
         ),
         table(numbers["topics"]),
     ]
@@ -122,18 +123,30 @@ def _instant(numbers: dict[str, Any], bucket: int) -> str:
 
 @click.command("topic-report")
 @topic_options
-@click.option("--html", "html_path", default="topic-report.html", show_default=True, type=click.Path(dir_okay=False))
+@click.option(
+    "--html",
+    "html_path",
+    default="topic-report.html",
+    show_default=True,
+    type=click.Path(dir_okay=False),
+    help="Path or URI of the page.",
+)
 @kafka_options
 @spark_options
 def main(chosen: dict[str, str], html_path: str, kafka: dict[str, str], launch: Launch) -> None:
-    """Read the topics once and describe them. --json prints all numbers."""
+    """Read the topics once and describe them. --json prints all numbers.
+
+    The report describes what is stored, so it counts aborted transactions, unless
+    --option kafka.isolation.level=read_committed is given.
+    """
     source = {**chosen, **kafka}
     if split := [name for name in kafka if name.lower() in ("minpartitions", "maxrecordsperpartition")]:
         raise click.UsageError(f"--option {split[0]}: a task reads a whole partition, to see which records are late")
     on_disk = sizes_on_disk(kafka)
     spark = open_for_topics(launch, "topic-report", source, on_disk)
+    html = OutputFile("--html", html_path, lambda: spark)
     numbers = measure(spark, source, on_disk)
-    Path(html_path).write_text(report(numbers))
+    html.write(report(numbers))
     launch.show(numbers if launch.as_json else {"topics": numbers["topics"], "page": html_path})
 
 

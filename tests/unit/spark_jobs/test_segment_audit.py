@@ -6,8 +6,10 @@ import pytest
 
 pytest.importorskip("pyspark.sql.datasource")
 
+from click.testing import CliRunner
+
 from odradek.log.tools.verify import Finding, Severity
-from odradek.spark_jobs.jobs.segment_audit import index_findings_once
+from odradek.spark_jobs.jobs.segment_audit import index_findings_once, main
 
 LOG, INDEX, TIMES = "/d/t-0/00.log", "/d/t-0/00.index", "/d/t-0/00.timeindex"
 
@@ -23,3 +25,9 @@ def test_what_follows_in_an_index_is_counted() -> None:
         times,
         torn,
     ]
+
+
+def test_an_object_store_is_refused_before_spark_starts() -> None:
+    done = CliRunner().invoke(main, ["s3a://bucket/data"], catch_exceptions=False)
+    assert done.exit_code == 1
+    assert "s3a://bucket/data is not a local path" in done.stderr
