@@ -32,6 +32,7 @@ SUITE = {
     "protobuf": [_SCHEMAS],
     "grpcio-tools": [_SCHEMAS],
     "fastjsonschema": [_SCHEMAS, _SMOKE],
+    "googleapis-common-protos": ["tests/unit/spark_jobs/test_schema_protobuf_imports.py"],
     "pyspark": [_SMOKE],
     "pandas": [_SMOKE],
     "pyarrow": [_COLUMNS, _SCHEMAS, _SMOKE],
