@@ -1,4 +1,9 @@
-"""Batch reads: resolve both ends on the driver, read ranges in tasks."""
+"""Batch reads: the driver divides the work, and each task resolves its offsets when it runs.
+
+Spark plans a Python source once for each `load()` and reuses the tasks in every later action. So a task holds only the
+borders between it and the other tasks of its partition, and the first task also reads the partitions that had no
+records, or did not exist, at planning time.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +15,13 @@ from pyspark.sql.datasource import InputPartition
 
 from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.options import ByOffset, ReadOptions
-from odradek.spark_jobs.planning import Range
+from odradek.spark_jobs.options import ByOffset, Partition, ReadOptions
+from odradek.spark_jobs.planning import Range, open_ended, split
 from odradek.spark_jobs.pushdown import FilteredReader
 from odradek.spark_jobs.resolve import TopicMetadata, latest, resolve
 from odradek.spark_jobs.row_filter import RowFilter
-from odradek.spark_jobs.tasks import read_range, tasks
+from odradek.spark_jobs.tasks import RangePartition, fetch_rows
+from odradek.spark_jobs.worker import task as worker_task
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -23,29 +29,62 @@ if TYPE_CHECKING:
 logger = logging.getLogger("spark_jobs.batch")
 
 
+class BatchTask(InputPartition):
+    """Reads the query's offsets within `share`, then every partition outside `planned`, if that is given."""
+
+    def __init__(self, share: Range | None, planned: frozenset[Partition] | None = None) -> None:
+        super().__init__(None)
+        self.share = share
+        self.planned = planned
+
+
 class OdradekReader(FilteredReader):
     """Filters on topic, partition, offset and timestamp narrow the ranges and are applied to the rows."""
 
     def __init__(self, options: Mapping[str, str]) -> None:
         self._options = ReadOptions.parse(options, streaming=False)
+        if self._options.single_query:
+            self._enable_pushdown()
 
     def partitions(self) -> Sequence[InputPartition]:
-        with ClusterMetadata(self._options) as metadata:
-            ranges = self._bounds.narrow(plan_batch(metadata, self._options), metadata)
-            return tasks(metadata, self._options, ranges)
+        options = self._options
+        with ClusterMetadata(options) as metadata:
+            ranges = self._bounds.narrow(plan_batch(metadata, options), metadata)
+        shares = open_ended(split(ranges, options.min_partitions, options.max_records_per_partition))
+        planned = frozenset((share.topic, share.partition) for share in shares)
+        return [BatchTask(shares[0] if shares else None, planned), *map(BatchTask, shares[1:])]
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
+        assert isinstance(partition, BatchTask)
         filters = self._bounds.filters
-        return read_range(self._options, partition, RowFilter(filters) if filters else None)
+        with worker_task(), ClusterMetadata(self._options) as metadata:
+            for ranges in ranges_of_task(metadata, self._options, partition):
+                ids = metadata.topic_ids({each.topic for each in ranges})
+                for each in self._bounds.narrow(ranges, metadata):
+                    task = RangePartition(each, metadata.leader(each.topic, each.partition), ids.get(each.topic))
+                    batches = fetch_rows(metadata, self._options, task)
+                    yield from RowFilter(filters).apply(batches) if filters else batches
 
 
-def plan_batch(metadata: TopicMetadata, options: ReadOptions) -> list[Range]:
-    """Ranges of a batch query over all its partitions.
+def ranges_of_task(metadata: TopicMetadata, options: ReadOptions, task: BatchTask) -> Iterator[list[Range]]:
+    """What a task reads now: its own share, then the unplanned partitions. Raises as `plan_batch` does."""
+    share = task.share
+    # A deleted topic is no longer part of a pattern; where it is named, the first task fails below.
+    if share is not None and not metadata.missing([(share.topic, share.partition)], {}):
+        (whole,) = plan_batch(metadata, options, [(share.topic, share.partition)])
+        yield [Range(share.topic, share.partition, max(share.start, whole.start), min(share.end, whole.end))]
+    if task.planned is not None:
+        yield [each for each in plan_batch(metadata, options) if (each.topic, each.partition) not in task.planned]
+
+
+def plan_batch(metadata: TopicMetadata, options: ReadOptions, only: list[Partition] | None = None) -> list[Range]:
+    """Ranges of a batch query over all its partitions, or `only` some of them.
 
     Raises OptionError for a start beyond the end, and DataLossError for an end that is not there yet, unless
     failOnDataLoss is false: then the query ends where the partition does.
     """
-    partitions = metadata.partitions(options)
+    subset = only is not None
+    partitions = metadata.partitions(options) if only is None else only
     starts = resolve(
         metadata,
         partitions,
@@ -53,8 +92,9 @@ def plan_batch(metadata: TopicMetadata, options: ReadOptions) -> list[Range]:
         ending=False,
         strategy=options.timestamp_strategy,
         group_reset=options.group_reset,
+        subset=subset,
     )
-    ends = resolve(metadata, partitions, options.ending, ending=True)
+    ends = resolve(metadata, partitions, options.ending, ending=True, subset=subset)
     for (topic, partition), start in starts.items():
         if start > (end := ends[topic, partition]):
             raise OptionError(

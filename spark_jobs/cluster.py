@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from types import TracebackType
@@ -16,7 +17,8 @@ from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsRequest,
     ListOffsetsTopic,
 )
-from odradek.spark_jobs.connection import socket_wrapper
+from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.spark_jobs.connection import ClientSettings
 from odradek.spark_jobs.group_offsets import COMMIT_TIMEOUT_MS, GroupCommits, committed_offsets
 from odradek.spark_jobs.options import EARLIEST, LATEST, Partition, ReadOptions
 from odradek.timer.clock import Clock, SystemClock
@@ -24,8 +26,8 @@ from odradek.timer.clock import Clock, SystemClock
 # How long a topic that brokers do not know is asked for again: it may have been made a moment ago, and a broker that
 # has just started knows nothing for a moment.
 TOPIC_PATIENCE_MS = 5_000
-# How long offsets are asked for while partitions change their leader.
-OFFSETS_TIMEOUT_MS = 60_000
+# How long offsets are asked for while partitions change their leader, by default.
+OFFSETS_TIMEOUT_MS = ClientSettings().api_timeout_ms
 _MOVE_BACKOFF_MS = 100
 _CALL_TIMEOUT_MS = 3_000  # of the first try of a request; a broker that has just died answers nothing
 _NOT_YET = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.LEADER_NOT_AVAILABLE})
@@ -40,16 +42,13 @@ class DataLossError(Exception):
     """Records that the query should read are gone and failOnDataLoss is true."""
 
 
-def open_client(options: ReadOptions, request_timeout_ms: int = 30_000) -> ClusterClient:
+def open_client(options: ReadOptions, request_timeout_ms: int | None = None) -> ClusterClient:
     """A client for the query's cluster; close it or use it as a context manager."""
-    clock = SystemClock()
-    return ClusterClient(
-        options.bootstrap_servers,
-        options.client_id,
-        clock,
-        request_timeout_ms=request_timeout_ms,
-        topic_patience_ms=TOPIC_PATIENCE_MS,
-        wrap=socket_wrapper(options.security, clock),
+    settings = options.client
+    if request_timeout_ms is not None:
+        settings = dataclasses.replace(settings, request_timeout_ms=request_timeout_ms)
+    return settings.open(
+        options.bootstrap_servers, options.client_id, options.security, SystemClock(), TOPIC_PATIENCE_MS
     )
 
 
@@ -62,6 +61,7 @@ class ClusterMetadata:
         self._client = open_client(options)
         self._for_group: ClusterClient | None = None
         self._pause = threading.Condition()
+        self._topic_ids: dict[str, bytes] = {}
 
     def __enter__(self) -> ClusterMetadata:
         return self
@@ -85,13 +85,14 @@ class ClusterMetadata:
         """
         subscription = options.subscription
         if subscription.pattern is not None:
-            known = self._client.metadata().topics
+            known = self._topics(None)
             names = [n for n in known if subscription.matches(n) and n not in _INTERNAL_BY_PATTERN]
         else:
             names = list(subscription.topics or subscription.assignment)
             known = self._named(names, tolerate_missing)
             missing = [n for n in names if n not in known or known[n].error is not ErrorCode.NONE]
-            if missing and not tolerate_missing:
+            denied = any(n in known and known[n].error not in _NOT_YET for n in missing)
+            if missing and (denied or not tolerate_missing):
                 raise SubscriptionError(
                     ", ".join(f"{n}: {known[n].error.name if n in known else 'unknown'}" for n in missing)
                 )
@@ -112,10 +113,35 @@ class ClusterMetadata:
         """Topics as brokers know them, asked for again while some are not there yet (unless that is tolerated)."""
         deadline = self._clock.monotonic_ms() + TOPIC_PATIENCE_MS
         while True:
-            known = self._client.metadata(names).topics
+            known = self._topics(names)
             waiting = any(name not in known or known[name].error in _NOT_YET for name in names)
             if not waiting or tolerate_missing or self._clock.monotonic_ms() >= deadline:
                 return known
+            self._wait(_MOVE_BACKOFF_MS)
+
+    def _topics(self, names: list[str] | None) -> dict[str, TopicMetadata]:
+        """A broker that the controller has not reached yet lists no brokers and no topics; it is not believed."""
+        deadline = self._clock.monotonic_ms() + self._options.client.api_timeout_ms
+        while not (response := self._client.metadata(names)).brokers:
+            if self._clock.monotonic_ms() >= deadline:
+                raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE, "the cluster's metadata lists no brokers")
+            self._wait(_MOVE_BACKOFF_MS)
+        self._topic_ids.update((name, topic.topic_id) for name, topic in response.topics.items())
+        return response.topics
+
+    def topic_ids(self, topics: Iterable[str]) -> dict[str, bytes]:
+        """The ids in the last response about these topics; brokers before Kafka 2.8 have none."""
+        return {name: self._topic_ids[name] for name in topics if self._topic_ids.get(name, ZERO_UUID) != ZERO_UUID}
+
+    def missing(self, partitions: Iterable[Partition], topic_ids: Mapping[str, bytes]) -> set[Partition]:
+        """Those that do not exist, or whose topic no longer has the given id, in every response for a few seconds."""
+        deadline = self._clock.monotonic_ms() + TOPIC_PATIENCE_MS
+        gone = set(partitions)
+        while True:
+            known = self._topics(sorted({topic for topic, _ in gone}))
+            gone = {each for each in gone if _is_gone(known.get(each[0]), each[1], topic_ids.get(each[0]))}
+            if not gone or self._clock.monotonic_ms() >= deadline:
+                return gone
             self._wait(_MOVE_BACKOFF_MS)
 
     def broker(self, topic: str, partition: int, preferred: int | None) -> BrokerAddress:
@@ -154,11 +180,12 @@ class ClusterMetadata:
         assert self._options.group_id is not None
         started = self._clock.monotonic_ms()
         wanted = list(partitions)
+        timeout_ms = self._options.client.api_timeout_ms
         while True:
             try:
                 return committed_offsets(self._client, self._options.group_id, wanted)
             except ApiError as error:
-                if not error.code.retriable or self._clock.monotonic_ms() - started >= OFFSETS_TIMEOUT_MS:
+                if not error.code.retriable or self._clock.monotonic_ms() - started >= timeout_ms:
                     raise
             self._wait(_MOVE_BACKOFF_MS)
 
@@ -179,13 +206,15 @@ class ClusterMetadata:
         started = self._clock.monotonic_ms()
         found: dict[Partition, ListOffsetsPartitionResponse] = {}
         attempt = 0
+        settings = self._options.client
+        longest_ms = min(settings.request_timeout_ms, settings.api_timeout_ms)
         while True:
             left = {partition: mark for partition, mark in wanted.items() if partition not in found}
-            failure = self._list_offsets_once(left, found, min(_CALL_TIMEOUT_MS << attempt, OFFSETS_TIMEOUT_MS))
+            failure = self._list_offsets_once(left, found, min(_CALL_TIMEOUT_MS << attempt, longest_ms))
             if failure is None:
                 return found
             passed = self._clock.monotonic_ms() - started
-            if attempt >= self._options.fetch_retries and passed >= _patience(failure):
+            if attempt >= self._options.fetch_retries and passed >= _patience(failure, settings.api_timeout_ms):
                 raise failure
             attempt += 1
             self._wait(max(self._options.fetch_retry_interval_ms, _MOVE_BACKOFF_MS))
@@ -198,11 +227,16 @@ class ClusterMetadata:
         """Ask every leader once and add what it knows; gives one of the failures."""
         failure: Exception | None = None
         by_leader: dict[int, list[Partition]] = {}
+        unknown: set[str] = set()  # each lookup of such a topic would wait for it again
         for topic, partition in wanted:
+            if topic in unknown:
+                continue
             try:
                 by_leader.setdefault(self._leader(topic, partition), []).append((topic, partition))
             except (OSError, ApiError) as error:
                 failure = error
+                if isinstance(error, ApiError) and error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                    unknown.add(topic)
         for leader, partitions in by_leader.items():
             topics: dict[str, list[ListOffsetsPartition]] = {}
             for topic, partition in partitions:
@@ -242,13 +276,23 @@ class ClusterMetadata:
             self._clock.wait(self._pause, duration_ms)
 
 
-def _patience(failure: Exception) -> int:
+def _is_gone(topic: TopicMetadata | None, partition: int, expected_id: bytes | None) -> bool:
+    if topic is None or topic.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+        return True
+    if topic.error is not ErrorCode.NONE:
+        return False  # such as a denied authorization, which the next request reports
+    return partition not in topic.partitions or (
+        expected_id is not None and topic.topic_id not in (ZERO_UUID, expected_id)
+    )
+
+
+def _patience(failure: Exception, timeout_ms: int) -> int:
     """How long a failure is borne, in ms."""
     if isinstance(failure, ApiError):
         if failure.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             return TOPIC_PATIENCE_MS
-        return OFFSETS_TIMEOUT_MS if failure.code.retriable else 0
-    return OFFSETS_TIMEOUT_MS
+        return timeout_ms if failure.code.retriable else 0
+    return timeout_ms
 
 
 def data_loss_reporter(options: ReadOptions, warn: Callable[[str], None]) -> Callable[[str], None]:

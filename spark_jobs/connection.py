@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from odradek.log.files.properties_text import parse_properties
@@ -26,6 +27,35 @@ CLIENT_ID = "odradek-spark"
 _PREFIX = "kafka."
 SECURITY_KEYS = ("security.protocol", "sasl.", "ssl.", PROVIDERS)
 _OF_CONNECTIONS = (BOOTSTRAP, "kafka.client.id", *(_PREFIX + key for key in SECURITY_KEYS))
+
+
+@dataclass(frozen=True, slots=True)
+class ClientSettings:
+    """The timeouts and backoffs of Kafka's clients, with their defaults."""
+
+    request_timeout_ms: int = 30_000
+    api_timeout_ms: int = 60_000
+    connect_timeout_ms: int = 10_000
+    retry_backoff_ms: int = 100
+    retry_backoff_max_ms: int = 1_000
+    metadata_max_age_ms: int = 300_000
+
+    def open(
+        self, servers: str, client_id: str, security: ClientSecurity, clock: Clock, topic_patience_ms: int = 1_000
+    ) -> ClusterClient:
+        """A client with these settings. Raises OptionError."""
+        return ClusterClient(
+            servers,
+            client_id,
+            clock,
+            request_timeout_ms=self.request_timeout_ms,
+            connect_timeout_ms=self.connect_timeout_ms,
+            retry_backoff_ms=self.retry_backoff_ms,
+            retry_backoff_max_ms=self.retry_backoff_max_ms,
+            metadata_max_age_ms=self.metadata_max_age_ms,
+            topic_patience_ms=topic_patience_ms,
+            wrap=socket_wrapper(security, clock),
+        )
 
 
 def client_security_of(given: Mapping[str, str]) -> ClientSecurity:

@@ -42,6 +42,12 @@ _BACKOFF_MS = 20
 _MIX = np.uint64(0x9E3779B97F4A7C15)
 _SHIFT = np.uint64(29)
 _CURE = "run the query with the options and the plan of its last run once more"
+_CONNECT_TAG = "SparkConnect_OperationTag"
+_MICRO_BATCH = "cached_remote_relation"
+_CONNECT_CURE = (
+    "In foreachBatch under Spark Connect, set odradek.batch.id to the batch id and odradek.write.id to a name for the "
+    "query's checkpoint"
+)
 
 
 class ReplayError(Exception):
@@ -73,6 +79,8 @@ class Place:
     write: str
     batch: int
     task: int
+    is_ambiguous: bool = False
+    """A write through Spark Connect without `odradek.batch.id`: it may be a repeated job or the next micro-batch."""
 
     @property
     def transactional_id(self) -> str:
@@ -97,10 +105,18 @@ def place_of(options: WriteOptions, context: Any) -> Place:
     if query is None and name is None:
         raise ReplayError(
             "odradek.delivery is effectively-once and this is no streaming query: name the write in odradek.write.id, "
-            "and use the name again only to repeat it"
+            f"and use the name again only to repeat it. {_CONNECT_CURE}"
         )
     write = "-".join(part for part in ("odradek", query, name) if part is not None)
-    return Place(write, 0 if query is None else int(context.getLocalProperty(BATCH_ID)), context.partitionId())
+    if options.batch_id is not None:
+        return Place(write, options.batch_id, context.partitionId())
+    if query is not None:
+        return Place(write, int(context.getLocalProperty(BATCH_ID)), context.partitionId())
+    is_connect = _CONNECT_TAG in (context.getLocalProperty("spark.job.tags") or "")
+    # The call site is the abbreviated plan, so a micro-batch shows in it only below a shallow one.
+    if is_connect and _MICRO_BATCH in (context.getLocalProperty("callSite.long") or ""):
+        raise ReplayError(f"odradek.delivery is effectively-once and the batch has no number. {_CONNECT_CURE}")
+    return Place(write, 0, context.partitionId(), is_ambiguous=is_connect)
 
 
 class Rows:
@@ -128,6 +144,11 @@ class Rows:
     def check(self, marker: Marker, place: Place, *, content: bool) -> None:
         """Raise ReplayError unless these are the rows that the marker tells of."""
         what = f"task {place.task} of batch {place.batch} ({place.write})"
+        if place.is_ambiguous and not (content and (self.records, self.checksum) == (marker.records, marker.checksum)):
+            raise ReplayError(
+                f"{what} was already committed, and these rows may be new ones. {_CONNECT_CURE}. To repeat a batch "
+                "job, set odradek.batch.id to 0"
+            )
         if self.records != marker.records:
             raise ReplayError(
                 f"{what} was committed with {marker.records} records and is repeated with {self.records}: {_CURE}"

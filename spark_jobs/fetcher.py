@@ -22,8 +22,9 @@ from odradek.network.protocol.messages.fetch import (
     FetchTopic,
     PartitionData,
 )
+from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.spark_jobs.cluster import ClusterMetadata
-from odradek.spark_jobs.connection import socket_wrapper
+from odradek.spark_jobs.connection import ClientSettings, socket_wrapper
 from odradek.spark_jobs.options import EARLIEST, LATEST, ReadOptions
 from odradek.spark_jobs.planning import Range
 from odradek.timer.clock import Clock
@@ -32,7 +33,8 @@ logger = logging.getLogger("spark_jobs.fetcher")
 
 # The last version that names topics instead of ids, so it works with and without topic ids.
 FETCH_VERSION = 12
-RETRY_BACKOFF_MS = 100
+FETCH_BY_ID_VERSION = 13
+RETRY_BACKOFF_MS = ClientSettings().retry_backoff_ms
 
 MOVED = frozenset(
     {
@@ -41,6 +43,8 @@ MOVED = frozenset(
         ErrorCode.FENCED_LEADER_EPOCH,
         ErrorCode.UNKNOWN_LEADER_EPOCH,
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+        ErrorCode.UNKNOWN_TOPIC_ID,
+        ErrorCode.INCONSISTENT_TOPIC_ID,
         ErrorCode.REPLICA_NOT_AVAILABLE,
         ErrorCode.KAFKA_STORAGE_ERROR,
         ErrorCode.OFFSET_NOT_AVAILABLE,
@@ -64,6 +68,10 @@ class NextOffset(Protocol):
     def __call__(self, records: memoryview) -> int | None: ...
 
 
+class _Deleted(Exception):
+    """The partition no longer exists, or its name now belongs to another topic."""
+
+
 class PartitionFetcher:
     """Iterates over the record sets of a range, in order. Memory is bounded by two answers."""
 
@@ -76,8 +84,10 @@ class PartitionFetcher:
         clock: Clock,
         on_data_loss: Callable[[str], None],
         leader: BrokerAddress | None = None,
+        topic_id: bytes | None = None,
     ) -> None:
-        """``leader`` is tried first; metadata is asked for when it is None or does not lead any more."""
+        """``leader`` is tried first; metadata is asked for when it is None or does not lead any more. With
+        ``topic_id``, a topic that was recreated under the same name counts as deleted."""
         self._cluster = cluster
         self._options = options
         self._range = range_
@@ -89,8 +99,16 @@ class PartitionFetcher:
         self._preferred: int | None = None
         self._leader = leader
         self._max_bytes = options.partition_fetch_bytes
+        self._topic_id = topic_id
+        self._version = FETCH_VERSION if topic_id is None else FETCH_BY_ID_VERSION
 
     def __iter__(self) -> Iterator[RecordSet]:
+        try:
+            yield from self._record_sets()
+        except _Deleted:
+            self._on_data_loss(f"{self._name} was deleted before it was read to offset {self._range.end}")
+
+    def _record_sets(self) -> Iterator[RecordSet]:
         offset = self._range.start
         deadline = self._deadline()
         in_flight = False
@@ -104,6 +122,9 @@ class PartitionFetcher:
                 except (OSError, ApiError) as error:
                     if isinstance(error, ApiError) and not error.code.retriable:
                         raise
+                    if isinstance(error, OSError):
+                        # Kafka 2.8 and 3.0 have topic ids, and close the connection at a fetch by id.
+                        self._version = FETCH_VERSION
                     self._moved(deadline, f"{error}")
                     continue
                 code = ErrorCode.of(answer.error_code)
@@ -147,14 +168,26 @@ class PartitionFetcher:
     def _send(self, offset: int) -> None:
         if self._connection is None:
             self._connection = self._connect()
-        self._connection.send_request(self._request(offset), FETCH_VERSION)
+        self._connection.send_request(self._request(offset), self._version)
 
     def _connect(self) -> Connection:
         address = self._leader
         if address is None or self._preferred is not None:
-            address = self._cluster.broker(self._range.topic, self._range.partition, self._preferred)
-        wrap = socket_wrapper(self._options.security, self._clock)
-        return Connection(address.host, address.port, self._options.client_id, self._clock, wrap=wrap)
+            topic, partition = self._range.topic, self._range.partition
+            if self._cluster.missing([(topic, partition)], {} if self._topic_id is None else {topic: self._topic_id}):
+                raise _Deleted
+            address = self._cluster.broker(topic, partition, self._preferred)
+        options = self._options
+        return Connection(
+            address.host,
+            address.port,
+            options.client_id,
+            self._clock,
+            connect_timeout_ms=options.client.connect_timeout_ms,
+            socket_timeout_ms=options.client.request_timeout_ms + options.fetch_max_wait_ms,
+            wrap=socket_wrapper(options.security, self._clock),
+            receive_buffer_bytes=options.receive_buffer_bytes,
+        )
 
     def _request(self, offset: int) -> FetchRequest:
         partition = FetchPartition(
@@ -165,7 +198,7 @@ class PartitionFetcher:
             min_bytes=self._options.fetch_min_bytes,
             max_bytes=max(self._options.fetch_max_bytes, self._max_bytes),
             isolation_level=1 if self._options.read_committed else 0,
-            topics=[FetchTopic(topic=self._range.topic, partitions=[partition])],
+            topics=[FetchTopic(topic=self._range.topic, topic_id=self._topic_id or ZERO_UUID, partitions=[partition])],
             rack_id=self._options.client_rack,
         )
 
@@ -189,7 +222,7 @@ class PartitionFetcher:
             )
         logger.info("fetch of %s: %s; looking for its leader", self._name, why)
         with self._idle:
-            self._clock.wait(self._idle, RETRY_BACKOFF_MS)
+            self._clock.wait(self._idle, self._options.client.retry_backoff_ms)
         self._cluster.refresh(self._range.topic)
 
     def _out_of_range(self, offset: int) -> int:

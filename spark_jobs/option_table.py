@@ -25,6 +25,7 @@ class Taken(Enum):
     DIFFERENT = "taken, differs"
     OURS = "only here"
     NEEDLESS = "taken, nothing to do"
+    IGNORED = "ignored with a warning"
     REFUSED = "refused"
 
 
@@ -119,6 +120,16 @@ _SOURCE = [
     Option("odradek.group.id", "RS", "-", "none", _O, "streams commit their offsets to this group for all to see"),
     Option("odradek.group.reset", "RS", "-", "earliest", _O, "start of partitions of which the group has no offset"),
     Option("columns", "RS", "-", "all", _O, "Spark can't tell a Python source which columns a query needs"),
+    Option("odradek.single.query", "R", "-", "false", _O, "the DataFrame is used once, so filters can be pushed down"),
+    Option("odradek.track.topic.ids", "S", "-", "true", _O, "a recreated topic is reported as data loss"),
+    Option("kafka.check.crcs", "RS", "true", "true", _H),
+    Option("kafka.request.timeout.ms", "RSW", "30000", "30000", _H),
+    Option("kafka.default.api.timeout.ms", "RS", "60000", "60000", _H),
+    Option("kafka.socket.connection.setup.timeout.ms", "RSW", "10000", "10000", _H),
+    Option("kafka.retry.backoff.ms", "RSW", "100", "100", _H),
+    Option("kafka.retry.backoff.max.ms", "RSW", "1000", "1000", _H),
+    Option("kafka.metadata.max.age.ms", "RSW", "300000", "300000", _H),
+    Option("kafka.receive.buffer.bytes", "RS", "65536", "-1", _D, "the operating system sizes the buffer by default"),
     Option("kafka.isolation.level", "RS", "read_uncommitted", "read_uncommitted", _H),
     Option("kafka.client.rack", "RS", "none", "none", _H),
     Option("kafka.client.id", "RSW", "made up", "odradek-spark", _H),
@@ -140,8 +151,9 @@ _SOURCE = [
         "GSSAPI",
         "none",
         _D,
-        "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI with `serviceName` in the login module",
+        "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI",
     ),
+    Option("kafka.sasl.kerberos.service.name", "RSW", "none", "none", _H),
     Option("kafka.sasl.jaas.config", "RSW", "none", "none", _H, "also with a delegation token's `tokenauth=true`"),
     *[Option(f"kafka.{name}", "RSW", default, default, _H, why) for name, default, why in _TOKENS],
     *[Option(f"kafka.{name}", "RSW", default, default, _H, why) for name, default, why in _TLS],
@@ -159,11 +171,24 @@ _SOURCE = [
     Option("kafka.ssl.protocol", "RSW", "TLSv1.3", "no use", _N, "kafka.ssl.enabled.protocols says which versions"),
 ]
 
+_PASSED_BY_SPARK = [
+    ("path", "with save(path) and load(path)"),
+    ("paths", "with load([path, ...])"),
+    ("queryName", "with queryName(name)"),
+    ("__partition_columns", "with partitionBy"),
+    ("__clustering_columns", "with clusterBy"),
+    ("__v1_save_as_table_overwrite", "with saveAsTable"),
+    ("asyncProgressTrackingEnabled", "on from the query"),
+    ("asyncProgressTrackingCheckpointIntervalMs", "on from the query"),
+    ("_asyncProgressTrackingOverrideSinkSupportCheck", "on from the query"),
+]
+
 _SINK = [
     Option("topic", "W", "the column", "the column", _H),
     Option("includeTimestamp", "W", "-", "false", _O, "the time of a record from the column timestamp"),
     Option("odradek.delivery", "W", "-", "at-least-once", _O, "`effectively-once` writes in transactions"),
     Option("odradek.write.id", "W", "-", "none", _O, "tells writes of one batch, or batch jobs, apart"),
+    Option("odradek.batch.id", "W", "-", "none", _O, "the batch id in `foreachBatch` under Spark Connect"),
     Option("odradek.replay.check", "W", "-", "content", _O, "`count`: rows may differ when a batch is repeated"),
     Option(
         "kafka.transaction.timeout.ms",
@@ -174,7 +199,7 @@ _SINK = [
         "with odradek.delivery: longer than a batch takes; only a query that is not started again leaves one open",
     ),
     Option("checkpointLocation", "SW", "Spark's own", "Spark's own", _H),
-    Option("path", "RSW", "no use", "no use", _N, "Spark passes it with save(path) and load(path)"),
+    *[Option(name, "RSW", "no use", "no use", _N, f"Spark passes it {when}") for name, when in _PASSED_BY_SPARK],
     Option("kafka.acks", "W", "all", "all", _D, "0 is refused: nobody would notice a loss"),
     Option("kafka.enable.idempotence", "W", "true", "true", _H),
     Option("kafka.compression.type", "W", "none", "none", _H),
@@ -190,7 +215,6 @@ _SINK = [
         "a record that is larger is sent alone",
     ),
     Option("kafka.max.in.flight.requests.per.connection", "W", "5", "1", _N, "one request is in flight, never more"),
-    Option("kafka.request.timeout.ms", "W", "30000", "30000", _H),
     Option("kafka.delivery.timeout.ms", "W", "120000", "120000", _H),
     Option("kafka.max.block.ms", "W", "60000", "60000", _H),
 ]
@@ -206,53 +230,58 @@ _REFUSED = [
     *_refused("RS", "values come as binary: decode them with DataFrame operations", "value.deserializer", "refused"),
     *_refused("RS", "progress is in the checkpoint; odradek.group.id shows it", "enable.auto.commit", "refused"),
     *_refused("RS", "could change records: transform the DataFrame instead", "interceptor.classes", "refused"),
-    *_refused("RS", "drop it: odradek.group.id commits after each batch", "auto.commit.interval.ms"),
-    *_refused(
-        "RS",
-        "drop it: no consumer group is joined",
-        "session.timeout.ms heartbeat.interval.ms max.poll.interval.ms group.instance.id group.protocol "
-        "group.remote.assignor partition.assignment.strategy internal.leave.group.on.close",
-    ),
-    *_refused("RS", "drop it: kafka.max.partition.fetch.bytes bounds the memory of a task", "max.poll.records"),
-    *_refused("RS", "drop it: checksums are not looked at; odradek-segments does with verifyChecksums", "check.crcs"),
-    *_refused("RS", "drop it: reading makes no topic", "allow.auto.create.topics"),
-    *_refused("RS", "drop it: internal topics are read when they are named", "exclude.internal.topics"),
-    *_refused("RS", "use kafkaConsumer.pollTimeoutMs", "request.timeout.ms default.api.timeout.ms"),
     *_refused("W", "keys are written as they are: use DataFrame operations", "key.serializer", "refused"),
     *_refused("W", "values are written as they are: use DataFrame operations", "value.serializer", "refused"),
     *_refused("W", "could change records: transform the DataFrame instead", "interceptor.classes"),
     *_refused("W", "use odradek.delivery, which gives each task one of its own", "transactional.id"),
     *_refused("W", "use a column partition: it says where a row goes", "partitioner.class partitioner.ignore.keys"),
-    *_refused(
-        "W",
-        "drop it: rows without key change partition with each batch",
-        "partitioner.adaptive.partitioning.enable partitioner.availability.timeout.ms",
-    ),
-    *_refused("W", "use kafka.delivery.timeout.ms, which bounds all tries", "retries"),
-    *_refused(
-        "W",
-        "drop it: the codecs' own levels are used",
-        "compression.gzip.level compression.lz4.level compression.zstd.level",
-    ),
-    *_refused("W", "drop it: metadata is asked for when it is needed", "metadata.max.idle.ms"),
-    *_refused(
-        "RSW",
-        "drop it: this client sees to its connections itself",
-        "client.dns.lookup connections.max.idle.ms metadata.max.age.ms receive.buffer.bytes send.buffer.bytes "
-        "reconnect.backoff.ms reconnect.backoff.max.ms retry.backoff.ms retry.backoff.max.ms "
-        "socket.connection.setup.timeout.ms socket.connection.setup.timeout.max.ms",
-    ),
-    *_refused(
-        "RSW",
-        "drop it: there are no metrics of Kafka's own client",
-        "metric.reporters metrics.num.samples metrics.recording.level metrics.sample.window.ms "
-        "auto.include.jmx.reporter enable.metrics.push",
-    ),
     *_refused("RSW", "drop it: TLS is OpenSSL's, which has no such choice", "ssl.* security.providers"),
     *_refused("RSW", "drop it: the logins here have no such choice", "sasl.*"),
 ]
 
-TABLE = (*_SOURCE, *_SINK, *_REFUSED)
+
+def _ignored(where: str, why: str, names: str) -> list[Option]:
+    return [Option(f"kafka.{name}", where, "Kafka's", "no use", Taken.IGNORED, why) for name in names.split()]
+
+
+_IGNORED = [
+    *_ignored("RS", "odradek.group.id commits after each batch", "auto.commit.interval.ms"),
+    *_ignored(
+        "RS",
+        "no consumer group is joined",
+        "session.timeout.ms heartbeat.interval.ms max.poll.interval.ms group.instance.id group.protocol "
+        "group.remote.assignor partition.assignment.strategy internal.leave.group.on.close",
+    ),
+    *_ignored("RS", "kafka.max.partition.fetch.bytes bounds the memory of a task", "max.poll.records"),
+    *_ignored("RS", "reads never create topics", "allow.auto.create.topics"),
+    *_ignored("RS", "internal topics are read only when they are named", "exclude.internal.topics"),
+    *_ignored(
+        "W",
+        "rows without a key change partition with each batch",
+        "partitioner.adaptive.partitioning.enable partitioner.availability.timeout.ms",
+    ),
+    *_ignored("W", "kafka.delivery.timeout.ms bounds all retries", "retries"),
+    *_ignored(
+        "W",
+        "the default level of each codec is used",
+        "compression.gzip.level compression.lz4.level compression.zstd.level",
+    ),
+    *_ignored("W", "metadata is requested when it is needed", "metadata.max.idle.ms"),
+    *_ignored(
+        "RSW",
+        "connections last for one task or query, and kafka.retry.backoff.ms paces reconnects",
+        "client.dns.lookup connections.max.idle.ms send.buffer.bytes reconnect.backoff.ms reconnect.backoff.max.ms "
+        "socket.connection.setup.timeout.max.ms metadata.recovery.strategy metadata.recovery.rebootstrap.trigger.ms",
+    ),
+    *_ignored(
+        "RSW",
+        "the Java client's metrics do not exist here",
+        "metric.reporters metrics.num.samples metrics.recording.level metrics.sample.window.ms "
+        "auto.include.jmx.reporter enable.metrics.push",
+    ),
+]
+
+TABLE = (*_SOURCE, *_SINK, *_IGNORED, *_REFUSED)
 
 
 def check_names(given: Iterable[str], where: str) -> None:
@@ -260,26 +289,33 @@ def check_names(given: Iterable[str], where: str) -> None:
 
     All that is wrong is told at once, so that a query is moved in one step.
     """
-    taken = {option.name.lower() for option in TABLE if option.taken is not Taken.REFUSED}
+    known = {option.name.lower() for option in TABLE if not option.name.endswith("*")}
     refused = {
         option.name.lower(): option for option in TABLE if option.taken is Taken.REFUSED and where in option.where
     }
     wrong = []
     for name in sorted(each for each in set(given) if not each.startswith("kafka.config.providers.")):
         prefix = ".".join([*name.split(".")[:2], "*"])
-        option = refused.get(name) or (refused.get(prefix) if name not in taken else None)
+        option = refused.get(name) or (refused.get(prefix) if name not in known else None)
         if option is not None:
             wrong.append(f"option {name} is not supported: {option.why}")
-        elif name not in taken:
+        elif name not in known:
             wrong.append(f"option {name} is not known{_nearest(name, where)}")
-        elif name.startswith("kafka.") and not _is_meant(name, where):
-            wrong.append(f"option {name} is not one of {'writes' if where == 'W' else 'reads'}: drop it")
     if wrong:
         raise OptionError("; ".join(wrong))
 
 
-def _is_meant(name: str, where: str) -> bool:
-    return any(where in option.where for option in TABLE if option.name.lower() == name)
+def ignored_options(given: Iterable[str], where: str) -> list[str]:
+    """A warning for each of Kafka's client options that is accepted there and has no effect."""
+    found = []
+    for name in sorted({each.lower() for each in given}):
+        rows = [option for option in TABLE if option.name == name and name.startswith("kafka.")]
+        here = next((option for option in rows if where in option.where), None)
+        if here is not None and here.taken is Taken.IGNORED:
+            found.append(f"option {name} is ignored: {here.why}")
+        elif here is None and rows:
+            found.append(f"option {name} is ignored: it does not apply to {'writes' if where == 'W' else 'reads'}")
+    return found
 
 
 def _nearest(name: str, where: str) -> str:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from odradek.network.client.security import ClientSecurity
-from odradek.spark_jobs.connection import CLIENT_ID, client_security_of, required_bootstrap
+from odradek.spark_jobs.connection import CLIENT_ID, ClientSettings, client_security_of, required_bootstrap
 from odradek.spark_jobs.option_table import OptionError, check_names
 from odradek.spark_jobs.topic_pattern import PatternError, compile_java
 
@@ -94,6 +94,11 @@ class ReadOptions:
     partition_fetch_bytes: int
     group_id: str | None
     group_reset: str
+    check_crcs: bool = True
+    track_topic_ids: bool = True
+    single_query: bool = False
+    receive_buffer_bytes: int = -1
+    client: ClientSettings = field(default_factory=ClientSettings)
 
     @classmethod
     def parse(cls, options: Mapping[str, str], *, streaming: bool) -> ReadOptions:
@@ -138,21 +143,44 @@ class ReadOptions:
             min_offsets_per_trigger=min_offsets,
             max_trigger_delay_ms=duration_ms(given.get("maxtriggerdelay", "15m"), "maxTriggerDelay"),
             poll_timeout_ms=positive(given, "kafkaConsumer.pollTimeoutMs") or 120_000,
-            fetch_retries=_count(given, "fetchOffset.numRetries", 3),
-            fetch_retry_interval_ms=_count(given, "fetchOffset.retryIntervalMs", 10),
+            fetch_retries=count(given, "fetchOffset.numRetries", 3),
+            fetch_retry_interval_ms=count(given, "fetchOffset.retryIntervalMs", 10),
             read_committed=isolation == "read_committed",
             client_rack=given.get("kafka.client.rack", ""),
             client_id=given.get("kafka.client.id", CLIENT_ID),
             fetch_max_bytes=positive(given, "kafka.fetch.max.bytes") or 52_428_800,
-            fetch_min_bytes=_count(given, "kafka.fetch.min.bytes", 1),
-            fetch_max_wait_ms=_count(given, "kafka.fetch.max.wait.ms", 500),
+            fetch_min_bytes=count(given, "kafka.fetch.min.bytes", 1),
+            fetch_max_wait_ms=count(given, "kafka.fetch.max.wait.ms", 500),
             partition_fetch_bytes=positive(given, "kafka.max.partition.fetch.bytes") or 8_388_608,
             group_id=_group_id(given, starting),
             group_reset=_group_reset(given),
+            check_crcs=flag(given, "kafka.check.crcs", True),
+            track_topic_ids=flag(given, "odradek.track.topic.ids", True),
+            single_query=flag(given, "odradek.single.query", False),
+            receive_buffer_bytes=_buffer_bytes(given, "kafka.receive.buffer.bytes"),
+            client=client_settings(given),
         )
 
 
 ALL_COLUMNS = ("key", "value", "topic", "partition", "offset", "timestamp", "timestampType")
+
+
+def client_settings(given: Mapping[str, str]) -> ClientSettings:
+    """The timeouts and backoffs in lower-cased options. Raises OptionError."""
+    default = ClientSettings()
+    return ClientSettings(
+        request_timeout_ms=positive(given, "kafka.request.timeout.ms") or default.request_timeout_ms,
+        api_timeout_ms=positive(given, "kafka.default.api.timeout.ms") or default.api_timeout_ms,
+        connect_timeout_ms=positive(given, "kafka.socket.connection.setup.timeout.ms") or default.connect_timeout_ms,
+        retry_backoff_ms=count(given, "kafka.retry.backoff.ms", default.retry_backoff_ms),
+        retry_backoff_max_ms=count(given, "kafka.retry.backoff.max.ms", default.retry_backoff_max_ms),
+        metadata_max_age_ms=count(given, "kafka.metadata.max.age.ms", default.metadata_max_age_ms),
+    )
+
+
+def _buffer_bytes(given: Mapping[str, str], name: str) -> int:
+    """The size of a socket buffer; -1 is the operating system's."""
+    return -1 if given.get(name, "").strip() == "-1" else count(given, name, -1)
 
 
 def _group_id(given: Mapping[str, str], starting: Limit) -> str | None:
@@ -309,7 +337,8 @@ def positive(given: Mapping[str, str], name: str) -> int | None:
     raise OptionError(f"option {name} is {text!r}; give a positive integer")
 
 
-def _count(given: Mapping[str, str], name: str, default: int) -> int:
+def count(given: Mapping[str, str], name: str, default: int) -> int:
+    """A non-negative integer of lower-cased options. Raises OptionError."""
     text = given.get(name.lower())
     if text is None:
         return default

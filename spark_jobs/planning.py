@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import heapq
 import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from odradek.spark_jobs.options import Partition
@@ -18,6 +18,7 @@ OffsetJson = dict[str, dict[str, int]]
 # In the latest offsets of a progress report stands under this name, which no topic can have, how commits to the
 # consumer group went.
 GROUP_REPORT = "odradek/group"
+NO_END = 2**63 - 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +102,15 @@ def split(ranges: Iterable[Range], min_partitions: int | None, max_records: int 
         counts[index] += 1
         heapq.heappush(largest, (-parts[index].size / counts[index], index))
     return [piece for r, count in zip(parts, counts, strict=True) for piece in _divide(r, count)]
+
+
+def open_ended(parts: Sequence[Range]) -> list[Range]:
+    """The result of :func:`split`, with the first part of each partition from offset 0 and the last without an end."""
+    places = [None, *((part.topic, part.partition) for part in parts), None]
+    return [
+        Range(part.topic, part.partition, part.start if before == place else 0, part.end if after == place else NO_END)
+        for part, before, place, after in zip(parts, places, places[1:], places[2:], strict=False)
+    ]
 
 
 def _divide(r: Range, count: int) -> list[Range]:

@@ -24,7 +24,7 @@ from odradek.network.protocol.messages.produce import (
     ProduceResponse,
     TopicProduceData,
 )
-from odradek.spark_jobs.connection import socket_wrapper
+from odradek.spark_jobs.connection import ClientSettings, socket_wrapper
 from odradek.spark_jobs.encode.encoder import Batch
 from odradek.spark_jobs.options import Partition
 from odradek.spark_jobs.transaction import Transaction
@@ -33,7 +33,7 @@ from odradek.timer.clock import Clock
 
 logger = logging.getLogger("spark_jobs.producer")
 
-RETRY_BACKOFF_MS = 100
+RETRY_BACKOFF_MS = ClientSettings().retry_backoff_ms
 MAX_SEQUENCE = 2**31 - 1
 
 _WRITTEN = frozenset({ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER})
@@ -206,6 +206,7 @@ class Producer:
                 address.port,
                 self._options.client_id,
                 self._clock,
+                connect_timeout_ms=self._options.client.connect_timeout_ms,
                 socket_timeout_ms=self._options.request_timeout_ms,
                 wrap=socket_wrapper(self._options.security, self._clock),
             )
@@ -325,4 +326,4 @@ class Producer:
 
     def _wait(self) -> None:
         with self._pause:
-            self._clock.wait(self._pause, RETRY_BACKOFF_MS)
+            self._clock.wait(self._pause, self._options.client.retry_backoff_ms)

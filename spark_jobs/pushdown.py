@@ -7,15 +7,19 @@ never too strict.
 from __future__ import annotations
 
 import datetime
+import logging
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from pyspark.sql.datasource import DataSourceReader, Filter
+from pyspark.sql.datasource import DataSourceReader
 
+from odradek.spark_jobs.compat import Filter, require_pushdown
 from odradek.spark_jobs.options import Partition
 from odradek.spark_jobs.planning import Range
 from odradek.spark_jobs.row_filter import column_of, holds, is_supported
+
+logger = logging.getLogger("spark_jobs.pushdown")
 
 _MIN, _MAX = -(2**63), 2**63 - 1
 
@@ -124,14 +128,23 @@ _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 
 
 class FilteredReader(DataSourceReader):
-    """A reader whose subclass reads within `_bounds`. Filters narrow what is read and are applied to the rows."""
+    """A reader whose subclass reads within `_bounds`. Filters narrow what is read and are applied to the rows.
+
+    Spark keeps the last filtered plan in the loaded DataFrame and runs it for other uses of that DataFrame too, and a
+    task cannot tell. So filters are taken only if `odradek.single.query` declares that there is one use.
+    """
 
     _bounds = Bounds()
+    _single_query = False
 
     @property
     def pushFilters(self) -> Any:
         """See :class:`PushFilters`."""
-        return PushFilters(self._push)
+        return PushFilters(self._push if self._single_query else None)
+
+    def _enable_pushdown(self) -> None:
+        require_pushdown("option odradek.single.query")
+        self._single_query = True
 
     def _push(self, bounds: Bounds) -> None:
         self._bounds = bounds
@@ -143,14 +156,22 @@ class PushFilters:
     While it is off Spark refuses a reader that overrides the method, which it finds out by the function behind it.
     """
 
-    __func__ = staticmethod(DataSourceReader.pushFilters)
+    __func__ = staticmethod(getattr(DataSourceReader, "pushFilters", None))  # type: ignore[arg-type]
 
-    def __init__(self, take: Callable[[Bounds], None]) -> None:
+    def __init__(self, take: Callable[[Bounds], None] | None) -> None:
         self._take = take
 
     def __call__(self, filters: list[Filter]) -> Iterator[Filter]:
         """Take the filters that can be applied here, and give the rest back to Spark."""
         bounds = Bounds.of(filters)
+        if self._take is None:
+            if bounds.filters:
+                logger.warning(
+                    "filters are not pushed down, because Spark would apply them to other uses of this DataFrame too; "
+                    "set the option odradek.single.query to true if it is used only once"
+                )
+            yield from filters
+            return
         self._take(bounds)
         taken = {id(each) for each in bounds.filters}
         yield from (each for each in filters if id(each) not in taken)

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Protocol
 
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.spark_jobs.option_table import OptionError
-from odradek.spark_jobs.options import EARLIEST, LATEST, ByOffset, Edge, Limit, Partition, ReadOptions
+from odradek.spark_jobs.options import EARLIEST, LATEST, ByOffset, ByTimestamp, Edge, Limit, Partition, ReadOptions
 
 
 class TopicMetadata(Protocol):
@@ -24,15 +25,45 @@ class TopicMetadata(Protocol):
     def committed(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
         """Offsets of the query's consumer group, where it has some."""
 
+    def topic_ids(self, topics: Iterable[str]) -> dict[str, bytes]:
+        """The ids in the last response about these topics; brokers before Kafka 2.8 have none."""
 
-def earliest(metadata: TopicMetadata, partitions: Iterable[Partition]) -> dict[Partition, int]:
+    def missing(self, partitions: Iterable[Partition], topic_ids: Mapping[str, bytes]) -> set[Partition]:
+        """Those that do not exist, or whose topic no longer has the given id."""
+
+
+def earliest(
+    metadata: TopicMetadata, partitions: Iterable[Partition], *, tolerate_missing: bool = False
+) -> dict[Partition, int]:
     """Log start offsets."""
-    return metadata.offsets(dict.fromkeys(partitions, EARLIEST))
+    return _offsets(metadata, dict.fromkeys(partitions, EARLIEST), tolerate_missing)
 
 
-def latest(metadata: TopicMetadata, partitions: Iterable[Partition]) -> dict[Partition, int]:
+def latest(
+    metadata: TopicMetadata, partitions: Iterable[Partition], *, tolerate_missing: bool = False
+) -> dict[Partition, int]:
     """High watermarks (last stable offsets when reading committed)."""
-    return metadata.offsets(dict.fromkeys(partitions, LATEST))
+    return _offsets(metadata, dict.fromkeys(partitions, LATEST), tolerate_missing)
+
+
+def _offsets(metadata: TopicMetadata, wanted: dict[Partition, int], tolerate_missing: bool) -> dict[Partition, int]:
+    """With `tolerate_missing`, a partition that was deleted since it was listed is left out."""
+    try:
+        return metadata.offsets(wanted)
+    except ApiError as error:
+        if not tolerate_missing or error.code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise
+    gone = metadata.missing(wanted, {})
+    return metadata.offsets({partition: mark for partition, mark in wanted.items() if partition not in gone})
+
+
+def named_in(limit: Limit, partitions: Iterable[Partition]) -> list[Partition]:
+    """The partitions for which a starting or ending option has a value."""
+    if isinstance(limit, ByOffset):
+        return [partition for partition in partitions if partition in limit.offsets]
+    if isinstance(limit, ByTimestamp) and limit.everywhere is None:
+        return [partition for partition in partitions if partition in limit.timestamps]
+    return list(partitions)
 
 
 def resolve(
@@ -43,8 +74,9 @@ def resolve(
     ending: bool,
     strategy: str = "error",
     group_reset: str = "earliest",
+    subset: bool = False,
 ) -> dict[Partition, int]:
-    """Concrete offsets of a starting or ending option for exactly these partitions.
+    """Concrete offsets of a starting or ending option for exactly these partitions. With `subset` it may name more.
 
     Raises OptionError when an option by partition does not name exactly them, or when no record is at or after a
     starting timestamp and the strategy is ``error``, or when a group has no offset and nothing stands in for it.
@@ -55,14 +87,13 @@ def resolve(
         mark = EARLIEST if limit is Edge.EARLIEST else LATEST
         return metadata.offsets(dict.fromkeys(partitions, mark))
     if isinstance(limit, ByOffset):
-        _check_names(limit.offsets, partitions, "Offsets", ending)
-        marks = {p: offset for p, offset in limit.offsets.items() if offset in (EARLIEST, LATEST)}
-        return {**limit.offsets, **(metadata.offsets(marks) if marks else {})}
+        offsets = _values_for(partitions, limit.offsets, "Offsets", ending, subset)
+        marks = {p: offset for p, offset in offsets.items() if offset in (EARLIEST, LATEST)}
+        return {**offsets, **(metadata.offsets(marks) if marks else {})}
     if limit.everywhere is not None:
         wanted = dict.fromkeys(partitions, limit.everywhere)
     else:
-        _check_names(limit.timestamps, partitions, "OffsetsByTimestamp", ending)
-        wanted = dict(limit.timestamps)
+        wanted = _values_for(partitions, limit.timestamps, "OffsetsByTimestamp", ending, subset)
     return _by_timestamp(metadata, wanted, ending=ending, strategy=strategy)
 
 
@@ -94,13 +125,16 @@ def _by_timestamp(
     return {partition: ends[partition] if offset is None else offset for partition, offset in found.items()}
 
 
-def _check_names(named: Mapping[Partition, int], partitions: list[Partition], option: str, ending: bool) -> None:
+def _values_for(
+    partitions: list[Partition], named: Mapping[Partition, int], option: str, ending: bool, subset: bool
+) -> dict[Partition, int]:
     side = "ending" if ending else "starting"
-    if set(named) != set(partitions):
+    if not (named.keys() >= set(partitions) if subset else named.keys() == set(partitions)):
         raise OptionError(
             f"{side}{option} must name exactly the partitions of the query; "
             f"missing {_text(set(partitions) - set(named))}, unknown {_text(set(named) - set(partitions))}"
         )
+    return {partition: named[partition] for partition in partitions}
 
 
 def _text(partitions: set[Partition]) -> str:

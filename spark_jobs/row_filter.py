@@ -9,7 +9,7 @@ import datetime
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
-from pyspark.sql.datasource import (
+from odradek.spark_jobs.compat import (
     EqualNullSafe,
     EqualTo,
     Filter,

@@ -38,11 +38,12 @@ class SegmentOptions:
     read_committed: bool
     verify: bool
     piece_bytes: int
+    single_query: bool = False
 
     @classmethod
     def parse(cls, options: Mapping[str, str]) -> SegmentOptions:
         """``path`` (from ``load``), and optionally subscribe, subscribePattern or assign, includeHeaders, columns,
-        kafka.isolation.level, verifyChecksums (true), pieceBytes (64 MiB). Raises OptionError."""
+        kafka.isolation.level, verifyChecksums (true), pieceBytes (64 MiB), odradek.single.query. Raises OptionError."""
         given = {name.lower(): value for name, value in options.items()}
         paths = tuple(part.strip() for part in given.get("path", "").split(",") if part.strip())
         if not paths:
@@ -58,6 +59,7 @@ class SegmentOptions:
             read_committed=isolation == "read_committed",
             verify=flag(given, "verifyChecksums", True),
             piece_bytes=positive(given, "pieceBytes") or PIECE_BYTES,
+            single_query=flag(given, "odradek.single.query", False),
         )
 
     def wants(self, topic: str, partition: int) -> bool:
@@ -95,6 +97,8 @@ class SegmentsReader(FilteredReader):
 
     def __init__(self, options: Mapping[str, str]) -> None:
         self._options = SegmentOptions.parse(options)
+        if self._options.single_query:
+            self._enable_pushdown()
 
     def partitions(self) -> Sequence[InputPartition]:
         from odradek.spark_jobs.segment_files import one_each, partition_directories, plan_partition

@@ -16,7 +16,7 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 from pyspark import TaskContext
-from pyspark.sql.datasource import DataSourceArrowWriter, DataSourceStreamArrowWriter, WriterCommitMessage
+from pyspark.sql.datasource import DataSourceArrowWriter, WriterCommitMessage
 from pyspark.sql.types import (
     ArrayType,
     BinaryType,
@@ -31,7 +31,7 @@ from pyspark.sql.types import (
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs import effectively_once as once
-from odradek.spark_jobs.connection import socket_wrapper
+from odradek.spark_jobs.compat import DataSourceStreamArrowWriter
 from odradek.spark_jobs.effectively_once import Marker, Place, Prepared
 from odradek.spark_jobs.encode import records as enc
 from odradek.spark_jobs.encode.encoder import Columns, Headers, RowError, Slices, encode_batches
@@ -192,8 +192,7 @@ def _send_all(
 
 
 def _client(options: WriteOptions, clock: Clock) -> ClusterClient:
-    wrap = socket_wrapper(options.security, clock)
-    return ClusterClient(options.bootstrap_servers, options.client_id, clock, wrap=wrap)
+    return options.client.open(options.bootstrap_servers, options.client_id, options.security, clock)
 
 
 def _end(

@@ -6,17 +6,22 @@ Spark finds it by itself through the top-level module ``pyspark_odradek``, as it
 
 from __future__ import annotations
 
+import functools
+import logging
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
-from pyspark.sql.datasource import DataSource, DataSourceReader
 from pyspark.sql.types import StructType
 
-from odradek.spark_jobs.option_table import OptionError
+from odradek.spark_jobs.compat import DataSource, DataSourceReader, require_pushdown
+from odradek.spark_jobs.option_table import OptionError, ignored_options
 from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.tasks import spark_schema
 
 if TYPE_CHECKING:
     from pyspark.sql import SparkSession
+
+logger = logging.getLogger("spark_jobs.source")
 
 FORMAT = "odradek"
 # Spark's setting; false by default.
@@ -34,6 +39,7 @@ class OdradekDataSource(DataSource):
     def schema(self) -> StructType:
         # The columns do not depend on whether it is a stream; limits are checked by the reader.
         options = {k: v for k, v in self.options.items() if not k.lower().startswith(("starting", "ending"))}
+        _warn_of_ignored(options, "R")
         return spark_schema(ReadOptions.parse(options, streaming=False).columns)
 
     def reader(self, schema: StructType) -> DataSourceReader:
@@ -49,19 +55,31 @@ class OdradekDataSource(DataSource):
     def writer(self, schema: StructType, overwrite: bool) -> Any:
         from odradek.spark_jobs.sink import OdradekWriter
 
+        _warn_of_ignored(self.options, "W")
         return OdradekWriter(dict(self.options), schema, overwrite)
 
     def streamWriter(self, schema: StructType, overwrite: bool) -> Any:
         from odradek.spark_jobs.sink import OdradekStreamWriter
 
+        _warn_of_ignored(self.options, "W")
         return OdradekStreamWriter(dict(self.options), schema)
+
+
+def _warn_of_ignored(options: Iterable[str], where: str) -> None:
+    for warning in ignored_options(options, where):
+        _warn_once(warning)
+
+
+@functools.cache
+def _warn_once(warning: str) -> None:
+    """Spark creates a writer for each micro-batch, in a process that it reuses."""
+    logger.warning("%s", warning)
 
 
 def register(spark: SparkSession, *, pushdown: bool = False) -> None:
     """Make the formats known to a session, and let writes without a save mode append.
 
-    ``pushdown`` also turns Spark's filter pushdown on. Spark 4.2 then plans a frame that is used more than once, such
-    as ``f.where(a).union(f.where(b))``, with the filters of its last use: give each use a ``load()`` of its own.
+    ``pushdown`` also turns Spark's filter pushdown on, for the reads that set the option ``odradek.single.query``.
     """
     from odradek.spark_jobs.save_mode import append_by_default
     from odradek.spark_jobs.segments import SegmentsDataSource
@@ -70,6 +88,7 @@ def register(spark: SparkSession, *, pushdown: bool = False) -> None:
     spark.dataSource.register(OdradekDataSource)
     spark.dataSource.register(SegmentsDataSource)
     if pushdown:
+        require_pushdown("register(pushdown=True)")
         spark.conf.set(PUSHDOWN, "true")
 
 

@@ -1,10 +1,7 @@
 """Streaming reads: where a micro-batch begins and ends.
 
-Spark asks a Python source for its initial offset again within a run and after a restart and does not store it, so a
-start that is not a constant would move and lose records. Therefore the initial offset of such a start (``latest``, a
-timestamp) is empty, and the first batch ends at the resolved start: it reads nothing, and from then on the start is in
-the checkpoint. A start at ``earliest`` or at given offsets can only move over records that are gone, and needs no such
-batch.
+Spark does not store the initial offset of a Python source. So the start of a query is resolved together with the end of
+batch 0 and stored in it (:mod:`spark_jobs.position`): a replay of that batch reads the same offsets.
 """
 
 from __future__ import annotations
@@ -15,18 +12,20 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from pyspark.sql.datasource import DataSourceStreamReader, InputPartition
-from pyspark.sql.streaming.datasource import (
+
+from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
+from odradek.spark_jobs.compat import (
     ReadAllAvailable,
     ReadLimit,
     ReadMaxRows,
     ReadMinRows,
     SupportsTriggerAvailableNow,
+    require_admission_control,
 )
-
-from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
-from odradek.spark_jobs.options import LATEST, ByOffset, Edge, Partition, ReadOptions
-from odradek.spark_jobs.planning import GROUP_REPORT, OffsetJson, Range, from_json, rate_limit, to_json
-from odradek.spark_jobs.resolve import TopicMetadata, earliest, latest, resolve
+from odradek.spark_jobs.options import EARLIEST, LATEST, ByOffset, Edge, Partition, ReadOptions
+from odradek.spark_jobs.planning import GROUP_REPORT, OffsetJson, Offsets, Range, from_json, rate_limit, to_json
+from odradek.spark_jobs.position import INITIAL, Position
+from odradek.spark_jobs.resolve import TopicMetadata, earliest, latest, named_in, resolve
 from odradek.spark_jobs.tasks import read_range, tasks
 from odradek.timer.clock import Clock, SystemClock
 
@@ -50,7 +49,7 @@ class StreamPlanner:
         self._metadata = metadata
         self._clock = clock
         self._report = data_loss_reporter(options, logger.warning)
-        self._target: dict[Partition, int] | None = None
+        self._target: Position | None = None
         self._pause = threading.Condition()
         self._last_batch_ms: int | None = None
         self.last_known: dict[Partition, int] = {}
@@ -61,33 +60,27 @@ class StreamPlanner:
 
     def latest_offset(self, start: OffsetJson, limit: ReadLimit) -> OffsetJson:
         """Where the next batch ends; the start itself when there is nothing to do yet."""
-        if not start:
-            return to_json(self._initial())
-        begin = from_json(start)
+        is_first = start == INITIAL
+        begin = self._initial() if is_first else Position.parse(start)
         end = self._end_after(begin)
-        if isinstance(limit, ReadAllAvailable):
-            return to_json(end)
-        if self._must_wait(begin, end):
-            return start
-        self._last_batch_ms = self._clock.monotonic_ms()
-        maximum = self._options.max_offsets_per_trigger
-        if maximum is None:
-            return to_json(end)
-        new = [partition for partition in end if partition not in begin]
-        return to_json(rate_limit(maximum, begin, end, earliest(self._metadata, new) if new else {}))
+        valid = begin.offsets_valid_in(end)
+        offsets = end.offsets
+        if not isinstance(limit, ReadAllAvailable):
+            if self._must_wait(valid, offsets):
+                return start
+            self._last_batch_ms = self._clock.monotonic_ms()
+            offsets = self._limited(valid, end)
+        following = Position(offsets, end.topic_ids, valid if is_first else None)
+        return start if following == begin and not is_first else following.to_json()
 
     def initial_offset(self) -> OffsetJson:
-        """Where the query starts, if asking again can't lose a record; else nothing."""
-        starting = self._options.starting
-        constant = starting is Edge.EARLIEST or (
-            isinstance(starting, ByOffset) and LATEST not in starting.offsets.values()
-        )
-        return to_json(self._initial()) if constant else {}
+        """The start of batch 0, which stands for the starting options."""
+        return INITIAL
 
-    def _initial(self) -> dict[Partition, int]:
+    def _initial(self) -> Position:
         partitions = self._metadata.partitions(self._options)
         options = self._options
-        return resolve(
+        offsets = resolve(
             self._metadata,
             partitions,
             options.starting,
@@ -95,29 +88,36 @@ class StreamPlanner:
             strategy=options.timestamp_strategy,
             group_reset=options.group_reset,
         )
+        return Position(offsets, self._topic_ids(partitions))
 
-    def _latest(self) -> dict[Partition, int]:
-        self.last_known = latest(self._metadata, self._metadata.partitions(self._options, tolerate_missing=True))
-        return self.last_known
+    def _latest(self) -> Position:
+        partitions = self._metadata.partitions(self._options, tolerate_missing=True)
+        ids = self._topic_ids(partitions)
+        self.last_known = latest(self._metadata, partitions, tolerate_missing=True)
+        return Position(self.last_known, {topic: ids[topic] for topic, _ in self.last_known if topic in ids})
 
-    def _end_after(self, begin: Mapping[Partition, int]) -> dict[Partition, int]:
+    def _topic_ids(self, partitions: Sequence[Partition]) -> dict[str, bytes]:
+        return self._metadata.topic_ids({topic for topic, _ in partitions}) if self._options.track_topic_ids else {}
+
+    def _end_after(self, begin: Position) -> Position:
         """The end of what is there. An end before the start, or a partition that is gone, is asked for again, as a new
         leader may lag for a moment and a broker that has just started knows no topic; if it stays, records are gone:
-        report it, and read on from the new end as Spark's connector does."""
-        end = dict(self._target if self._target is not None else self._latest())
+        report it, and read on from the new end as Spark's connector does, or from the start of a recreated topic."""
+        end = self._target if self._target is not None else self._latest()
         deadline = self._clock.monotonic_ms() + SUSPICION_MS
         attempts = 0
-        while _went_back(begin, end) or not end.keys() >= begin.keys():
+        while losses := _losses(begin, end):
             if attempts >= self._options.fetch_retries and self._clock.monotonic_ms() >= deadline:
                 break
             attempts += 1
             with self._pause:
                 self._clock.wait(self._pause, max(self._options.fetch_retry_interval_ms, SUSPICION_STEP_MS))
-            end = dict(self._latest())
-        for topic, partition in sorted(set(begin) - set(end)):
-            self._report(f"{topic}-{partition} is gone")
-        for (topic, partition), offset in sorted(_went_back(begin, end).items()):
-            self._report(f"{topic}-{partition} ended at {offset} and now ends at {end[topic, partition]}")
+            end = self._latest()
+        for loss in losses:
+            self._report(loss)
+        if self._target is not None:
+            # A start at `latest` is resolved after the target, and on a busy topic lies beyond it.
+            self._target = end
         return end
 
     def _must_wait(self, begin: Mapping[Partition, int], end: Mapping[Partition, int]) -> bool:
@@ -129,30 +129,76 @@ class StreamPlanner:
             return False  # the first batch of a run waits for nothing, as in Spark's connector
         return self._clock.monotonic_ms() - self._last_batch_ms < self._options.max_trigger_delay_ms
 
+    def _limited(self, begin: Offsets, end: Position) -> Offsets:
+        maximum = self._options.max_offsets_per_trigger
+        if maximum is None:
+            return end.offsets
+        new = [partition for partition in end.offsets if partition not in begin]
+        since = earliest(self._metadata, new, tolerate_missing=True) if new else {}
+        return rate_limit(maximum, begin, end.offsets, since)
+
     def ranges(self, start: OffsetJson, end: OffsetJson) -> list[Range]:
         """What a batch reads. New partitions begin at their earliest offset, whatever startingOffsets said."""
-        if not start:
-            return []
-        begin, until = from_json(start), from_json(end)
-        new = [partition for partition in until if partition not in begin]
-        begins = earliest(self._metadata, new) if new else {}
-        for topic, partition in new:
-            if begins[topic, partition] > 0:
+        until = Position.parse(end)
+        begin = until.query_start if start == INITIAL else Position.parse(start).offsets_valid_in(until)
+        unread = [
+            partition for partition, last in sorted(until.offsets.items()) if last > (begin or {}).get(partition, 0)
+        ]
+        gone = self._metadata.missing(unread, until.topic_ids) if unread else set()
+        for topic, partition in sorted(gone):
+            self._report(
+                f"{topic}-{partition} was deleted before it was read to offset {until.offsets[topic, partition]}"
+            )
+        ends = {partition: until.offsets[partition] for partition in unread if partition not in gone}
+        begin = dict(self._unrecorded_start(ends) if begin is None else begin)
+        new = [partition for partition in ends if partition not in begin]
+        for (topic, partition), first in (earliest(self._metadata, new) if new else {}).items():
+            begin[topic, partition] = first
+            if first > 0:
                 self._report(
-                    f"{topic}-{partition} appeared while the query ran and its first offset is already "
-                    f"{begins[topic, partition]}"
+                    f"{topic}-{partition} appeared while the query ran and its first offset is already {first}"
                 )
-        ranges = []
-        for (topic, partition), last in sorted(until.items()):
-            first = begin.get((topic, partition), begins.get((topic, partition), last))
-            if last > first:
-                ranges.append(Range(topic, partition, first, last))
-        return ranges
+        return [
+            Range(*partition, begin[partition], last) for partition, last in ends.items() if last > begin[partition]
+        ]
+
+    def _unrecorded_start(self, ends: Offsets) -> Offsets:
+        """The start of an uncommitted batch 0 that Spark's connector or an earlier release planned.
+
+        The connector keeps it in a file that a Python source cannot reach, so the starting options are resolved again.
+        """
+        starting = self._options.starting
+        if starting in (Edge.LATEST, Edge.GROUP):
+            return ends  # earlier releases read nothing in such a batch; the connector a few milliseconds of records
+        partitions = named_in(starting, ends)
+        found = resolve(self._metadata, partitions, starting, ending=False, strategy="latest", subset=True)
+        log_starts = earliest(self._metadata, partitions)
+        for partition in partitions:
+            given = starting.offsets[partition] if isinstance(starting, ByOffset) else EARLIEST
+            if given == LATEST:
+                found[partition] = ends[partition]
+            elif given == EARLIEST and found[partition] == log_starts[partition] > 0:
+                self._report(
+                    f"batch 0 is replayed from a checkpoint that does not give its start, and {partition[0]}-"
+                    f"{partition[1]} has no records before offset {log_starts[partition]}, so some may be missing. "
+                    "Set startingOffsets to the JSON in the checkpoint's file sources/0/0, or to offsets of your choice"
+                )
+        return found
 
 
-def _went_back(begin: Mapping[Partition, int], end: Mapping[Partition, int]) -> dict[Partition, int]:
-    """Starts that lie behind the end of their partition."""
-    return {partition: offset for partition, offset in begin.items() if end.get(partition, offset) < offset}
+def _losses(begin: Position, end: Position) -> list[str]:
+    """What was there at the start of a batch and is not at its end."""
+    found = [
+        f"topic {topic} was deleted and created again, so its unread records are gone"
+        for topic in sorted(begin.recreated_in(end))
+    ]
+    for (topic, partition), offset in sorted(begin.offsets_valid_in(end).items()):
+        last = end.offsets.get((topic, partition))
+        if last is None:
+            found.append(f"{topic}-{partition} is gone")
+        elif last < offset:
+            found.append(f"{topic}-{partition} ended at {offset} and now ends at {last}")
+    return found
 
 
 class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
@@ -160,6 +206,11 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
 
     def __init__(self, options: Mapping[str, str]) -> None:
         self._options = ReadOptions.parse(options, streaming=True)
+        if self._options.max_offsets_per_trigger is not None:
+            require_admission_control("maxOffsetsPerTrigger")
+        if self._options.min_offsets_per_trigger is not None:
+            require_admission_control("minOffsetsPerTrigger")
+        self._last_end = INITIAL
         self._metadata: ClusterMetadata | None = None
         self._planner: StreamPlanner | None = None
         self._commits: GroupCommits | None = None
@@ -190,12 +241,15 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
     def prepareForTriggerAvailableNow(self) -> None:
         self.planner.prepare_available_now()
 
-    def latestOffset(self, start: dict[str, Any], limit: ReadLimit) -> dict[str, Any]:
+    def latestOffset(self, start: dict[str, Any] | None = None, limit: ReadLimit | None = None) -> dict[str, Any]:
+        # Without admission control Spark passes no arguments, and at a restart calls `partitions` with the last end.
+        start = self._last_end if start is None else start
         # Spark asks for the next end when it has committed the batch that ended here; it calls `commit` for that one
         # only when there is a next batch.
         planner = self.planner
         self.commit(start)
-        return planner.latest_offset(start, limit)
+        self._last_end = planner.latest_offset(start, ReadAllAvailable() if limit is None else limit)
+        return self._last_end
 
     def reportLatestOffset(self) -> dict[str, Any] | None:
         known = self.planner.last_known
@@ -211,9 +265,10 @@ class OdradekStreamReader(DataSourceStreamReader, SupportsTriggerAvailableNow):
             self._commits.commit(from_json(end))
 
     def partitions(self, start: dict[str, Any], end: dict[str, Any]) -> Sequence[InputPartition]:
+        self._last_end = end
         ranges = self.planner.ranges(start, end)
         assert self._metadata is not None
-        return tasks(self._metadata, self._options, ranges)
+        return tasks(self._metadata, self._options, ranges, Position.parse(end).topic_ids)
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
         return read_range(self._options, partition)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pyspark.sql.datasource import InputPartition
@@ -53,16 +53,20 @@ class RangePartition(InputPartition):
     """One task: a range of one partition and who led it when the query was planned, so that a task needs no metadata
     unless the leader has moved."""
 
-    def __init__(self, range_: Range, leader: BrokerAddress | None) -> None:
+    def __init__(self, range_: Range, leader: BrokerAddress | None, topic_id: bytes | None = None) -> None:
         super().__init__(None)
         self.range = range_
         self.leader = leader
+        self.topic_id = topic_id
 
 
-def tasks(metadata: ClusterMetadata, options: ReadOptions, ranges: list[Range]) -> list[InputPartition]:
+def tasks(
+    metadata: ClusterMetadata, options: ReadOptions, ranges: list[Range], topic_ids: Mapping[str, bytes] | None = None
+) -> list[InputPartition]:
     """Tasks of these ranges, split as the options say."""
     parts = split(ranges, options.min_partitions, options.max_records_per_partition)
-    return [RangePartition(part, metadata.leader(part.topic, part.partition)) for part in parts]
+    ids = topic_ids or {}
+    return [RangePartition(part, metadata.leader(part.topic, part.partition), ids.get(part.topic)) for part in parts]
 
 
 def read_range(
@@ -72,20 +76,28 @@ def read_range(
     if not isinstance(task, RangePartition):  # Spark makes one of its own where there is nothing to read
         return
     # Imported by the tasks that need them: each new Python worker pays for what is imported at its start.
-    from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
+    from odradek.spark_jobs.cluster import ClusterMetadata
+    from odradek.spark_jobs.worker import task as worker_task
+
+    with worker_task(), ClusterMetadata(options) as cluster:
+        batches = fetch_rows(cluster, options, task)
+        yield from batches if row_filter is None else row_filter.apply(batches)
+
+
+def fetch_rows(cluster: ClusterMetadata, options: ReadOptions, task: RangePartition) -> Iterator[pa.RecordBatch]:
+    """The records of a range as Arrow batches."""
+    from odradek.spark_jobs.cluster import data_loss_reporter
     from odradek.spark_jobs.decode.decoder import Decoder, next_offset_after
     from odradek.spark_jobs.fetcher import PartitionFetcher
-    from odradek.spark_jobs.worker import task as worker_task
     from odradek.timer.clock import SystemClock
 
     range_ = task.range
     on_data_loss = data_loss_reporter(options, logger.warning)
     decoder = Decoder(range_.topic, range_.partition, range_.start, range_.end, options.columns)
-    with worker_task(), ClusterMetadata(options) as cluster:
-        clock = SystemClock()
-        fetcher = PartitionFetcher(cluster, options, range_, next_offset_after, clock, on_data_loss, task.leader)
-        for answer in fetcher:
-            decoder.next_offset = max(decoder.next_offset, answer.offset)
-            decoder.aborted.begin(answer.aborted)
-            batches = decoder.decode(answer.records, read_committed=options.read_committed)
-            yield from batches if row_filter is None else row_filter.apply(batches)
+    fetcher = PartitionFetcher(
+        cluster, options, range_, next_offset_after, SystemClock(), on_data_loss, task.leader, task.topic_id
+    )
+    for answer in fetcher:
+        decoder.next_offset = max(decoder.next_offset, answer.offset)
+        decoder.aborted.begin(answer.aborted)
+        yield from decoder.decode(answer.records, read_committed=options.read_committed, check_crcs=options.check_crcs)

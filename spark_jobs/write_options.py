@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from odradek.log.records.compression import Codec
 from odradek.network.client.security import ClientSecurity
-from odradek.spark_jobs.connection import CLIENT_ID, client_security_of, required_bootstrap
+from odradek.spark_jobs.connection import CLIENT_ID, ClientSettings, client_security_of, required_bootstrap
 from odradek.spark_jobs.option_table import OptionError, check_names
-from odradek.spark_jobs.options import flag, positive
+from odradek.spark_jobs.options import client_settings, count, flag, positive
 
 _TOPIC_NAME = re.compile(r"[a-zA-Z0-9._-]{1,249}")
 _WRITE_ID = re.compile(r"[a-zA-Z0-9._-]{1,150}")
@@ -39,6 +39,8 @@ class WriteOptions:
     write_id: str | None
     compare_rows: bool
     transaction_timeout_ms: int
+    batch_id: int | None = None
+    client: ClientSettings = field(default_factory=ClientSettings)
 
     @classmethod
     def parse(cls, options: Mapping[str, str]) -> WriteOptions:
@@ -84,6 +86,8 @@ class WriteOptions:
             write_id=write_id,
             compare_rows=_choice(given, "odradek.replay.check", ("content", "count")) == "content",
             transaction_timeout_ms=positive(given, "kafka.transaction.timeout.ms") or 900_000,
+            batch_id=count(given, "odradek.batch.id", 0) if "odradek.batch.id" in given else None,
+            client=client_settings(given),
         )
 
 

@@ -6,6 +6,7 @@ files) in order and gives back Arrow batches of the wanted columns; what isolati
 
 from __future__ import annotations
 
+import struct
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
@@ -15,6 +16,7 @@ import pyarrow as pa
 
 from odradek.log.errors import LogError
 from odradek.log.records.batch import RecordBatch
+from odradek.log.records.checksum import crc32c
 from odradek.log.records.compression import GrowingRoom, decompress_into
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import ControlType, control_type_of, iter_records
@@ -31,6 +33,11 @@ CODEC = 0x07
 # Data is walked and copied into columns in pieces of about this size: what was walked is still in the processor's
 # cache when it is copied, the memory of a piece serves the next one, and memory does not follow the size of answers.
 PIECE_BYTES = 1024 * 1024
+
+# The checksum of a batch of magic 2 covers everything after it.
+_CRC_START, _CRC_END = 17, 21
+_read_crc = struct.Struct(">I").unpack_from
+_CHECKED_COLUMNS = [walk.POSITION, walk.SIZE, walk.MAGIC, walk.BASE_OFFSET]
 
 
 class CorruptBatchError(Exception):
@@ -89,10 +96,12 @@ class Decoder:
         # Batches are expanded into it, one piece after the other: columns are copies, so it is free then.
         self._plain = GrowingRoom(0, 2 * PIECE_BYTES, new_buffer)
 
-    def decode(self, data: bytes | bytearray | memoryview, *, read_committed: bool = False) -> Iterator[pa.RecordBatch]:
+    def decode(
+        self, data: bytes | bytearray | memoryview, *, read_committed: bool = False, check_crcs: bool = False
+    ) -> Iterator[pa.RecordBatch]:
         """Arrow batches of the complete record batches in ``data``; a cut last batch is left for the next answer.
 
-        Raises CorruptBatchError for bytes that do not parse.
+        Raises CorruptBatchError for bytes that do not parse, and with `check_crcs` for a wrong checksum.
         """
         view = memoryview(data)
         buffer = walk.as_buffer(data)
@@ -101,6 +110,8 @@ class Decoder:
             return
         if table[-1, walk.SIZE] < 0:
             raise self._corrupt(int(table[-1, walk.BASE_OFFSET]), "impossible size or magic")
+        if check_crcs:
+            self._check_crcs(view, table[table[:, walk.BASE_OFFSET] < self.end_offset])
         if read_committed and not self.aborted.is_empty:
             visible = table[self._committed(view, table)]
         else:
@@ -110,6 +121,16 @@ class Decoder:
         else:
             yield from self._batches(view, buffer, visible, self.next_offset)
         self._pass(table)
+
+    def _check_crcs(self, view: memoryview, table: Int64s) -> None:
+        for position, size, magic, offset in table[:, _CHECKED_COLUMNS].tolist():
+            end = position + size
+            if magic < 2:
+                is_valid = LegacyBatch(view[position:end]).is_valid()
+            else:
+                is_valid = crc32c(view[position + _CRC_END : end]) == _read_crc(view, position + _CRC_START)[0]
+            if not is_valid:
+                raise self._corrupt(offset, "the record batch is corrupt: its CRC does not match its contents")
 
     def _pass(self, table: Int64s) -> None:
         last_offset = int(table[-1, walk.BASE_OFFSET] + table[-1, walk.LAST_OFFSET_DELTA])

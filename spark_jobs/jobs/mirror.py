@@ -36,6 +36,7 @@ from odradek.spark_jobs.mirror.tails import record_ends, tail_expression
 from odradek.spark_jobs.mirror.topics import BROKERS_DEFAULT, bring_topics
 from odradek.spark_jobs.mirror.translation import Stretch, extended, from_json, to_json
 from odradek.spark_jobs.options import EARLIEST, LATEST, Partition, ReadOptions
+from odradek.spark_jobs.position import Position
 
 CHECKPOINT = "checkpoint"
 TABLES = "offsets"
@@ -185,17 +186,17 @@ class Mirror:
 
     def _ranges(self, batch: int) -> tuple[dict[Partition, int], dict[Partition, int]]:
         """Where a batch begins and ends, from the query's own log."""
-        ends = self._logged(batch)
-        starts = self._logged(batch - 1) if batch else {}
+        until = self._logged(batch)
+        ends = dict(until.offsets)
+        starts = self._logged(batch - 1).offsets_valid_in(until) if batch else dict(until.query_start or {})
         new = [place for place in ends if place not in starts]
         if new:
             with ClusterMetadata(self._options(self._source, {topic for topic, _ in new})) as cluster:
                 starts |= cluster.offsets(dict.fromkeys(new, EARLIEST))
         return starts, ends
 
-    def _logged(self, batch: int) -> dict[Partition, int]:
-        found = json.loads(self._files.read(f"{CHECKPOINT}/offsets/{batch}").splitlines()[-1])
-        return {(topic, int(p)): offset for topic, partitions in found.items() for p, offset in partitions.items()}
+    def _logged(self, batch: int) -> Position:
+        return Position.parse(json.loads(self._files.read(f"{CHECKPOINT}/offsets/{batch}").splitlines()[-1]))
 
     def _target_ends(self, places: Mapping[Partition, int]) -> dict[Partition, int]:
         wanted = {(self._prefix + topic, partition): (topic, partition) for topic, partition in places}

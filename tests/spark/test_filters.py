@@ -10,6 +10,7 @@ from odradek.spark_jobs.source import PUSHDOWN
 from tests.spark.topics import fill, make_topic, reader
 from tests.support.cluster import Cluster
 
+SINGLE_QUERY = {"odradek.single.query": "true"}
 # A condition, and what of it explain lists as pushed.
 CONDITIONS = [
     ("offset in (1, null)", "In(offset, ["),
@@ -56,7 +57,7 @@ def test_null_and_all_else_in_filters(spark: Any, cluster: Cluster, topic: str, 
     empty = 0
     missed = []
     for number, (condition, (_, pushed)) in enumerate(zip(conditions, CONDITIONS, strict=True)):
-        frame = reader(spark, cluster, topic).where(condition)
+        frame = reader(spark, cluster, topic, **SINGLE_QUERY).where(condition)
         found = sorted((r.partition, r.offset) for r in frame.collect())
         assert found == sorted((r.partition, r.offset) for r in evaluated if r[f"c{number}"]), condition
         empty += not found
@@ -73,7 +74,7 @@ def test_partitions_that_filters_leave_out_are_not_read(
     spark: Any, cluster: Cluster, topic: str, pushdown: None
 ) -> None:
     def tasks(condition: str) -> int:
-        return int(reader(spark, cluster, topic).where(condition).rdd.getNumPartitions())
+        return int(reader(spark, cluster, topic, **SINGLE_QUERY).where(condition).rdd.getNumPartitions())
 
     assert tasks("true") == 3
     assert tasks("partition > 1") == 1
@@ -81,10 +82,13 @@ def test_partitions_that_filters_leave_out_are_not_read(
     assert tasks("timestamp >= timestamp_millis(1700000000029)") == 1
 
 
-def test_a_frame_that_is_used_again_has_all_its_rows(spark: Any, cluster: Cluster, topic: str) -> None:
+@pytest.mark.parametrize("enabled", ["false", "true"])
+def test_a_frame_that_is_used_again_has_all_its_rows(
+    spark: Any, cluster: Cluster, topic: str, pushdown: None, enabled: str
+) -> None:
     """As Spark plans several uses of one frame with the filters of the last, nothing is pushed unless it is asked for;
     and a reader that could push is taken nevertheless."""
-    assert spark.conf.get(PUSHDOWN) == "false"
+    spark.conf.set(PUSHDOWN, enabled)
     frame = reader(spark, cluster, topic)
     assert frame.where("partition = 1").count() == 10
     assert frame.count() == 30

@@ -17,6 +17,9 @@ def test_directories_give_what_the_broker_gives(spark: Any, cluster: Cluster, pu
     first, *others = (broker.data for broker in cluster.brokers if any(broker.data.glob(f"{topic}-*")))
     directories = ",".join([first.as_uri(), *map(str, others)])
     source = spark.read.format("odradek-segments").options(subscribe=topic, includeHeaders="true", pieceBytes="4096")
+    reused = source.load(directories)
+    assert (reused.where("offset < 5").count(), reused.count()) == (10, 900)
+    source = source.option("odradek.single.query", "true")
     frame = source.load(directories)
     assert frame.rdd.getNumPartitions() > 4
     broker = reader(spark, cluster, topic, includeHeaders="true")

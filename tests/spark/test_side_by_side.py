@@ -11,6 +11,7 @@ from confluent_kafka import Producer
 
 from odradek.broker.dev.polling import wait_until
 from odradek.spark_jobs.lag import described
+from odradek.spark_jobs.planning import from_json, to_json
 from odradek.spark_jobs.topic_pattern import PatternError, compile_java
 from tests.spark import connector
 from tests.spark.topics import add_partitions, fill, in_order, make_topic
@@ -77,8 +78,8 @@ def progress(query: Any) -> list[tuple[Any, Any, int]]:
     for each in query.recentProgress:
         (source,) = each.sources
         if source.numInputRows:
-            start = None if source.startOffset is None else json.loads(source.startOffset)
-            found.append((start, json.loads(source.endOffset), source.numInputRows))
+            start = None if source.startOffset is None else to_json(from_json(json.loads(source.startOffset)))
+            found.append((start, to_json(from_json(json.loads(source.endOffset))), source.numInputRows))
     return found
 
 

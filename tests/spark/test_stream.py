@@ -53,7 +53,7 @@ def read_back(spark: Any, directory: Path) -> list[tuple[int, int]]:
 def logged_offsets(directory: Path, batch: int) -> dict[str, dict[str, int]]:
     lines = (directory / "checkpoint" / "offsets" / str(batch)).read_text().splitlines()
     offsets: dict[str, dict[str, int]] = json.loads(lines[-1])
-    return offsets
+    return {topic: partitions for topic, partitions in offsets.items() if partitions}
 
 
 def test_available_now_keeps_the_limit_and_reads_all_once(spark: Any, cluster: Cluster, tmp_path: Path) -> None:

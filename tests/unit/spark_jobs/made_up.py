@@ -6,6 +6,7 @@ import threading
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.spark_jobs.options import EARLIEST, Partition, ReadOptions
 from odradek.timer.clock import ManualClock
 
@@ -37,17 +38,23 @@ class MadeUpCluster:
     times: dict[Partition, list[tuple[int, int]]] = field(default_factory=dict)
     asked: int = 0
     group: dict[Partition, int] = field(default_factory=dict)
+    ids: dict[str, bytes] = field(default_factory=dict)
 
     def partitions(self, options: ReadOptions, *, tolerate_missing: bool = False) -> list[Partition]:
         return sorted(p for p in self.ends if options.subscription.matches(p[0]))
 
     def offsets(self, wanted: Mapping[Partition, int]) -> dict[Partition, int]:
         self.asked += 1
-        return {
-            p: self.begins.get(p, 0) if mark == EARLIEST else self.ends[p]
-            for p, mark in wanted.items()
-            if p in self.ends
-        }
+        if not wanted.keys() <= self.ends.keys():
+            raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        return {p: self.begins.get(p, 0) if mark == EARLIEST else self.ends[p] for p, mark in wanted.items()}
+
+    def topic_ids(self, topics):
+        return {topic: self.ids[topic] for topic in topics if topic in self.ids}
+
+    def missing(self, partitions, topic_ids):
+        recreated = {topic for topic, known in topic_ids.items() if self.ids.get(topic, known) != known}
+        return {p for p in partitions if p not in self.ends or p[0] in recreated}
 
     def committed(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
         return {p: self.group[p] for p in partitions if p in self.group}

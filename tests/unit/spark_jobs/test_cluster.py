@@ -119,3 +119,31 @@ def test_an_error_that_stays_has_the_tries_of_the_option(client: Client) -> None
     with pytest.raises(ApiError):
         metadata(PassingClock(), **{"fetchOffset.numRetries": "2"}).offsets({A: LATEST})
     assert len(client.asked) == 3
+
+
+def test_a_broker_without_metadata_does_not_make_topics_missing(client):
+    responses = [ClusterMetadata()] * 100 + [client.metadata()]
+    client.metadata = lambda topics=None: responses.pop(0)
+    assert metadata(PassingClock()).missing([A, B], {}) == set()
+    assert responses == []
+
+
+def test_a_partition_is_missing_only_after_some_seconds(client):
+    client.unheard = 20
+    assert metadata(PassingClock()).missing([A, ("t", 2)], {}) == {("t", 2)}
+
+
+def test_a_topic_that_may_not_be_read_is_not_a_deleted_one(client):
+    denied = TopicMetadata("t", bytes(16), False, ErrorCode.TOPIC_AUTHORIZATION_FAILED, {})
+    client.metadata = lambda topics=None: ClusterMetadata(client.brokers(), 0, "c", {"t": denied})
+    assert metadata(PassingClock()).missing([A], {}) == set()
+    with pytest.raises(subject.SubscriptionError, match="TOPIC_AUTHORIZATION_FAILED"):
+        metadata(PassingClock()).partitions(read_options(), tolerate_missing=True)
+
+
+def test_the_api_timeout_bounds_the_wait_for_a_leader(client):
+    client.leaders[1] = -1
+    clock = PassingClock()
+    with pytest.raises(ApiError):
+        metadata(clock, **{"kafka.default.api.timeout.ms": "700"}).offsets({B: LATEST})
+    assert clock.monotonic_ms() == 700

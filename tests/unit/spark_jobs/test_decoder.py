@@ -11,6 +11,7 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 
+from odradek.log.records.old_formats import encode_message
 from odradek.spark_jobs.decode import walk
 from odradek.spark_jobs.decode.decoder import CorruptBatchError, Decoder
 
@@ -152,3 +153,15 @@ def test_batches_of_any_size_and_codec_equal_the_record_iterator(codec: str, per
     assert found == expected
     assert decoder.next_offset == offset
     assert walk.COMPILED
+
+
+@pytest.mark.parametrize(
+    "batch", [DATA, COMMIT, encode_message(1, 0, 0, b"k", b"v")], ids=["data", "marker", "magic 1"]
+)
+def test_every_changed_byte_that_the_crc_covers_is_reported(batch):
+    assert len(rows(Decoder("t", 3, 0, 100, ALL), batch, check_crcs=True)) == (batch != COMMIT)
+    for position in range(17, len(batch)):
+        changed = bytearray(batch)
+        changed[position] ^= 1
+        with pytest.raises(CorruptBatchError, match="t-3, batch at offset 0"):
+            rows(Decoder("t", 3, 0, 100, ALL), bytes(changed), check_crcs=True)

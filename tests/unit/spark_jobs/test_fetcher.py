@@ -31,6 +31,9 @@ class Metadata:
             raise answer
         return answer
 
+    def missing(self, partitions, topic_ids):
+        return set()
+
     def refresh(self, topic: str) -> None: ...
 
 
@@ -39,7 +42,7 @@ def read(monkeypatch: pytest.MonkeyPatch, metadata: Metadata, leader: BrokerAddr
     hosts: list[str] = []
 
     class Connection:
-        def __init__(self, host: str, port: int, client_id: str, clock: Any, wrap: Any) -> None:
+        def __init__(self, host: str, port: int, client_id: str, clock: Any, **settings: Any) -> None:
             hosts.append(host)
             self.host = host
             if moved.get(host) == "dead":

@@ -136,8 +136,6 @@ def test_refusals_of_batch_reads_name_the_cure(given: dict[str, Any], cure: str)
         ("kafka.isolation.lvl", r"is kafka\.isolation\.level meant"),
         ("isolation.level", r"is kafka\.isolation\.level meant"),
         ("zzz", "option zzz is not known$"),
-        ("kafka.acks", "not one of reads"),
-        ("kafka.session.timeout.ms", "no consumer group"),
         ("kafka.sasl.login.class", "no such choice"),
         ("kafka.ssl.provider", "TLS is OpenSSL's"),
     ],
@@ -148,10 +146,10 @@ def test_options_that_are_not_taken_are_named(name: str, nearest: str) -> None:
 
 
 def test_all_that_is_wrong_is_told_at_once() -> None:
-    given = {**BASE, "topic": "t", "kafka.partitioner.class": "x", "kafka.retries": "1", "topik": "t"}
+    given = {**BASE, "topic": "t", "kafka.partitioner.class": "x", "kafka.transactional.id": "1", "topik": "t"}
     with pytest.raises(OptionError) as told:
         WriteOptions.parse(given)
-    for part in ("a column partition", "kafka.delivery.timeout.ms", "is topic meant"):
+    for part in ("a column partition", "use odradek.delivery", "is topic meant"):
         assert part in str(told.value)
 
 
@@ -160,6 +158,35 @@ def test_options_for_the_other_side_are_passed_over() -> None:
     given = {**BASE, "subscribe": "t", "topic": "t", "path": "x", "checkpointLocation": "y", "includeHeaders": "true"}
     assert WriteOptions.parse(given).topic == "t"
     assert ReadOptions.parse(given, streaming=True).include_headers
+
+
+def test_harmless_client_options_are_accepted_with_a_warning():
+    given = {"kafka.acks": "1", "kafka.session.timeout.ms": "1", "kafka.key.serializer": "x", "kafka.client.id": "a"}
+    assert read_options(**given).client_id == "a"
+    assert option_table.ignored_options(given, "R") == [
+        "option kafka.acks is ignored: it does not apply to reads",
+        "option kafka.key.serializer is ignored: it does not apply to reads",
+        "option kafka.session.timeout.ms is ignored: no consumer group is joined",
+    ]
+    given = {"kafka.retries": "3", "kafka.isolation.level": "read_committed", "queryName": "x", "kafka.acks": "all"}
+    assert WriteOptions.parse({**BASE, **given}).acks == -1
+    assert [warning.split()[1] for warning in option_table.ignored_options(given, "W")] == [
+        "kafka.isolation.level",
+        "kafka.retries",
+    ]
+
+
+def test_timeouts_and_backoffs_are_read_for_both_sides():
+    given = {
+        "kafka.request.timeout.ms": "1",
+        "kafka.default.api.timeout.ms": "2",
+        "kafka.socket.connection.setup.timeout.ms": "3",
+        "kafka.retry.backoff.ms": "4",
+        "kafka.retry.backoff.max.ms": "5",
+        "kafka.metadata.max.age.ms": "6",
+    }
+    expected = connection.ClientSettings(1, 2, 3, 4, 5, 6)
+    assert read_options(**given).client == WriteOptions.parse({**BASE, **given}).client == expected
 
 
 def test_the_page_of_options_is_current() -> None:
@@ -177,7 +204,7 @@ def test_every_option_that_is_taken_is_in_the_table_and_is_read() -> None:
     asked |= {f"{side}{kind}" for side in ("starting", "ending") for kind in ("timestamp", "offsets")}
     asked |= {"startingoffsetsbytimestamp", "endingoffsetsbytimestamp", "subscribe", "subscribepattern", "assign"}
     asked |= {f"kafka.{name}" for name in (*CLIENT_KEYS, PROVIDERS)}  # read where connections are secured
-    passive = {option_table.Taken.NEEDLESS, option_table.Taken.REFUSED}
+    passive = {option_table.Taken.NEEDLESS, option_table.Taken.IGNORED, option_table.Taken.REFUSED}
     honoured = {o.name.lower() for o in option_table.TABLE if o.taken not in passive} - {"checkpointlocation"}
     assert honoured - asked == set()
 

@@ -138,10 +138,12 @@ def test_readers_are_taken_with_pushdown_off_as_well() -> None:
     from odradek.spark_jobs.batch import OdradekReader
     from odradek.spark_jobs.segments import SegmentsReader
 
-    readers = [
-        OdradekReader({"kafka.bootstrap.servers": "h:1", "subscribe": "t"}),
-        SegmentsReader({"path": "/nowhere"}),
-    ]
-    for reader in readers:
-        assert getattr(reader.pushFilters, "__func__", None) is datasource.DataSourceReader.pushFilters
-        assert list(reader.pushFilters([datasource.IsNotNull(("offset",))])) == []
+    filters = [datasource.IsNotNull(("offset",))]
+    for options, left_to_spark in (({}, filters), ({"odradek.single.query": "true"}, [])):
+        readers = [
+            OdradekReader({"kafka.bootstrap.servers": "h:1", "subscribe": "t", **options}),
+            SegmentsReader({"path": "/nowhere", **options}),
+        ]
+        for reader in readers:
+            assert getattr(reader.pushFilters, "__func__", None) is datasource.DataSourceReader.pushFilters
+            assert list(reader.pushFilters(filters)) == left_to_spark

@@ -14,46 +14,135 @@ from odradek.spark_jobs.cluster import DataLossError
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import Partition, ReadOptions
 from odradek.spark_jobs.planning import Range, from_json, to_json
+from odradek.spark_jobs.position import INITIAL, Position
 from odradek.spark_jobs.stream import StreamPlanner
 from odradek.timer.clock import ManualClock
 from tests.unit.spark_jobs.made_up import MadeUpCluster, PassingClock, read_options
 
 A, B = ("t", 0), ("t", 1)
 ALL = ReadAllAvailable()
+OLD_ID, NEW_ID = b"a" * 16, b"b" * 16
 
 
 def planner(cluster: MadeUpCluster, clock: ManualClock | None = None, **options: str) -> StreamPlanner:
     return StreamPlanner(read_options(streaming=True, **options), cluster, clock or PassingClock())
 
 
-def test_the_first_batch_is_empty_and_ends_at_the_start() -> None:
-    cluster = MadeUpCluster({A: 3}, {A: 10})
-    stream = planner(cluster)
-    first = stream.latest_offset({}, ALL)
-    assert first == {"t": {"0": 10}}
-    assert stream.ranges({}, first) == []
-    cluster.ends[A] = 25
-    assert stream.latest_offset(first, ALL) == {"t": {"0": 25}}
-    assert stream.ranges(first, {"t": {"0": 25}}) == [Range("t", 0, 10, 25)]
+@pytest.mark.parametrize(
+    ("starting", "first"),
+    [
+        ({}, 10),
+        ({"startingOffsets": '{"t":{"0":-1}}'}, 10),
+        ({"startingTimestamp": "5"}, 6),
+        ({"startingOffsets": "group", "odradek.group.id": "g"}, 8),
+        ({"startingOffsets": "earliest"}, 3),
+        ({"startingOffsets": '{"t":{"0":-2}}'}, 3),
+        ({"startingOffsets": '{"t":{"0":7}}'}, 7),
+    ],
+)
+def test_batch_0_is_replayed_from_the_same_start_after_the_cluster_changed(starting, first):
+    cluster = MadeUpCluster({A: 3}, {A: 10}, {A: [(5, 6)]}, group={A: 8})
+    stream = planner(cluster, **starting)
+    end = stream.latest_offset(stream.initial_offset(), ALL)
+    assert from_json(end) == {A: 10}
+    assert stream.latest_offset(end, ALL) == end
+    restarted = planner(MadeUpCluster({A: 9}, {A: 25}, {A: [(5, 9)]}, group={A: 20}), **starting)
+    assert restarted.ranges(restarted.initial_offset(), end) == ([Range("t", 0, first, 10)] if first < 10 else [])
+    following = restarted.latest_offset(end, ALL)
+    assert following == {"t": {"0": 25}}
+    assert restarted.ranges(end, following) == [Range("t", 0, 10, 25)]
 
 
 @pytest.mark.parametrize(
-    ("starting", "initial"),
+    ("starting", "first"),
     [
-        ({}, {}),
-        ({"startingOffsets": "latest"}, {}),
-        ({"startingOffsets": '{"t":{"0":-1}}'}, {}),
-        ({"startingTimestamp": "5"}, {}),
-        ({"startingOffsets": "group", "odradek.group.id": "g"}, {}),
-        ({"startingOffsets": "earliest"}, {"t": {"0": 3}}),
-        ({"startingOffsets": '{"t":{"0":-2}}'}, {"t": {"0": 3}}),
-        ({"startingOffsets": '{"t":{"0":7}}'}, {"t": {"0": 7}}),
+        ({}, 10),
+        ({"startingOffsets": '{"t":{"0":-1}}'}, 10),
+        ({"startingTimestamp": "5"}, 6),
+        ({"startingTimestamp": "6", "startingOffsetsByTimestampStrategy": "latest"}, 10),
+        ({"startingOffsetsByTimestamp": '{"t":{"0":5}}'}, 6),
+        ({"startingOffsets": "earliest"}, 0),
+        ({"startingOffsets": '{"t":{"0":7}}'}, 7),
     ],
 )
-def test_only_a_start_that_can_not_lose_records_is_asked_for_again(
-    starting: dict[str, Any], initial: dict[str, dict[str, int]]
-) -> None:
-    assert planner(MadeUpCluster({A: 3}, {A: 10}), **starting).initial_offset() == initial
+def test_batch_0_of_the_connector_or_an_earlier_release_starts_as_the_options_say(starting, first):
+    stream = planner(MadeUpCluster({}, {A: 25, B: 4}, {A: [(5, 6)]}), **starting)
+    assert stream.ranges(INITIAL, {"t": {"0": 10}}) == ([Range("t", 0, first, 10)] if first < 10 else [])
+
+
+@pytest.mark.parametrize("starting", [{"startingOffsets": "earliest"}, {"startingTimestamp": "5"}])
+def test_an_unrecorded_start_that_may_have_been_deleted_is_data_loss(starting):
+    cluster = MadeUpCluster({A: 6}, {A: 10}, {A: [(5, 6)]})
+    with pytest.raises(DataLossError, match=r"no records before offset 6.*sources/0/0"):
+        planner(cluster, **starting).ranges(INITIAL, {"t": {"0": 10}})
+    assert planner(cluster, failOnDataLoss="false", **starting).ranges(INITIAL, {"t": {"0": 10}}) == [
+        Range("t", 0, 6, 10)
+    ]
+
+
+def test_the_first_topic_of_a_pattern_is_read_from_its_start():
+    cluster = MadeUpCluster()
+    stream = planner(cluster, subscribePattern="t.*")
+    first = stream.latest_offset(INITIAL, ALL)
+    cluster.ends[A] = 10
+    for start in (first, {}):  # the second is what earlier releases stored
+        assert stream.ranges(start, stream.latest_offset(start, ALL)) == [Range("t", 0, 0, 10)]
+
+
+def test_available_now_ends_on_a_topic_that_grows_all_the_time():
+    class Busy(MadeUpCluster):
+        def offsets(self, wanted):
+            self.ends[A] += 1
+            return super().offsets(wanted)
+
+    stream = planner(Busy({}, {A: 0}))
+    stream.prepare_available_now()
+    first = stream.latest_offset(INITIAL, ALL)
+    assert stream.latest_offset(first, ALL) == first
+
+
+def test_a_recreated_topic_is_data_loss_and_then_read_from_its_start():
+    cluster = MadeUpCluster({}, {A: 30}, ids={"t": OLD_ID})
+    start = planner(cluster).latest_offset(INITIAL, ALL)
+    cluster.ends[A], cluster.ids["t"] = 80, NEW_ID
+    with pytest.raises(DataLossError, match="t was deleted and created again"):
+        planner(cluster).latest_offset(start, ALL)
+    tolerant = planner(cluster, failOnDataLoss="false", maxOffsetsPerTrigger="20")
+    end = tolerant.latest_offset(start, ReadMaxRows(20))
+    assert tolerant.ranges(start, end) == [Range("t", 0, 0, 20)]
+    assert Position.parse(end).topic_ids == {"t": NEW_ID}
+    assert planner(cluster, **{"odradek.track.topic.ids": "false"}).latest_offset(start, ALL) == {"t": {"0": 80}}
+
+
+@pytest.mark.parametrize("now", [MadeUpCluster(), MadeUpCluster({}, {A: 80}, ids={"t": NEW_ID})])
+@pytest.mark.parametrize("start", [INITIAL, {}, {"t": {"0": 5}}])
+def test_a_topic_deleted_under_an_uncommitted_batch_is_data_loss(now, start):
+    end = Position({A: 10}, {"t": OLD_ID}).to_json()
+    with pytest.raises(DataLossError, match="t-0 was deleted before it was read to offset 10"):
+        planner(now).ranges(start, end)
+    assert planner(now, failOnDataLoss="false").ranges(start, end) == []
+
+
+def test_a_topic_deleted_between_two_requests_is_left_out():
+    class Deleting(MadeUpCluster):
+        def partitions(self, options, *, tolerate_missing=False):
+            return [A, ("tx", 0)]
+
+    stream = planner(Deleting({}, {A: 9}), subscribePattern="t.*")
+    assert stream.latest_offset(to_json({A: 5}), ALL) == to_json({A: 9})
+
+
+def test_a_position_is_the_connector_s_json_with_keys_that_have_no_partitions():
+    position = Position({A: 5, ("u", 3): 1}, {"t": OLD_ID}, {A: 2})
+    stored = position.to_json()
+    assert stored == {
+        "t": {"0": 5},
+        "u": {"3": 1},
+        "odradek/ids=t:YWFhYWFhYWFhYWFhYWFhYQ": {},
+        "odradek/start=t:0:2": {},
+    }
+    assert (Position.parse(stored), Position.parse(stored).query_start) == (position, {A: 2})
+    assert Position.parse(Position({}, {}, {}).to_json()).query_start == {}
 
 
 def test_nothing_new_is_no_batch() -> None:
@@ -101,7 +190,7 @@ def test_available_now_ends_where_it_began_to_look_and_never_waits() -> None:
 def test_a_new_partition_is_read_from_its_first_offset() -> None:
     cluster = MadeUpCluster({}, {A: 5})
     stream = planner(cluster, startingOffsets="latest")
-    start = stream.latest_offset({}, ALL)
+    start = stream.latest_offset(INITIAL, ALL)
     cluster.ends[B] = 7
     end = stream.latest_offset(start, ALL)
     assert stream.ranges(start, end) == [Range("t", 1, 0, 7)]
@@ -154,17 +243,15 @@ def test_the_last_known_ends_are_kept_for_the_lag() -> None:
 def test_a_start_at_a_group_is_where_it_stands_and_what_has_no_offset_begins_as_told() -> None:
     cluster = MadeUpCluster({A: 3, B: 3}, {A: 10, B: 10}, group={A: 7})
     given: dict[str, Any] = {"startingOffsets": "group", "odradek.group.id": "g"}
-    assert planner(cluster, **given).latest_offset({}, ALL) == to_json({A: 7, B: 3})
+    assert Position.parse(planner(cluster, **given).latest_offset(INITIAL, ALL)).query_start == {A: 7, B: 3}
     latest = planner(cluster, **{**given, "odradek.group.reset": "latest"})
-    assert latest.latest_offset({}, ALL) == to_json({A: 7, B: 10})
+    assert Position.parse(latest.latest_offset(INITIAL, ALL)).query_start == {A: 7, B: 10}
     with pytest.raises(OptionError, match=r"no offset of t-1; set odradek\.group\.reset"):
-        planner(cluster, **{**given, "odradek.group.reset": "none"}).latest_offset({}, ALL)
+        planner(cluster, **{**given, "odradek.group.reset": "none"}).latest_offset(INITIAL, ALL)
 
 
 def test_a_recreated_topic_behind_the_group_is_data_loss() -> None:
     cluster = MadeUpCluster({}, {A: 4}, group={A: 9})
     given: dict[str, Any] = {"startingOffsets": "group", "odradek.group.id": "g"}
-    start = planner(cluster, **given).latest_offset({}, ALL)
-    assert start == to_json({A: 9})
     with pytest.raises(DataLossError, match="ended at 9 and now ends at 4"):
-        planner(cluster, **given).latest_offset(start, ALL)
+        planner(cluster, **given).latest_offset(INITIAL, ALL)

@@ -1,0 +1,128 @@
+"""The differences between the Python data source APIs of Spark 4.0 to 4.3. No other module tests Spark's version.
+
+| from | Spark has |
+|---|---|
+| 4.0 | Python data sources, Arrow batches for reads and batch writes |
+| 4.1 | filter pushdown, a base class for streaming Arrow writers |
+| 4.2 | admission control: read limits, `Trigger.AvailableNow` and the start offset in `latestOffset` |
+
+A class that the installed release lacks is replaced by one that Spark never instantiates or tests for.
+"""
+
+from __future__ import annotations
+
+import importlib
+from typing import TYPE_CHECKING, Any
+
+import pyspark
+
+from odradek.spark_jobs.option_table import OptionError
+
+VERSION = tuple(int(part) for part in pyspark.__version__.split(".")[:2])
+
+if VERSION < (4, 0):
+    raise ImportError(
+        f'the odradek format needs PySpark 4.0 or newer, and this is {pyspark.__version__}. Use format("kafka") with '
+        f"--packages org.apache.spark:spark-sql-kafka-0-10_2.12:{pyspark.__version__}; it works with Odradek's brokers"
+    )
+
+HAS_ADMISSION_CONTROL = VERSION >= (4, 2)
+
+
+def require_admission_control(option: str) -> None:
+    """Raise OptionError for a rate limit where Spark would end an `availableNow` query after one limited batch."""
+    if not HAS_ADMISSION_CONTROL:
+        raise OptionError(
+            f"option {option} needs Spark 4.2 or newer, and this is {pyspark.__version__}. Remove the option, upgrade "
+            'Spark, or use format("kafka")'
+        )
+
+
+def require_pushdown(setting: str) -> None:
+    """Raise OptionError where Spark passes no filters to a Python source."""
+    if VERSION < (4, 1):
+        raise OptionError(
+            f"{setting} needs Spark 4.1 or newer, and this is {pyspark.__version__}. Remove it, and limit the read "
+            "with the options assign, startingOffsets and endingOffsets"
+        )
+
+
+def _classes(module: str, since: tuple[int, int], names: str) -> list[Any]:
+    if since > VERSION:
+        return [type(name, (), {"__module__": __name__}) for name in names.split()]
+    return [getattr(importlib.import_module(module), name) for name in names.split()]
+
+
+if TYPE_CHECKING:
+    from pyspark.sql.datasource import (
+        DataSource,
+        DataSourceReader,
+        DataSourceStreamArrowWriter,
+        EqualNullSafe,
+        EqualTo,
+        Filter,
+        GreaterThan,
+        GreaterThanOrEqual,
+        In,
+        IsNotNull,
+        IsNull,
+        LessThan,
+        LessThanOrEqual,
+        Not,
+    )
+    from pyspark.sql.streaming.datasource import (
+        ReadAllAvailable,
+        ReadLimit,
+        ReadMaxRows,
+        ReadMinRows,
+        SupportsTriggerAvailableNow,
+    )
+else:
+    from pyspark.sql import datasource
+    from pyspark.sql.datasource import DataSource, DataSourceReader
+
+    Filter, Not, In, IsNull, IsNotNull, EqualTo, EqualNullSafe = _classes(
+        datasource.__name__, (4, 1), "Filter Not In IsNull IsNotNull EqualTo EqualNullSafe"
+    )
+    GreaterThan, GreaterThanOrEqual, LessThan, LessThanOrEqual = _classes(
+        datasource.__name__, (4, 1), "GreaterThan GreaterThanOrEqual LessThan LessThanOrEqual"
+    )
+    ReadLimit, ReadAllAvailable, ReadMaxRows, ReadMinRows, SupportsTriggerAvailableNow = _classes(
+        "pyspark.sql.streaming.datasource",
+        (4, 2),
+        "ReadLimit ReadAllAvailable ReadMaxRows ReadMinRows SupportsTriggerAvailableNow",
+    )
+
+    if VERSION >= (4, 1):
+        DataSourceStreamArrowWriter = datasource.DataSourceStreamArrowWriter
+    else:
+
+        class DataSourceStreamArrowWriter(datasource.DataSourceStreamWriter, datasource.DataSourceArrowWriter):
+            """Spark 4.0 passes Arrow batches to every DataSourceArrowWriter, in a stream too."""
+
+
+__all__ = [
+    "HAS_ADMISSION_CONTROL",
+    "VERSION",
+    "DataSource",
+    "DataSourceReader",
+    "DataSourceStreamArrowWriter",
+    "EqualNullSafe",
+    "EqualTo",
+    "Filter",
+    "GreaterThan",
+    "GreaterThanOrEqual",
+    "In",
+    "IsNotNull",
+    "IsNull",
+    "LessThan",
+    "LessThanOrEqual",
+    "Not",
+    "ReadAllAvailable",
+    "ReadLimit",
+    "ReadMaxRows",
+    "ReadMinRows",
+    "SupportsTriggerAvailableNow",
+    "require_admission_control",
+    "require_pushdown",
+]
