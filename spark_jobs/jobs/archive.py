@@ -152,7 +152,7 @@ class Archive:
         """May be repeated: a file that is not there has been moved or deleted already."""
         changes = json.loads(self.files.read(manifest))
         self.files.change(changes["move"], changes["delete"])
-        self.files.move(manifest, f"{DONE}/{manifest.rpartition('/')[2]}")
+        self.files.change([[manifest, f"{DONE}/{file_name(manifest)}"]], [])
 
 
 def _literal(path: str) -> str:

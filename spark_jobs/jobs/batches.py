@@ -14,14 +14,16 @@ import click
 
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.jobs.checkpoint import Checkpoint
+from odradek.spark_jobs.jobs.isolation import committed_by_default
 from odradek.spark_jobs.jobs.session import Files, is_connect, say
+from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import LATEST, Partition, ReadOptions
 from odradek.timer.clock import SystemClock
 
 Write = Callable[[Any, int], Mapping[str, int]]
 """Writes a micro-batch unless it was written before, and returns counts. Spark Connect pickles it."""
 
-DEFAULTS = {"startingOffsets": "earliest", "includeHeaders": "true", "kafka.isolation.level": "read_committed"}
+DEFAULTS = {"startingOffsets": "earliest", "includeHeaders": "true"}
 # Longer than the brokers' default transaction.max.timeout.ms.
 OPEN_TRANSACTION_WAIT_MS = 16 * 60_000
 _POLL_MS = 500
@@ -31,7 +33,10 @@ _TOTALS = "odradek-totals.json"
 def with_defaults(options: Mapping[str, str]) -> dict[str, str]:
     """The source's options with the jobs' defaults. Option names are case-insensitive."""
     given = {name.lower() for name in options}
-    return {**{name: value for name, value in DEFAULTS.items() if name.lower() not in given}, **options}
+    return {
+        **{name: value for name, value in DEFAULTS.items() if name.lower() not in given},
+        **committed_by_default(options),
+    }
 
 
 class _Counting:
@@ -59,13 +64,12 @@ def run_batches(
     spark: Any, checkpoint: Checkpoint, source_options: Mapping[str, str], every: str | None, write: Write
 ) -> Counter[str]:
     """Pass each micro-batch to ``write`` until caught up, or forever with ``every``. Returns the summed counts."""
+    from odradek.spark_jobs.compat import HAS_ADMISSION_CONTROL
+
     options = with_defaults(source_options)
-    _await_open_transactions(ReadOptions.parse(options, streaming=True), checkpoint.offsets())
-    # Before 4.2, availableNow runs a single batch. That may be a replay, or the empty batch that fixes the start.
-    planned = checkpoint.planned()
-    has_start = any(name.lower().startswith("starting") for name in source_options)
-    is_single = spark.version.startswith(("4.0.", "4.1."))
-    is_twice = is_single and (planned != checkpoint.committed() or (planned is None and has_start))
+    await_open_transactions(ReadOptions.parse(options, streaming=True), checkpoint.offsets())
+    # Before Spark 4.2, availableNow runs a single batch, which may be the replay of an interrupted one.
+    is_twice = not HAS_ADMISSION_CONTROL and checkpoint.planned() != checkpoint.committed()
     totals = _run_query(spark, checkpoint, options, every, write)
     if is_twice:
         totals.update(_run_query(spark, checkpoint, options, every, write))
@@ -96,7 +100,7 @@ def _run_query(
     return counting.totals
 
 
-def _await_open_transactions(options: ReadOptions, position: Mapping[Partition, int]) -> None:
+def await_open_transactions(options: ReadOptions, position: Mapping[Partition, int]) -> None:
     """Wait while the checkpoint is past the last stable offset, where a read_uncommitted run can leave it.
 
     The source would take the lower end offset for data loss.
@@ -131,8 +135,6 @@ def _await_open_transactions(options: ReadOptions, position: Mapping[Partition, 
 @contextlib.contextmanager
 def reported_errors() -> Iterator[None]:
     """Report invalid options and failed queries as errors of the command, without the JVM's stack trace."""
-    from odradek.spark_jobs.option_table import OptionError
-
     try:
         yield
     except OptionError as error:

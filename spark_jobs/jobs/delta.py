@@ -40,6 +40,8 @@ def require_delta(spark: Any) -> None:
 
 def has_commits(files: Files) -> bool:
     """Whether a table exists. A crash during its creation can leave the log's directory without a commit."""
+    if files.exists(f"{LOG}/{0:020d}.json") or files.exists(f"{LOG}/_last_checkpoint"):
+        return True  # without listing a long log
     return any(name.endswith(".json") and name[0].isdigit() for name in files.children(LOG))
 
 

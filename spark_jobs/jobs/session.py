@@ -289,6 +289,8 @@ class Files:
         """Move the files that still exist, then delete others. Safe to repeat."""
         for source, target in moves:
             if self.exists(source):
+                if self.exists(target):  # an object store renames by copying, and was interrupted after the copy
+                    self.delete(target)
                 self.move(source, target)
         for name in deletions:
             self.delete(name)

@@ -67,6 +67,9 @@ def run(
     opener = functools.partial(open_table, kind, files.uri, identifier)
     table = opener(spark)
     _prepare(table, checkpoint, kind, "upsert" if upsert else "append")
+    if kind == ICEBERG:
+        _bind(checkpoint, identifier or "")
+    table.recover()
     if dead_letter_topic is not None:
         ensure_topics(connection_options(source_options), {dead_letter_topic: BROKER_DEFAULT}, {})
     write = BatchWriter(opener, files.uri, checkpoint.name, values, upsert, dead_letters, compact)
@@ -115,6 +118,17 @@ def _prepare(table: Table, checkpoint: Checkpoint, kind: str, mode: str) -> None
             f"the table has rows but its checkpoint {checkpoint.location} is missing, so records would be written "
             "twice; restore the checkpoint, or use a new table"
         )
+
+
+def _bind(checkpoint: Checkpoint, identifier: str) -> None:
+    """Tie the checkpoint to one Iceberg table: another would miss the records that were read before."""
+    files, name = checkpoint.files, f"{TABLE_STATE}/iceberg-table"
+    if checkpoint.planned() is None or not files.exists(name):
+        files.delete(name)
+        files.write(name, identifier)
+    elif (bound := files.read(name)) != identifier:
+        owner = f"--iceberg-table {bound}" if bound else f"the table at {files.uri}"
+        raise click.ClickException(f"the checkpoint {checkpoint.location} belongs to {owner}")
 
 
 def _values(json_schema: Path | None, registry: str | None, message: str | None, **client: str | None) -> Values:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from abc import ABC, abstractmethod
 from typing import Any
 
@@ -15,10 +16,11 @@ from odradek.spark_jobs.jobs.delta import has_commits, optimize, require_delta
 from odradek.spark_jobs.jobs.session import Files, class_is_there, is_connect
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables.jars import ICEBERG, format_jars
-from odradek.spark_jobs.tables.sql import execute, quoted
+from odradek.spark_jobs.tables.sql import SUBSTITUTION, execute, quoted
 
 MODE_PROPERTY = "odradek.mode"
 _ICEBERG_CATALOG = "org.apache.iceberg.spark.SparkCatalog"
+_HINT = "metadata/version-hint.text"
 # Delta Lake allows these in a column's name only with column mapping, which not every reader supports.
 _NEEDS_MAPPING = frozenset(" ,;{}()\n\t=")
 
@@ -49,6 +51,10 @@ class Table(ABC):
     @abstractmethod
     def compact(self) -> int:
         """Compact small files, and return by how many their number fell."""
+
+    @abstractmethod
+    def recover(self) -> None:
+        """Finish a commit that a crash interrupted."""
 
     def can_upsert(self, column: str) -> bool:
         """Whether the format's MERGE accepts a column of this name."""
@@ -124,6 +130,9 @@ class DeltaTable(Table):
             execute(self._spark, f"ALTER TABLE {self.name} SET TBLPROPERTIES ({', '.join(features)})")
         super().add_columns(added)
 
+    def recover(self) -> None:
+        """Nothing to do: a commit is one file."""
+
     def can_upsert(self, column: str) -> bool:
         return "`" not in column
 
@@ -144,8 +153,9 @@ class IcebergTable(Table):
             raise click.ClickException(
                 f"Iceberg is not loaded in this Spark session; start it with --packages {package}"
             )
+        self._files = Files(spark, path)
         if identifier is None:
-            warehouse, _, directory = Files(spark, path).uri.rpartition("/")
+            warehouse, _, directory = self._files.uri.rpartition("/")
             catalog = f"odradek_{hashlib.sha256(warehouse.encode()).hexdigest()[:16]}"
             settings = {
                 "": _ICEBERG_CATALOG,
@@ -163,6 +173,8 @@ class IcebergTable(Table):
                     f"--iceberg-table {identifier}: expected CATALOG.NAMESPACE.TABLE, with the catalog configured by "
                     f"--conf spark.sql.catalog.CATALOG={_ICEBERG_CATALOG} and its settings"
                 )
+        # The DataFrame methods that take the table's name parse it as SQL too.
+        spark.conf.set(SUBSTITUTION, "false")
         self._catalog = quoted(parts[0])
         super().__init__(spark, ".".join(map(quoted, parts)))
 
@@ -174,6 +186,14 @@ class IcebergTable(Table):
 
     def read(self) -> Any:
         return self._spark.table(self.name)
+
+    def recover(self) -> None:
+        """A Hadoop table updates its version hint after the commit. Readers other than Spark trust the hint."""
+        names = (re.fullmatch(r"v(\d+)(\.gz)?\.metadata\.json", name) for name in self._files.children("metadata"))
+        latest = max((int(found[1]) for found in names if found), default=None)
+        if latest is not None and not (self._files.exists(_HINT) and self._files.read(_HINT).strip() == str(latest)):
+            self._files.delete(_HINT)
+            self._files.write(_HINT, str(latest))
 
     def append(self, rows: Any, query: str, batch: int) -> None:
         marker = f"odradek.batch.{query}"
@@ -189,6 +209,7 @@ class IcebergTable(Table):
         rows.writeTo(self.name).option(f"snapshot-property.{marker}", str(batch)).append()
 
     def compact(self) -> int:
+        self._spark.catalog.refreshTable(self.name)  # the streaming query wrote through a catalog of its own
         literal = self.name.replace("\\", "\\\\").replace("'", "\\'")
         (row,) = execute(self._spark, f"CALL {self._catalog}.system.rewrite_data_files(table => '{literal}')")
         return int(row["rewritten_data_files_count"] - row["added_data_files_count"])

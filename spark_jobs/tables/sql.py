@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-_SUBSTITUTION = "spark.sql.variable.substitute"
+SUBSTITUTION = "spark.sql.variable.substitute"
 
 
 def quoted(name: str) -> str:
@@ -14,9 +14,9 @@ def quoted(name: str) -> str:
 
 def execute(spark: Any, statement: str) -> list[Any]:
     """Run a statement and return its rows. Spark would otherwise expand ``${...}`` even inside an identifier."""
-    before = spark.conf.get(_SUBSTITUTION)
-    spark.conf.set(_SUBSTITUTION, "false")
+    before = spark.conf.get(SUBSTITUTION)
+    spark.conf.set(SUBSTITUTION, "false")
     try:
         return list(spark.sql(statement).collect())
     finally:
-        spark.conf.set(_SUBSTITUTION, before)
+        spark.conf.set(SUBSTITUTION, before)

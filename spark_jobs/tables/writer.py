@@ -12,7 +12,7 @@ import click
 from pyspark.sql import functions as f
 
 from odradek.spark_jobs.jobs.checkpoint import Checkpoint
-from odradek.spark_jobs.jobs.session import Files, is_connect
+from odradek.spark_jobs.jobs.session import Files
 from odradek.spark_jobs.schemas.apply import ERROR
 from odradek.spark_jobs.schemas.decoders import MissingPackageError
 from odradek.spark_jobs.schemas.registry import RegistryError
@@ -57,7 +57,7 @@ class BatchWriter:
             rejected = _union([each.records.where(f.isnotnull(ERROR)).drop(DECODED) for each in groups])
             failed = rejected.count()
             if failed:
-                self._reject(rejected, failed, f"{query}-{batch_id}")
+                self._reject(rejected, failed, query, batch_id)
             if added := list(c.additions(current, schema)):
                 table.add_columns(added)
             rows = _union([_rows(each, schema) for each in groups])
@@ -99,7 +99,7 @@ class BatchWriter:
                 fitted.append(undecoded(group.records, f"{group.schema} does not fit the table: {error}"))
         return schema, fitted
 
-    def _reject(self, rejected: Any, count: int, write_id: str) -> None:
+    def _reject(self, rejected: Any, count: int, query: str, batch_id: int) -> None:
         """Write records to the dead-letter topic in one transaction, which a replayed batch does not repeat."""
         ordered = rejected.repartition(1).sortWithinPartitions("topic", "partition", "offset")
         if self.dead_letters is None:
@@ -114,9 +114,8 @@ class BatchWriter:
             for name, column in sources.items()
         ]
         headers = f.concat(f.coalesce("headers", f.array()), f.array(*added))
-        options = {**self.dead_letters, "odradek.delivery": "effectively-once"}
-        if is_connect(rejected.sparkSession):
-            options["odradek.write.id"] = write_id  # its tasks do not know the query and the batch
+        identity = {"odradek.write.id": f"dead-letters-{query}", "odradek.batch.id": str(batch_id)}
+        options = {**self.dead_letters, "odradek.delivery": "effectively-once", **identity}
         letters = ordered.select("key", "value", headers.alias("headers"))
         letters.write.format("odradek").mode("append").options(**options).save()
 

@@ -10,6 +10,7 @@ from decimal import Decimal
 
 import pytest
 from confluent_kafka.schema_registry import SchemaRegistryClient
+from pyarrow.fs import FileSelector
 
 from odradek.spark_jobs.tables.download import local_jar
 from odradek.spark_jobs.tables.jars import DELTA_SETTINGS, Installation, format_jars, s3_jars
@@ -148,6 +149,8 @@ def test_a_catalog_table_whose_snapshots_expired_before_a_replay(job, kind, clus
     forget_last_commit(path, kind)
     assert job.run(*command)["batches"] >= 1
     assert values(read_table(kind, tmp_path / "shop" / "orders")) == [{"value": b"1"}, {"value": b"2"}]
+    job.run(*table_command(cluster, kind, tmp_path / "second", topic, "--iceberg-table", "lake.shop.other"))
+    assert "belongs to --iceberg-table lake.shop.orders" in job.fail(*command, "--iceberg-table", "lake.shop.other")
 
 
 def archive_twice_and_restore(job, cluster, path, *options):
@@ -165,6 +168,13 @@ def test_archives_on_s3(cluster, tmp_path):
     with s3_server() as s3, driver(tmp_path, {**jar_environment(), **s3.environment()}) as job:
         archive_twice_and_restore(job, cluster, f"s3://{BUCKET}/delta", "--format", "delta")
         archive_twice_and_restore(job, cluster, f"s3a://{BUCKET}/parquet")
+        # A rename that was interrupted between its copy and its deletion.
+        files, state = s3.file_system(), f"{BUCKET}/parquet/_odradek"
+        manifest = files.get_file_info(FileSelector(f"{state}/done"))[0]
+        files.copy_file(manifest.path, f"{state}/manifests/{manifest.base_name}")
+        options = ["--topics", "none", "--pattern", "--option", "failOnDataLoss=false", "-b", cluster.bootstrap]
+        assert job.run("archive", f"s3a://{BUCKET}/parquet", *options)["partitions"][0]["records"] == 20
+        assert files.get_file_info(FileSelector(f"{state}/manifests", allow_not_found=True)) == []
 
 
 def test_delta_and_s3_under_spark_connect(cluster, tmp_path, monkeypatch):

@@ -105,3 +105,5 @@ def forget_last_commit(path, kind):
     last = max((each for each in commits.iterdir() if each.name.isdigit()), key=lambda each: int(each.name))
     last.unlink()
     last.with_name(f".{last.name}.crc").unlink(missing_ok=True)
+    for name in ("version-hint.text", ".version-hint.text.crc"):  # Iceberg replaces its hint after a commit
+        (path / "metadata" / name).unlink(missing_ok=True)
