@@ -184,7 +184,7 @@ def with_settings(launch: Launch, path: str, kind: str | None) -> Launch:
 
 def format_option(function: F) -> F:
     """``--format``, given as `kind`."""
-    help_text = "Of the archive; what is there is told by itself.  [default: parquet]"
+    help_text = "Archive format. Default: that of the existing archive, else parquet."
     return click.option("--format", "kind", type=click.Choice([PARQUET, DELTA]), help=help_text)(function)
 
 

@@ -43,6 +43,8 @@ RUN = {
 }
 
 NOT_RUN = {
+    "docs/spark-archive.md": "tests/spark/test_archive_restore.py and test_delta.py run them with their own topics",
+    "docs/spark-tables.md": "tests/spark/test_table.py and table_cases.py run them with their own topics",
     "docs/spark.md": "the jobs run in tests/spark with topics and directories of their own, and by docs/operations",
 }
 
