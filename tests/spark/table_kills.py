@@ -85,7 +85,7 @@ class Scenario:
                         os.killpg(job.pid, signal.SIGKILL)
 
     def wait(self, job, condition):
-        is_over = wait_until(lambda: job.poll() is not None or condition(), CLOCK, PATIENCE_MS, 5)
+        is_over = wait_until(lambda: job.poll() is not None or condition(), CLOCK, PATIENCE_MS, 25)
         assert is_over, self.log.read_text()[-6000:]
         assert job.poll() is None, self.log.read_text()[-6000:]
 
