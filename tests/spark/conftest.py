@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
 from collections.abc import Iterator
@@ -16,6 +17,12 @@ from tests.support.cluster import Cluster, python_environment, running_cluster
 @pytest.fixture(scope="session")
 def spark(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
     """``local[2]`` with our source registered, and Spark's own connector where it can be had."""
+    with local_session(tmp_path_factory.mktemp("warehouse")) as session:
+        yield session
+
+
+@contextlib.contextmanager
+def local_session(warehouse, tasks=2):
     from pyspark.sql import SparkSession
 
     from odradek.spark_jobs.package import python_with_folder
@@ -25,9 +32,10 @@ def spark(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
     # From its zip, each worker would compile PySpark again, and Spark gives a worker only 10 s to start.
     os.environ["PYSPARK_PYTHON"] = python_with_folder(sys.executable)
     session = (
-        SparkSession.builder.master("local[2]")
+        SparkSession.builder.master(f"local[{tasks}]")
         .appName("odradek-tests")
         .config("spark.ui.enabled", "false")
+        .config("spark.ui.showConsoleProgress", "false")
         .config("spark.driver.host", "127.0.0.1")
         .config("spark.driver.bindAddress", "127.0.0.1")
         .config("spark.driver.memory", "2g")
@@ -35,13 +43,15 @@ def spark(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
         .config("spark.driver.extraJavaOptions", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC")
         .config("spark.jars", ",".join(map(str, connector.available())))
         .config("spark.sql.shuffle.partitions", "2")
-        .config("spark.sql.warehouse.dir", str(tmp_path_factory.mktemp("warehouse")))
+        .config("spark.sql.warehouse.dir", str(warehouse))
         .getOrCreate()
     )
     session.sparkContext.setLogLevel("ERROR")
     register(session)
-    yield session
-    session.stop()
+    try:
+        yield session
+    finally:
+        session.stop()
 
 
 @pytest.fixture

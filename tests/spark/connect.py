@@ -42,3 +42,15 @@ def running_connect(directory, confs=None):
         yield f"sc://{HOST}:{port}"
     finally:
         server.stop()
+
+
+@contextlib.contextmanager
+def connected(url):
+    """A Connect session that leaves a classic session of this process as the active one."""
+    from pyspark.sql.connect.session import SparkSession
+
+    session = SparkSession(url)
+    try:
+        yield session
+    finally:
+        session.stop()

@@ -5,20 +5,27 @@ from __future__ import annotations
 import uuid
 from typing import Any
 
-from confluent_kafka import KafkaError, Producer
+from confluent_kafka import KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewPartitions, NewTopic
 
-from tests.support.cluster import Cluster
+from odradek.broker.dev.polling import wait_until
+from odradek.network.client.cluster_client import ClusterClient
+from tests.support.cluster import CLOCK, Cluster
 
 
-def make_topic(cluster: Cluster, partitions: int = 3, replicas: int = 1, **config: str) -> str:
-    name = f"spark-{uuid.uuid4().hex[:10]}"
+def make_topic(cluster: Cluster, partitions: int = 3, replicas: int = 1, name: str = "", **config: str) -> str:
+    name = name or f"spark-{uuid.uuid4().hex[:10]}"
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-    for future in admin.create_topics(
-        [NewTopic(name, partitions, replicas, config={"retention.ms": "-1", **config})]
-    ).values():
-        future.result(30)
+    topic = NewTopic(name, partitions, replicas, config={"retention.ms": "-1", **config})
+
+    def is_created():
+        error = admin.create_topics([topic])[name].exception(60)
+        if error is not None and "marked for deletion" not in str(error):
+            raise error
+        return error is None
+
+    assert wait_until(is_created, CLOCK, 60_000)
     cluster.wait_topic(name, partitions)
     return name
 
@@ -29,6 +36,27 @@ def add_partitions(cluster: Cluster, topic: str, partitions: int) -> None:
     for future in admin.create_partitions([NewPartitions(topic, partitions)]).values():
         future.result(30)
     cluster.wait_topic(topic, partitions)
+
+
+def delete_topic(cluster, topic):
+    """Returns when no broker knows the topic."""
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    admin.delete_topics([topic], operation_timeout=60)[topic].result(60)
+    for broker in cluster.running:
+        with ClusterClient(broker.address, "test", CLOCK) as client:
+            assert wait_until(lambda client=client: client.metadata([topic]).topics[topic].error, CLOCK, 60_000)
+
+
+def delete_records(cluster, topic, partition, before):
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    for future in admin.delete_records([TopicPartition(topic, partition, before)]).values():
+        future.result(60)
+
+
+def remove_from_checkpoint(checkpoint, log, batch):
+    """As if the query had been killed before it wrote that batch to `offsets` or `commits`."""
+    (checkpoint / log / str(batch)).unlink()
+    (checkpoint / log / f".{batch}.crc").unlink(missing_ok=True)
 
 
 def fill(

@@ -1,0 +1,66 @@
+"""Every format and mode on other releases of PySpark. CI runs the oldest; `make spark-versions` runs them all."""
+
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.spark import releases
+from tests.spark.topics import make_topic
+from tests.support.cluster import ROOT
+
+ALL = bool(os.environ.get("ODRADEK_TEST_ALL_SPARKS"))
+
+
+@pytest.mark.timeout(1500)  # may download PySpark first
+@pytest.mark.parametrize("series", list(releases.SUPPORTED) if ALL else ["4.0"])
+def test_reads_writes_and_streams(cluster, tmp_path, series):
+    version = releases.SUPPORTED[series]
+    source, target = make_topic(cluster, 1), make_topic(cluster, 1)
+    (logs,) = (broker.data for broker in cluster.brokers if any(broker.data.glob(f"{source}-0")))
+    command = [sys.executable, "-m", "tests.spark.release_checks", cluster.bootstrap, source, target, logs, tmp_path]
+    environment = releases.environment(version)
+    done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, timeout=500)
+    assert done.returncode == 0, "\n".join(line for line in done.stderr.splitlines() if not line.startswith("\t"))
+    found = json.loads(done.stdout.splitlines()[-1])
+    limited, pushed = found.pop("limited"), found.pop("pushed")
+    assert found == {
+        "versions": [version, version],
+        "batch": [10, 20],
+        "stream": [10, 10, 20],
+        "segments": 30,
+        "decoded": list(range(30)),
+        "after a filter": [2, 30],
+    }
+    if series in ("4.0", "4.1"):
+        assert f"option maxOffsetsPerTrigger needs Spark 4.2 or newer, and this is {version}" in limited
+    else:
+        assert limited == 30
+    if series == "4.0":
+        assert "needs Spark 4.1 or newer" in pushed
+    else:
+        assert pushed == [5, True]
+
+
+@pytest.mark.timeout(1500)  # may download PySpark first
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ["-c", "from odradek.spark_jobs.source import register"],
+        ["-m", "odradek", "spark", "topic-report", "--topics", "t", "--bootstrap-server", "127.0.0.1:1"],
+    ],
+    ids=["import", "job"],
+)
+def test_spark_3_is_told_to_use_the_connector(tmp_path, arguments):
+    """On the real release by command. In CI the installed one reports that version, which saves its download."""
+    if ALL:
+        environment = releases.environment(releases.UNSUPPORTED)
+    else:
+        (tmp_path / "sitecustomize.py").write_text(f"import pyspark\npyspark.__version__ = {releases.UNSUPPORTED!r}")
+        environment = {**os.environ, "PYTHONPATH": f"{tmp_path}{os.pathsep}{ROOT}"}
+    done = subprocess.run([sys.executable, *arguments], env=environment, capture_output=True, text=True, timeout=120)
+    assert done.returncode == 1
+    assert f'this is {releases.UNSUPPORTED}. Use format("kafka")' in done.stderr
+    assert arguments[0] == "-c" or "Traceback" not in done.stderr
