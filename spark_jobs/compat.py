@@ -15,6 +15,7 @@ import importlib
 from typing import TYPE_CHECKING, Any
 
 import pyspark
+from pyspark.errors import AnalysisException
 
 from odradek.spark_jobs.option_table import OptionError
 
@@ -45,6 +46,15 @@ def require_pushdown(setting: str) -> None:
             f"{setting} needs Spark 4.1 or newer, and this is {pyspark.__version__}. Remove it, and limit the read "
             "with the options assign, startingOffsets and endingOffsets"
         )
+
+
+def register_source(spark: Any, source: type[Any]) -> None:
+    """Register a data source. Spark 4.0 refuses one that it has already found on the path, and then uses that."""
+    try:
+        spark.dataSource.register(source)
+    except AnalysisException as error:
+        if error.getCondition() != "DATA_SOURCE_ALREADY_EXISTS":
+            raise
 
 
 def _classes(module: str, since: tuple[int, int], names: str) -> list[Any]:
@@ -123,6 +133,7 @@ __all__ = [
     "ReadMaxRows",
     "ReadMinRows",
     "SupportsTriggerAvailableNow",
+    "register_source",
     "require_admission_control",
     "require_pushdown",
 ]

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from pyspark.sql.types import StructType
 
-from odradek.spark_jobs.compat import DataSource, DataSourceReader, require_pushdown
+from odradek.spark_jobs.compat import DataSource, DataSourceReader, register_source, require_pushdown
 from odradek.spark_jobs.option_table import OptionError, ignored_options
 from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.tasks import spark_schema
@@ -85,8 +85,8 @@ def register(spark: SparkSession, *, pushdown: bool = False) -> None:
     from odradek.spark_jobs.segments import SegmentsDataSource
 
     append_by_default(FORMAT)
-    spark.dataSource.register(OdradekDataSource)
-    spark.dataSource.register(SegmentsDataSource)
+    register_source(spark, OdradekDataSource)
+    register_source(spark, SegmentsDataSource)
     if pushdown:
         require_pushdown("register(pushdown=True)")
         spark.conf.set(PUSHDOWN, "true")
