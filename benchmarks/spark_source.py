@@ -1,9 +1,9 @@
 """The Spark source and sink beside Spark's own connector, in one run.
 
-Measures wall and CPU seconds (driver's JVM, Python, broker), rows/s, MB/s and peak memory of: our source over the
-network, from segments, Spark's connector as its batch default (V1) and as in streams (V2), a ready Arrow batch repeated
-(the interface's own ceiling), AvailableNow streams, short queries and the sink. Queries take turns; ratios are to V2,
-of streams to the connector's stream, in wall time and in CPU seconds of the client (JVM and Python together).
+Both check CRCs and get the same tuning (TUNED). Each query is repeated until three successive runs agree within 10%,
+then the queries take turns, and the median counts. Ratios are the connector's time divided by ours. A batch read is
+compared with the faster of the connector's two implementations. "sustained" is a stream's time for its micro-batches
+after the first; "start" is a whole stream over 100 records; "ceiling" is a Python source that does no work.
 
     python -m benchmarks.spark_source [--quick] [--json] [--broker odradek|kafka] [--master local[2]] [--only "1000 B"]
 """
@@ -14,17 +14,16 @@ import argparse
 import contextlib
 import json
 import os
+import re
 import signal
 import sys
 import tempfile
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from pyspark.sql.datasource import DataSource, DataSourceReader, InputPartition
-from pyspark.sql.types import StructType
-
+from benchmarks.spark_ceiling import Ceiling
 from benchmarks.targets import children
 from odradek.broker.dev.processes import free_ports
 from odradek.broker.dev.zookeeper import ZooKeeperServer
@@ -36,13 +35,28 @@ BATCHES = {
     "16KB": {"batch.size": 16_384},
     "10000": {"batch.size": 16_000_000, "batch.num.messages": 10_000, "message.max.bytes": 20_000_000},
 }
+TUNED = {
+    "kafka.check.crcs": "true",
+    "kafka.fetch.max.wait.ms": "10",
+    "kafka.max.partition.fetch.bytes": "8388608",
+    "kafka.receive.buffer.bytes": "-1",
+}
+CONNECTOR_TUNED = {"kafka.max.poll.records": "10000"}
+SINK_TUNED = {"kafka.batch.size": "524288", "kafka.linger.ms": "20"}
+MICRO_BATCHES = 4
+MAX_WARM_RUNS = 8
+# Of the CPU time in a run, the share that processes outside the benchmark may take.
+MAX_FOREIGN_CPU = 0.05
 
 
 @dataclass(frozen=True)
 class Query:
-    """What is measured; ``reference`` names the query that the ratio is taken to."""
+    """What is measured; ``reference`` begins the names of the queries whose fastest the ratio is taken to.
 
-    run: Callable[[], object]
+    ``run`` may return the seconds that count, where that is only a part of its time.
+    """
+
+    run: Callable[[], float | None]
     rows: int
     mb: float
     reference: str = ""
@@ -78,6 +92,12 @@ def cpu_seconds(pid: int) -> float:
     return sum(map(int, fields[11:15])) / TICKS
 
 
+def cpu_split() -> tuple[float, float]:
+    """CPU seconds so far of all processes on the machine, and of this one with its descendants."""
+    user, nice, system = map(int, Path("/proc/stat").read_text().split()[1:4])
+    return (user + nice + system) / TICKS, sum(map(cpu_seconds, [os.getpid(), *children(os.getpid())]))
+
+
 def peak_memory(pid: int) -> int:
     """Largest resident set so far, in bytes."""
     with contextlib.suppress(OSError):
@@ -90,29 +110,31 @@ def peak_memory(pid: int) -> int:
 class Meter:
     """Measures queries of one session and its broker."""
 
-    def __init__(self, spark: Any, cluster: Cluster) -> None:
+    def __init__(self, spark: Any, cluster: Cluster, warm_runs: int = MAX_WARM_RUNS) -> None:
+        self._warm_runs = warm_runs
         self._jvm = int(spark._jvm.java.lang.ProcessHandle.current().pid())
         process = cluster.brokers[0].process
         assert process is not None
         self._broker = process.pid
 
     def measure(self, queries: Mapping[str, Query], rounds: int) -> list[Measured]:
-        """The queries in turns, ``rounds`` times, after one that is not measured; of each the fastest run."""
-        for each in queries.values():
-            each.run()
-        best: dict[str, Measured] = {}
-        for _ in range(rounds):
-            for name, query in queries.items():
-                found = self._once(name, query)
-                if name not in best or found.wall < best[name].wall:
-                    best[name] = found
-        return list(best.values())
+        """The median of ``rounds`` runs of each query, in turns, after it is warm."""
+        for name, query in queries.items():
+            self._warm(name, query)
+        runs = [[self._once(name, query) for name, query in queries.items()] for _ in range(rounds)]
+        return [sorted(each, key=lambda run: run.wall)[rounds // 2] for each in zip(*runs, strict=True)]
+
+    def _warm(self, name: str, query: Query) -> None:
+        walls: list[float] = []
+        while len(walls) < self._warm_runs:
+            walls.append(self._once(name, query).wall)
+            if len(walls) >= 3 and max(walls[-3:]) <= 1.1 * min(walls[-3:]):
+                break
 
     def _once(self, name: str, query: Query) -> Measured:
         before = self._cpu()
         start = CLOCK.monotonic_ns()
-        query.run()
-        wall = (CLOCK.monotonic_ns() - start) / 1e9
+        wall = query.run() or (CLOCK.monotonic_ns() - start) / 1e9
         jvm, python, broker = (b - a for a, b in zip(before, self._cpu(), strict=True))
         workers = [peak_memory(pid) for pid in children(self._jvm)]
         memory = peak_memory(self._jvm), max(workers, default=0)
@@ -121,54 +143,6 @@ class Meter:
     def _cpu(self) -> tuple[float, float, float]:
         python = sum(cpu_seconds(pid) for pid in children(self._jvm))
         return cpu_seconds(self._jvm), python, cpu_seconds(self._broker)
-
-
-class Ceiling(DataSource):
-    """A ready Arrow batch, repeated: what the interface itself costs."""
-
-    @classmethod
-    def name(cls) -> str:
-        return "ceiling"
-
-    def schema(self) -> StructType:
-        from odradek.spark_jobs.options import ALL_COLUMNS
-        from odradek.spark_jobs.tasks import spark_schema
-
-        return spark_schema(ALL_COLUMNS)
-
-    def reader(self, schema: StructType) -> DataSourceReader:
-        return CeilingReader(int(self.options["rows"]), int(self.options["size"]))
-
-
-class CeilingReader(DataSourceReader):
-    """Gives rows of random bytes in batches of 10,000, in four tasks."""
-
-    def __init__(self, rows: int, size: int) -> None:
-        self._rows, self._size = rows, size
-
-    def partitions(self) -> list[InputPartition]:
-        return [InputPartition(n) for n in range(4)]
-
-    def read(self, partition: InputPartition) -> Iterator[Any]:
-        import numpy as np
-        import pyarrow as pa
-
-        from odradek.spark_jobs.decode.columns import arrow_schema, constant, timestamps
-        from odradek.spark_jobs.options import ALL_COLUMNS
-
-        count = 10_000
-        columns = [
-            pa.nulls(count, pa.binary()),
-            pa.array([os.urandom(self._size)] * count, pa.binary()),
-            constant("t", pa.string(), count),
-            constant(0, pa.int32(), count),
-            pa.array(np.arange(count)),
-            timestamps(np.full(count, 1_700_000_000_000)),
-            constant(0, pa.int32(), count),
-        ]
-        batch = pa.RecordBatch.from_arrays(columns, schema=arrow_schema(ALL_COLUMNS))
-        for _ in range(self._rows // 4 // count):
-            yield batch
 
 
 def session(master: str, directory: Path, confs: Sequence[str] = ()) -> Any:
@@ -233,87 +207,91 @@ class Queries:
         self.spark, self.cluster, self.directory = spark, cluster, directory
         self._runs = 0
 
-    def read(self, format_: str, topic: str, v1: bool = True) -> Callable[[], object]:
+    def source(self, format_: str, topic: str) -> dict[str, str]:
+        """The options of a read."""
+        own = CONNECTOR_TUNED if format_ == "kafka" else {}
+        where = {"kafka.bootstrap.servers": self.cluster.bootstrap, "subscribe": topic, "startingOffsets": "earliest"}
+        return {**where, **TUNED, **own}
+
+    def read(self, format_: str, options: Mapping[str, object], v1: bool = True) -> Callable[[], None]:
         """A full read into nowhere."""
 
         def query() -> None:
             self.spark.conf.set("spark.sql.sources.useV1SourceList", "kafka" if v1 else "")
-            frame = (
-                self.spark.read.format(format_)
-                .option("kafka.bootstrap.servers", self.cluster.bootstrap)
-                .option("subscribe", topic)
-                .load()
-            )
-            frame.write.format("noop").mode("overwrite").save()
+            self.spark.read.format(format_).options(**options).load().write.format("noop").mode("overwrite").save()
 
         return query
 
-    def segments(self, topic: str) -> Callable[[], object]:
-        """The same from the broker's directory."""
-        path = str(self.cluster.brokers[0].data)
-        reader = self.spark.read.format("odradek-segments").option("subscribe", topic)
-        return lambda: reader.load(path).write.format("noop").mode("overwrite").save()
+    def stream(self, format_: str, options: Mapping[str, object], *, sustained: bool) -> Callable[[], float | None]:
+        """A stream that reads all there is. With ``sustained``, the micro-batches after the first count."""
 
-    def ceiling(self, rows: int, size: int) -> Callable[[], object]:
-        """A ready batch repeated."""
-        reader = self.spark.read.format("ceiling").option("rows", rows).option("size", size)
-        return lambda: reader.load().write.format("noop").mode("overwrite").save()
-
-    def stream(self, format_: str, topic: str) -> Callable[[], object]:
-        """AvailableNow from the beginning."""
-
-        def query() -> None:
+        def query() -> float | None:
             self._runs += 1
-            stream = (
-                self.spark.readStream.format(format_)
-                .option("kafka.bootstrap.servers", self.cluster.bootstrap)
-                .option("subscribe", topic)
-                .option("startingOffsets", "earliest")
-                .load()
-            )
-            writer = stream.writeStream.format("noop").trigger(availableNow=True)
-            writer.option("checkpointLocation", str(self.directory / f"run-{self._runs}")).start().awaitTermination()
+            writer = self.spark.readStream.format(format_).options(**options).load().writeStream.format("noop")
+            running = writer.option("checkpointLocation", str(self.directory / f"run-{self._runs}")).start()
+            running.processAllAvailable()
+            running.stop()
+            if not sustained:
+                return None
+            times = [each.durationMs["triggerExecution"] for each in running.recentProgress if each.numInputRows]
+            assert len(times) == MICRO_BATCHES, times
+            return float(sum(times[1:]) / 1000)
 
         return query
 
-    def write(self, format_: str, topic: str, rows: int, size: int) -> Callable[[], object]:
+    def write(self, format_: str, topic: str, rows: int, size: int) -> Callable[[], None]:
         """Rows into a topic."""
         frame = self.spark.range(rows).selectExpr("cast(id as string) key", f"repeat('x', {size}) value")
         writer = frame.write.format(format_).mode("append").option("kafka.bootstrap.servers", self.cluster.bootstrap)
-        return lambda: writer.option("topic", topic).save()
+        save: Callable[[], None] = writer.options(**SINK_TUNED, topic=topic).save
+        return save
 
 
 def reads(queries: Queries, case: Case) -> dict[str, Query]:
     """All reads of one topic."""
     topic = f"bench-{case.title}".replace(" ", "-")
     fill(queries.cluster.bootstrap, topic, case.rows, case.size, case.codec, case.batching)
-    mb = case.rows * case.size / 1e6
-    v1, v2, stream = (f"{case.title}: {name}" for name in ("connector V1", "connector V2", "stream connector"))
-    plan = {
-        v2: Query(queries.read("kafka", topic, v1=False), case.rows, mb),
-        v1: Query(queries.read("kafka", topic), case.rows, mb, v2),
-        f"{case.title}: odradek": Query(queries.read("odradek", topic), case.rows, mb, v2),
-        f"{case.title}: segments": Query(queries.segments(topic), case.rows, mb, v2),
-        stream: Query(queries.stream("kafka", topic), case.rows, mb),
-        f"{case.title}: stream odradek": Query(queries.stream("odradek", topic), case.rows, mb, stream),
+    theirs, ours = queries.source("kafka", topic), queries.source("odradek", topic)
+    directory = {"path": str(queries.cluster.brokers[0].data), "subscribe": topic}
+    each = case.rows // MICRO_BATCHES
+    limit = {"maxOffsetsPerTrigger": each}
+    batch = {
+        "connector V1": queries.read("kafka", theirs),
+        "connector V2": queries.read("kafka", theirs, v1=False),
+        "odradek": queries.read("odradek", ours),
+        "segments": queries.read("odradek-segments", directory),
+    }
+    sustained = {
+        "connector": queries.stream("kafka", {**theirs, **limit}, sustained=True),
+        "odradek": queries.stream("odradek", {**ours, **limit}, sustained=True),
     }
     if case.ceiling:
-        plan[f"{case.title}: ceiling"] = Query(queries.ceiling(case.rows, case.size), case.rows, mb, v2)
-    return plan
+        batch["ceiling"] = queries.read("ceiling", {"rows": case.rows, "size": case.size})
+        repeated = {"rows": each, "size": case.size, "batches": MICRO_BATCHES}
+        sustained["ceiling"] = queries.stream("ceiling", repeated, sustained=True)
+    return _compared(f"{case.title}: batch", batch, case.rows, case.size) | _compared(
+        f"{case.title}: sustained", sustained, case.rows - each, case.size
+    )
 
 
 def short_and_sink(queries: Queries, rows: int) -> dict[str, Query]:
     """Short queries and the sinks."""
     fill(queries.cluster.bootstrap, "bench-short", 100, 100, "none", "16KB")
     fill(queries.cluster.bootstrap, "bench-out", 1, 1, "none", "16KB")
-    short, sink = "short: connector V2", "sink 100 B: connector"
-    mb = rows * 100 / 1e6
-    return {
-        short: Query(queries.read("kafka", "bench-short", v1=False), 100, 0.01),
-        "short: odradek": Query(queries.read("odradek", "bench-short", v1=False), 100, 0.01, short),
-        sink: Query(queries.write("kafka", "bench-out", rows, 100), rows, mb),
-        "sink 100 B: odradek": Query(queries.write("odradek", "bench-out", rows, 100), rows, mb, sink),
+    sources: dict[str, tuple[str, Mapping[str, object]]] = {
+        "connector": ("kafka", queries.source("kafka", "bench-short")),
+        "odradek": ("odradek", queries.source("odradek", "bench-short")),
+        "ceiling": ("ceiling", {"rows": 100, "size": 100, "batches": 1}),
     }
+    short = {name: queries.read(*source) for name, source in sources.items()}
+    start = {name: queries.stream(*source, sustained=False) for name, source in sources.items()}
+    sinks = {name: queries.write(sources[name][0], "bench-out", rows, 100) for name in ("connector", "odradek")}
+    plan = _compared("100 records: batch", short, 100, 100) | _compared("100 records: start", start, 100, 100)
+    return plan | _compared("100 B: sink", sinks, rows, 100)
+
+
+def _compared(title: str, runs: Mapping[str, Callable[[], float | None]], rows: int, size: int) -> dict[str, Query]:
+    return {f"{title} {name}": Query(run, rows, rows * size / 1e6, f"{title} connector") for name, run in runs.items()}
 
 
 @dataclass(frozen=True)
@@ -330,15 +308,14 @@ class Case:
 
 def show(results: list[Measured]) -> None:
     """A table; ratios to the connector of the same case, in wall time and in CPU of the client."""
-    by_name = {each.name: each for each in results}
     print(
-        f"{'query':<40}{'wall s':>8}{'rows/s':>12}{'MB/s':>8}{'x wall':>8}{'x cpu':>7}{'jvm cpu':>9}{'py cpu':>8}"
+        f"{'query':<42}{'wall s':>8}{'rows/s':>12}{'MB/s':>8}{'x wall':>8}{'x cpu':>7}{'jvm cpu':>9}{'py cpu':>8}"
         f"{'broker':>8}{'jvm MB':>8}{'py MB':>7}"
     )
     for each in results:
-        reference = by_name.get(each.reference, each)
+        reference = min((other for other in results if other.name.startswith(each.reference)), key=lambda run: run.wall)
         print(
-            f"{each.name:<40}{each.wall:>8.2f}{each.rows / each.wall:>12,.0f}{each.mb / each.wall:>8.1f}"
+            f"{each.name:<42}{each.wall:>8.2f}{each.rows / each.wall:>12,.0f}{each.mb / each.wall:>8.1f}"
             f"{reference.wall / each.wall:>8.2f}{reference.client_cpu / max(each.client_cpu, 0.01):>7.2f}"
             f"{each.jvm_cpu:>9.2f}{each.python_cpu:>8.2f}{each.broker_cpu:>8.2f}"
             f"{each.jvm_memory / 1e6:>8.0f}{each.python_memory / 1e6:>7.0f}"
@@ -353,21 +330,24 @@ def cases_of(options: argparse.Namespace) -> list[Case]:
         Case(f"{size} B {codec} {batching}", round(rows * options.scale), size, codec, batching)
         for batching in BATCHES
         for codec in ("none", "lz4", "zstd")
-        for rows, size in ((5_000_000, 100), (1_000_000, 1000))
-        if options.only in f"{size} B {codec} {batching}"
+        for rows, size in ((4_000_000, 100), (1_000_000, 1000))
+        if re.search(options.only, f"{size} B {codec} {batching}")
     ]
 
 
-def measure_all(options: argparse.Namespace, directory: Path, cluster: Cluster) -> tuple[list[Measured], list[str]]:
-    """Results, and the cases that there was no time for."""
+def measure_all(
+    options: argparse.Namespace, directory: Path, cluster: Cluster
+) -> tuple[list[Measured], list[str], float]:
+    """Results, the cases that there was no time for, and the share of the CPU time that other processes took."""
     deadline = CLOCK.monotonic_ms() + options.minutes * 60_000
     spark = session(options.master, directory, options.conf)
     try:
         queries = Queries(spark, cluster, directory)
-        meter = Meter(spark, cluster)
+        meter = Meter(spark, cluster, 1 if options.quick else MAX_WARM_RUNS)
+        before = cpu_split()
         rounds = 1 if options.quick else options.rounds
         written = 100_000 if options.quick else round(2_000_000 * options.scale)
-        results = [] if options.only else meter.measure(short_and_sink(queries, written), rounds)
+        results = meter.measure(short_and_sink(queries, written), rounds) if re.search(options.only, "short") else []
         left_out = []
         for case in cases_of(options):
             if CLOCK.monotonic_ms() >= deadline:
@@ -375,7 +355,8 @@ def measure_all(options: argparse.Namespace, directory: Path, cluster: Cluster) 
                 continue
             results += meter.measure(reads(queries, case), rounds)
             print(f"{case.title}: done", file=sys.stderr)
-        return results, left_out
+        machine, own = (now - then for then, now in zip(before, cpu_split(), strict=True))
+        return results, left_out, max(0.0, 1 - own / machine)
     finally:
         spark.stop()
 
@@ -389,7 +370,7 @@ def main() -> None:
     parser.add_argument("--master", default="local[2]", help="local[2] or local[4]")
     parser.add_argument("--rounds", type=int, default=3, help="measured runs of each query, in turns (3)")
     parser.add_argument("--scale", type=float, default=1.0, help="part of the full number of rows (1)")
-    parser.add_argument("--only", default="", help="only topics whose title has this, as '100 B none 16KB'")
+    parser.add_argument("--only", default="", help="only titles that match, as '^100 B none 16KB' or 'short'")
     parser.add_argument("--conf", action="append", default=[], metavar="KEY=VALUE", help="of Spark; repeatable")
     parser.add_argument("--minutes", type=float, default=40, help="no case begins after so many (40)")
     options = parser.parse_args()
@@ -402,16 +383,17 @@ def main() -> None:
             settings = {"message.max.bytes": "20000000", "log.retention.ms": "-1"}
             with running_cluster([options.broker], directory / "c", zookeeper.connect, settings) as cluster:
                 load_before = os.getloadavg()[0]
-                results, left_out = measure_all(options, directory, cluster)
+                results, left_out, foreign = measure_all(options, directory, cluster)
                 load = {"before": load_before, "after": os.getloadavg()[0]}
         finally:
             zookeeper.stop()
     if options.json:
         found = {"master": options.master, "load": load, "results": [asdict(each) for each in results]}
-        print(json.dumps({**found, "left_out": left_out}))
+        print(json.dumps({**found, "left_out": left_out, "valid": foreign <= MAX_FOREIGN_CPU}))
         return
     show(results)
     print(f"load average {load['before']:.1f} before, {load['after']:.1f} after, on {os.cpu_count()} cores")
+    print(f"other processes took {foreign:.0%} of the CPU time" + (": INVALID" if foreign > MAX_FOREIGN_CPU else ""))
     if left_out:
         print(f"no time for: {', '.join(left_out)}")
 

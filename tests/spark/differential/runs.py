@@ -24,6 +24,8 @@ class Outcome(NamedTuple):
 
     batches: list
     error: str | None
+    has_batch_0: bool = True
+    has_commit: bool = True
 
     @property
     def rows(self):
@@ -52,7 +54,8 @@ def _rows(frame):
 
 def _message(error):
     """Without stack traces."""
-    return " ".join(line for line in str(error).splitlines() if not line.startswith(("\t", " ")))[:1200]
+    text = str(error).partition("=== Streaming Query ===")[0].rpartition("terminated with exception:")[2]
+    return " ".join(line for line in text.strip().splitlines() if not line.startswith(("\t", " ")))[:1200]
 
 
 class _Query:
@@ -105,7 +108,8 @@ class _Stream(_Query):
         if self.crashed is not None and step.crash.when == "unplanned":
             remove_from_checkpoint(self.directory, "offsets", self.crashed)
         self.topics.apply(self.pending)
-        return Outcome([rows for _, rows in sorted(self.written.items()) if rows], error)
+        logged = [(self.directory / log / "0").exists() for log in ("offsets", "commits")]
+        return Outcome([rows for _, rows in sorted(self.written.items()) if rows], error, *logged)
 
     def _run_query(self, name):
         frame = self.spark.readStream.format(name).options(**self.options | self.step.options).load()

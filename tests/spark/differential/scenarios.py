@@ -139,8 +139,8 @@ def generate(seed):
     if not streaming:
         options |= _limit(chance, model, partitions, "ending", streaming)
     steps = _stream_steps(chance, model, setup) if streaming else _batch_steps(chance, model, setup)
-    if streaming and model.recreated:
-        options["odradek.track.topic.ids"] = "false"  # the connector has no such check; test_same_rows.py tests ours
+    if streaming and model.recreated and "failOnDataLoss" in options:
+        options["odradek.track.topic.ids"] = "false"  # then even a recreated topic must give the connector's rows
     return Scenario(seed, streaming, chance.random() < 0.3, options, steps)
 
 
