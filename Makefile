@@ -21,6 +21,7 @@
 #   make reference     files exchanged with Apache Kafka
 #   make spark         the Spark source and sink
 #   make cluster-test  the Compose cluster in containers
+# make spark-versions   the Spark source and sink on PySpark 4.0 to 4.3, and the error on 3.5; downloads 2 GB
 # make dependencies  a smoke suite on the lowest and the newest dependencies
 # make lock          updates tests/constraints.txt to the newest versions
 # make cluster-migration-test   a compose cluster of Apache Kafka becomes ours under load, 5 minutes
@@ -40,7 +41,7 @@ WORKERS ?= 3
 PYTEST := $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 SUITES := installation clients cluster console faults fuzz campaign soak operations simulation spark docker reference zookeeper site
 
-.PHONY: help run up bench test test-system contract lock check lint types unit dependencies docs $(SUITES) clean
+.PHONY: help run up bench test test-system contract lock check lint types unit dependencies spark-versions docs $(SUITES) clean
 .PHONY: wheelhouse cluster-upgrade cluster-kafka cluster-migration cluster-migration-test cluster-up cluster-secure cluster-monitoring cluster-spark cluster-down cluster-logs cluster-test
 
 help:
@@ -95,6 +96,9 @@ contract: $(VENV)/.test
 
 $(SUITES): $(VENV)/.test
 	$(PYTEST) tests/$@
+
+spark-versions: $(VENV)/.test
+	ODRADEK_TEST_ALL_SPARKS=1 $(BIN)/python -m pytest tests/spark/test_releases.py
 
 dependencies: $(VENV)/.test
 	$(BIN)/python -m tests.dependencies $(RESOLUTIONS)

@@ -102,7 +102,13 @@ nav:
       - Compatibility: compatibility.md
   - Spark:
       - spark.md
+      - spark-connector.md
+      - spark-schemas.md
+      - spark-tables.md
+      - spark-archive.md
+      - spark-mirror.md
       - spark-cluster.md
+      - spark-performance.md
       - Options: spark-options.md
   - Reference:
       - Configuration: configuration.md

@@ -79,6 +79,8 @@ found["limited"] = or_error(lambda: copy(maxOffsetsPerTrigger="5"))
 found["segments"] = spark.read.format("odradek-segments").option("subscribe", source).load(logs).count()
 found["decoded"] = decoded()
 found["pushed"] = or_error(pushed)
+register(spark)
+spark.range(1).selectExpr("'no save mode' value").write.format("odradek").options(**SERVER, topic=source).save()
 found["after a filter"] = [reused.where("offset < 2").count(), reused.count()]
 print(json.dumps(found))
 spark.stop()

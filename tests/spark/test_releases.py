@@ -32,7 +32,7 @@ def test_reads_writes_and_streams(cluster, tmp_path, series):
         "stream": [10, 10, 20],
         "segments": 30,
         "decoded": list(range(30)),
-        "after a filter": [2, 30],
+        "after a filter": [2, 31],
     }
     if series in ("4.0", "4.1"):
         assert f"option maxOffsetsPerTrigger needs Spark 4.2 or newer, and this is {version}" in limited

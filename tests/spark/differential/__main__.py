@@ -24,6 +24,7 @@ def main():
     parser.add_argument("--count", type=int, default=300, help="scenarios (300)")
     parser.add_argument("--parallel", type=int, default=4, help="scenarios at a time (4)")
     parser.add_argument("--broker", choices=["odradek", "kafka"], default="odradek")
+    parser.add_argument("--verbose", action="store_true", help="also show the documented differences")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     connector.jars()
@@ -41,7 +42,9 @@ def main():
         seeds = options.seeds or range(options.first, options.first + options.count)
         for result in pool.map(lambda seed: compare(spark, cluster, seed), seeds):
             results.append(result)
-            print(f"seed {result.seed}: {result.verdict}" if result.verdict else result.report, flush=True)
+            print(f"seed {result.seed}: {result.verdict or 'UNDOCUMENTED'}", flush=True)
+            if result.report and (options.verbose or not result.verdict):
+                print(result.report)
     for verdict, count in Counter(result.verdict or "UNDOCUMENTED" for result in results).most_common():
         print(f"{count:5} {verdict}")
     print(f"{sum(each.rows for each in results)} rows; {sum(each.errors for each in results)} steps failed with both")
