@@ -5,6 +5,7 @@ import contextlib
 import signal
 import sys
 import tempfile
+import traceback
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -12,9 +13,16 @@ from pathlib import Path
 from odradek.broker.dev.processes import free_ports
 from tests.spark import connector
 from tests.spark.conftest import local_session
-from tests.spark.differential.comparison import compare
+from tests.spark.differential.comparison import Result, compare
 from tests.support.cluster import CLOCK, running_cluster
 from tests.support.zookeeper_servers import zookeeper_server
+
+
+def compare_or_report(spark, cluster, seed):
+    try:
+        return compare(spark, cluster, seed)
+    except Exception:
+        return Result(seed, None, 0, 0, traceback.format_exc())
 
 
 def main():
@@ -40,7 +48,7 @@ def main():
         pool = ThreadPoolExecutor(options.parallel)
         stack.callback(pool.shutdown, cancel_futures=True)
         seeds = options.seeds or range(options.first, options.first + options.count)
-        for result in pool.map(lambda seed: compare(spark, cluster, seed), seeds):
+        for result in pool.map(lambda seed: compare_or_report(spark, cluster, seed), seeds):
             results.append(result)
             print(f"seed {result.seed}: {result.verdict or 'UNDOCUMENTED'}", flush=True)
             if result.report and (options.verbose or not result.verdict):

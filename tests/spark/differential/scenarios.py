@@ -9,6 +9,8 @@ FIRST_TIMESTAMP = 1_700_000_000_000
 TOPICS = ("a", "b")
 # So that the connector gives up quickly where records are gone, and does not wait at the end of a partition.
 QUICK = {"kafkaConsumer.pollTimeoutMs": "10000", "kafka.fetch.max.wait.ms": "10", "fetchOffset.retryIntervalMs": "10"}
+# A consumer would otherwise create a topic that the scenario has deleted.
+NO_CREATION = {"kafka.allow.auto.create.topics": "false"}
 CONDITIONS = ("true", "true", "partition = 0", "offset >= 3", "key is not null")
 
 
@@ -134,7 +136,7 @@ def generate(seed):
         "subscribePattern": "@.",
         "assign": json.dumps({f"@{topic}": chosen for topic, chosen in partitions.items()}),
     }
-    options = {**QUICK, kind: subscription[kind], **_common_options(chance)}
+    options = {**QUICK, **NO_CREATION, kind: subscription[kind], **_common_options(chance)}
     options |= _limit(chance, model, partitions, "starting", streaming)
     if not streaming:
         options |= _limit(chance, model, partitions, "ending", streaming)

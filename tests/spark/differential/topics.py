@@ -41,6 +41,7 @@ class Topics:
 
     def _write(self, name, change):
         settings = {"bootstrap.servers": self._cluster.bootstrap, "batch.num.messages": 5, "max.in.flight": 1}
+        settings["allow.auto.create.topics"] = False
         if change.kind != "produce":
             settings["transactional.id"] = f"{self._prefix}{change.first}"
         producer = Producer(settings)
