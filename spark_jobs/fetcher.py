@@ -132,7 +132,7 @@ class PartitionFetcher:
                     self._moved(deadline, code.name)
                     continue
                 if code is ErrorCode.OFFSET_OUT_OF_RANGE:
-                    offset = self._out_of_range(offset)
+                    offset = self._out_of_range(offset, deadline)
                     continue
                 if code is not ErrorCode.NONE:
                     raise ApiError(code, f"fetch of {self._name} at offset {offset}")
@@ -143,7 +143,7 @@ class PartitionFetcher:
                 records = _received(answer)
                 following = self._next_offset(records)
                 if following is None:
-                    self._check_progress(offset, answer, len(records), deadline)
+                    offset = self._check_progress(offset, answer, len(records), deadline)
                     continue
                 deadline = self._deadline()
                 if following < self._range.end:
@@ -225,7 +225,7 @@ class PartitionFetcher:
             self._clock.wait(self._idle, self._options.client.retry_backoff_ms)
         self._cluster.refresh(self._range.topic)
 
-    def _out_of_range(self, offset: int) -> int:
+    def _out_of_range(self, offset: int, deadline: int) -> int:
         partition = (self._range.topic, self._range.partition)
         begin = self._cluster.offsets({partition: EARLIEST})[partition]
         end = self._cluster.offsets({partition: LATEST})[partition]
@@ -234,18 +234,28 @@ class PartitionFetcher:
                 f"offsets {offset} to {min(begin, self._range.end) - 1} of {self._name} are no longer there"
             )
             return min(begin, self._range.end)
-        self._on_data_loss(f"{self._name} ends at {end}, before offset {offset} that was there when the query planned")
+        if offset <= end:  # a replica that lags behind the leader
+            self._moved(deadline, ErrorCode.OFFSET_OUT_OF_RANGE.name)
+            return offset
+        return self._truncated(end)
+
+    def _truncated(self, end: int) -> int:
+        self._on_data_loss(f"{self._name} ends at {end}, and ended at {self._range.end} when the query was planned")
         return self._range.end
 
-    def _check_progress(self, offset: int, answer: PartitionData, received: int, deadline: int) -> None:
+    def _check_progress(self, offset: int, answer: PartitionData, received: int, deadline: int) -> int:
+        """Where to fetch after a response without a complete batch."""
         if received:
             # The first batch is larger than what was asked for (brokers before Fetch version 3 cut it).
             self._max_bytes *= 2
         elif self._clock.monotonic_ms() >= deadline:
+            if self._preferred is None and answer.high_watermark <= offset:
+                return self._truncated(answer.high_watermark)
             raise TimeoutError(
                 f"{self._name} gave no record from offset {offset} on within kafkaConsumer.pollTimeoutMs "
                 f"({self._options.poll_timeout_ms} ms); its high watermark is {answer.high_watermark}"
             )
+        return offset
 
     def _disconnect(self) -> None:
         if self._connection is not None:

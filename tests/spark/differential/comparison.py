@@ -92,7 +92,14 @@ def _missing_assigned_partition(found):
     return "assign" in found.scenario.options and "has no partition" in found.our_error
 
 
+def _closed_consumer(found):
+    """A failure of the connector's own, in tasks that skip deleted records."""
+    is_closed = "This consumer has already been closed" in found.their_error
+    return is_closed and not found.our_error and found.nothing_is_missed()
+
+
 DOCUMENTED = {
+    "the connector uses a closed consumer": _closed_consumer,
     "an assigned partition does not exist": _missing_assigned_partition,
     "a topic is deleted": _deleted_topic,
     "a topic is recreated": _recreated_topic,

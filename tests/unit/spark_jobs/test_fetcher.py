@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from typing import Any
 
 import pytest
@@ -11,6 +12,7 @@ from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import FetchableTopicResponse, FetchResponse, PartitionData
 from odradek.spark_jobs import fetcher as subject
+from odradek.spark_jobs.options import EARLIEST
 from odradek.spark_jobs.planning import Range
 from tests.unit.spark_jobs.made_up import PassingClock, read_options
 
@@ -95,3 +97,47 @@ def test_errors_that_stay_end_the_read(monkeypatch: pytest.MonkeyPatch) -> None:
     never = [ApiError(ErrorCode.LEADER_NOT_AVAILABLE, "t")] * 100
     with pytest.raises(TimeoutError, match="pollTimeoutMs"):
         read(monkeypatch, Metadata(*never), None)
+
+
+def scripted(monkeypatch, responses, log_end):
+    """Reads offsets 0 to 10, where each response takes 100 ms. Returns the offsets read and the losses reported."""
+    clock, losses = PassingClock(), []
+
+    class Connection:
+        def __init__(self, *arguments, **settings): ...
+
+        def send_request(self, request, version): ...
+
+        def receive_response(self):
+            clock.advance(100)
+            return FetchResponse(responses=[FetchableTopicResponse(topic="t", partitions=[next(responses)])])
+
+        def close(self): ...
+
+    metadata = Metadata(NEW)
+    metadata.offsets = lambda wanted: {place: 0 if mark == EARLIEST else log_end for place, mark in wanted.items()}
+    monkeypatch.setattr(subject, "Connection", Connection)
+    options = read_options(**{"kafkaConsumer.pollTimeoutMs": "1000"})
+    reading = subject.PartitionFetcher(
+        metadata, options, Range("t", 0, 0, 10), lambda records: len(records) or None, clock, losses.append, OLD
+    )
+    return [answer.offset for answer in reading], losses
+
+
+def response(records, high_watermark, error=ErrorCode.NONE):
+    return PartitionData(error_code=int(error), records=memoryview(bytes(records)), high_watermark=high_watermark)
+
+
+def test_a_partition_that_stays_shorter_than_planned_is_data_loss(monkeypatch):
+    responses = itertools.chain([response(6, 6)], itertools.repeat(response(0, 6)))
+    assert scripted(monkeypatch, responses, 6) == ([0], ["t-0 ends at 6, and ended at 10 when the query was planned"])
+
+
+def test_records_that_exist_and_are_not_returned_are_a_timeout(monkeypatch):
+    with pytest.raises(TimeoutError, match="its high watermark is 10"):
+        scripted(monkeypatch, itertools.repeat(response(0, 10)), 10)
+
+
+def test_out_of_range_on_a_lagging_replica_is_not_data_loss(monkeypatch):
+    responses = iter([response(0, -1, ErrorCode.OFFSET_OUT_OF_RANGE), response(10, 10)])
+    assert scripted(monkeypatch, responses, 10) == ([0], [])
