@@ -55,6 +55,11 @@ class OdradekReader(FilteredReader):
         return [BatchTask(shares[0] if shares else None, planned), *map(BatchTask, shares[1:])]
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
+        for _, batches in self.read_by_range(partition):
+            yield from batches
+
+    def read_by_range(self, partition: InputPartition) -> Iterator[tuple[Range, Iterator[pa.RecordBatch]]]:
+        """The ranges of a task with their rows, which must be consumed before the next range."""
         assert isinstance(partition, BatchTask)
         filters = self._bounds.filters
         with worker_task(), ClusterMetadata(self._options) as metadata:
@@ -63,7 +68,7 @@ class OdradekReader(FilteredReader):
                 for each in self._bounds.narrow(ranges, metadata):
                     task = RangePartition(each, metadata.leader(each.topic, each.partition), ids.get(each.topic))
                     batches = fetch_rows(metadata, self._options, task)
-                    yield from RowFilter(filters).apply(batches) if filters else batches
+                    yield each, RowFilter(filters).apply(batches) if filters else batches
 
 
 def ranges_of_task(metadata: TopicMetadata, options: ReadOptions, task: BatchTask) -> Iterator[list[Range]]:

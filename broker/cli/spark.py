@@ -22,7 +22,14 @@ class JobGroup(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if cmd_name not in JOBS:
             return super().get_command(ctx, cmd_name)
-        found: click.Command = importlib.import_module(f"odradek.spark_jobs.jobs.{cmd_name.replace('-', '_')}").main
+        try:
+            module = importlib.import_module(f"odradek.spark_jobs.jobs.{cmd_name.replace('-', '_')}")
+        except ImportError as error:
+            from odradek.spark_jobs.jobs.session import require_spark
+
+            require_spark()
+            raise CommandError(f"{error}: in the checkout, run pip install '.[spark]'") from None
+        found: click.Command = module.main
         return found
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

@@ -19,6 +19,8 @@ from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.connection import BOOTSTRAP, connection_options, open_cluster
+from odradek.spark_jobs.jobs.batches import await_open_transactions
+from odradek.spark_jobs.jobs.checkpoint import Checkpoint
 from odradek.spark_jobs.jobs.isolation import committed_by_default
 from odradek.spark_jobs.jobs.session import (
     Files,
@@ -107,6 +109,8 @@ class Mirror:
                 raise click.ClickException("source and target are one cluster: give copies other names with --prefix")
         options = {**committed_by_default(self._source), "includeHeaders": "true"}
         options.setdefault("startingOffsets", "earliest")
+        position = Checkpoint(self._files, CHECKPOINT).offsets()
+        await_open_transactions(ReadOptions.parse(options, streaming=True), position)
         stream = self._spark.readStream.format("odradek").options(**options).load()
         writer = stream.writeStream.foreachBatch(self.write).option("checkpointLocation", f"{self._state}/{CHECKPOINT}")
         return (writer.trigger(processingTime=every) if every else writer.trigger(availableNow=True)).start()

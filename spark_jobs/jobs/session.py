@@ -156,16 +156,25 @@ def pairs(items: tuple[str, ...], option: str) -> dict[str, str]:
     return found
 
 
+def require_spark() -> None:
+    """Raise click.ClickException unless a supported release of PySpark is installed."""
+    try:
+        import odradek.spark_jobs.compat  # noqa: F401
+    except ModuleNotFoundError:
+        raise click.ClickException("PySpark is not installed: in the checkout, run pip install '.[spark]'") from None
+    except ImportError as error:
+        raise click.ClickException(str(error)) from None
+
+
 def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short: bool = False) -> Any:
     """A Spark session in UTC with our formats registered; an existing one is used as it is.
 
     ``short`` says that there is little to do: a JVM of our own then starts with what suits a few seconds. ``--conf``
     comes before that. Raises click.ClickException where Spark or Java is missing.
     """
-    try:
-        from pyspark.sql import SparkSession
-    except ImportError:
-        raise click.ClickException("PySpark is not installed: in the checkout, run pip install '.[spark]'") from None
+    require_spark()
+    from pyspark.sql import SparkSession
+
     from odradek.spark_jobs.source import register
 
     remote = remote_url(master)

@@ -18,7 +18,6 @@ from pyspark.sql.datasource import DataSource, DataSourceReader, InputPartition
 from pyspark.sql.types import BinaryType, IntegerType, LongType, StringType, StructField, StructType
 
 from odradek.spark_jobs.batch import OdradekReader
-from odradek.spark_jobs.tasks import RangePartition
 
 FORMAT = "odradek-summary"
 COLUMNS = "key,value,offset,timestamp"
@@ -199,20 +198,22 @@ class SummaryReader(DataSourceReader):
         return self._reader.partitions()
 
     def read(self, partition: InputPartition) -> Iterator[pa.RecordBatch]:
-        if not isinstance(partition, RangePartition):
-            return
-        place = partition.range.topic, partition.range.partition
-        summary = Summary()
-        for batch in self._reader.read(partition):
-            summary.add(batch)
-            if (keys := summary.keys()) is not None:
-                yield from _rows(place, keys)
-        if summary.records:
-            if (keys := summary.keys(at_end=True)) is not None:
-                yield from _rows(place, keys)
-            yield pa.RecordBatch.from_pylist(
-                [{"topic": place[0], "partition": place[1], "numbers": summary.numbers()}], _ARROW
-            )
+        for range_, batches in self._reader.read_by_range(partition):
+            yield from _summed((range_.topic, range_.partition), batches)
+
+
+def _summed(place: tuple[str, int], batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    summary = Summary()
+    for batch in batches:
+        summary.add(batch)
+        if (keys := summary.keys()) is not None:
+            yield from _rows(place, keys)
+    if summary.records:
+        if (keys := summary.keys(at_end=True)) is not None:
+            yield from _rows(place, keys)
+        yield pa.RecordBatch.from_pylist(
+            [{"topic": place[0], "partition": place[1], "numbers": summary.numbers()}], _ARROW
+        )
 
 
 def _rows(place: tuple[str, int], keys: pa.Table) -> Iterator[pa.RecordBatch]:

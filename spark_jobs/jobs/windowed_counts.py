@@ -11,9 +11,12 @@ from typing import Any
 import click
 
 from odradek.spark_jobs.connection import connection_options
+from odradek.spark_jobs.jobs.batches import await_open_transactions
+from odradek.spark_jobs.jobs.checkpoint import Checkpoint
 from odradek.spark_jobs.jobs.isolation import committed_by_default
-from odradek.spark_jobs.jobs.session import Launch, kafka_options, say, spark_options
+from odradek.spark_jobs.jobs.session import Files, Launch, kafka_options, say, spark_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics
+from odradek.spark_jobs.options import ReadOptions
 
 
 def counts(
@@ -86,6 +89,8 @@ def main(
     """
     source = {"startingOffsets": "earliest", "subscribe": topic, **kafka}
     spark = open_for_topics(launch, "windowed-counts", source, endless=not once)
+    position = Checkpoint(Files(spark, checkpoint), ".").offsets()
+    await_open_transactions(ReadOptions.parse(committed_by_default(source), streaming=True), position)
     frame = counts(spark, source, window=window, slide=slide, watermark=watermark, by=by)
     target = {**connection_options(kafka), "topic": output}
     query = start(frame, target, mode=mode, checkpoint=checkpoint, every=None if once else every)
