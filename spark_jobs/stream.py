@@ -49,14 +49,15 @@ class StreamPlanner:
         self._metadata = metadata
         self._clock = clock
         self._report = data_loss_reporter(options, logger.warning)
+        self._is_available_now = False
         self._target: Position | None = None
         self._pause = threading.Condition()
         self._last_batch_ms: int | None = None
         self.last_known: dict[Partition, int] = {}
 
     def prepare_available_now(self) -> None:
-        """Fix the end of the query at what is there now (Trigger.AvailableNow)."""
-        self._target = self._latest()
+        """End the query where the topics end when its first new batch is planned, as the connector does."""
+        self._is_available_now = True
 
     def latest_offset(self, start: OffsetJson, limit: ReadLimit) -> OffsetJson:
         """Where the next batch ends; the start itself when there is nothing to do yet."""
@@ -115,8 +116,7 @@ class StreamPlanner:
             end = self._latest()
         for loss in losses:
             self._report(loss)
-        if self._target is not None:
-            # A start at `latest` is resolved after the target, and on a busy topic lies beyond it.
+        if self._is_available_now:
             self._target = end
         return end
 
