@@ -10,7 +10,7 @@ import click
 
 from odradek.broker.cli.profiles import find
 from odradek.broker.errors import CommandError
-from odradek.spark_jobs.jobs import JOBS, RUNNING_CLUSTER
+from odradek.spark_jobs.jobs import JOBS, RUNNING_CLUSTER, require_spark
 
 
 class JobGroup(click.Group):
@@ -25,8 +25,6 @@ class JobGroup(click.Group):
         try:
             module = importlib.import_module(f"odradek.spark_jobs.jobs.{cmd_name.replace('-', '_')}")
         except ImportError as error:
-            from odradek.spark_jobs.jobs.session import require_spark
-
             require_spark()
             raise CommandError(f"{error}: in the checkout, run pip install '.[spark]'") from None
         found: click.Command = module.main

@@ -1,5 +1,7 @@
 """Jobs, each a module with a ``main``: for ``odradek spark JOB`` and for spark-submit."""
 
+import click
+
 JOBS = {
     "archive": "Topics to Parquet by topic, date and hour, exactly once; goes on where it stopped.",
     "mirror": "Topics to another cluster, with their groups' offsets translated; goes on where it stopped.",
@@ -15,3 +17,13 @@ JOBS = {
 # In a click context's ``meta``: a function that names the brokers of the development cluster that runs, and the file
 # that says how to log in there, None for a cluster without security.
 RUNNING_CLUSTER = "odradek.running-cluster"
+
+
+def require_spark() -> None:
+    """Raise click.ClickException unless a supported release of PySpark is installed."""
+    try:
+        import odradek.spark_jobs.compat  # noqa: F401
+    except ModuleNotFoundError:
+        raise click.ClickException("PySpark is not installed: in the checkout, run pip install '.[spark]'") from None
+    except ImportError as error:
+        raise click.ClickException(str(error)) from None

@@ -17,7 +17,7 @@ from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.librdkafka_keys import parse_client_file, with_java_keys
 from odradek.network.text_files import read_text
 from odradek.spark_jobs.connection import BOOTSTRAP, SECURITY_KEYS
-from odradek.spark_jobs.jobs import RUNNING_CLUSTER
+from odradek.spark_jobs.jobs import RUNNING_CLUSTER, require_spark
 from odradek.spark_jobs.jobs.connect_files import ConnectFiles
 from odradek.spark_jobs.package import python_with_folder
 
@@ -154,16 +154,6 @@ def pairs(items: tuple[str, ...], option: str) -> dict[str, str]:
             raise click.UsageError(f"{option} {item!r} is not KEY=VALUE")
         found[key] = value
     return found
-
-
-def require_spark() -> None:
-    """Raise click.ClickException unless a supported release of PySpark is installed."""
-    try:
-        import odradek.spark_jobs.compat  # noqa: F401
-    except ModuleNotFoundError:
-        raise click.ClickException("PySpark is not installed: in the checkout, run pip install '.[spark]'") from None
-    except ImportError as error:
-        raise click.ClickException(str(error)) from None
 
 
 def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short: bool = False) -> Any:
