@@ -78,7 +78,8 @@ def progress(query: Any) -> list[tuple[Any, Any, int]]:
     for each in query.recentProgress:
         (source,) = each.sources
         if source.numInputRows:
-            start = None if source.startOffset is None else to_json(from_json(json.loads(source.startOffset)))
+            start = None if source.startOffset is None else json.loads(source.startOffset)
+            start = start and to_json(from_json(start))
             found.append((start, to_json(from_json(json.loads(source.endOffset))), source.numInputRows))
     return found
 

@@ -17,6 +17,7 @@ from confluent_kafka.admin import AdminClient
 
 from odradek.broker.dev.polling import wait_until
 from odradek.spark_jobs.lag import Lag, LagListener
+from odradek.spark_jobs.position import Position
 from tests.spark.topics import add_partitions, fill, make_topic
 from tests.support.cluster import CLOCK, ROOT, Cluster, python_environment
 
@@ -187,11 +188,11 @@ def test_a_kill_in_the_first_batches_loses_and_repeats_nothing(spark: Any, clust
     finally:
         stop.set()
         writing.join(60)
-    begin = logged_offsets(tmp_path, 0)[topic]
+    begin = Position.parse(json.loads((offsets / "0").read_text().splitlines()[-1])).query_start
     run_available_now(stream(spark, cluster, topic, startingOffsets="latest"), tmp_path)
     found = read_back(spark, tmp_path)
     latest = stream_end(cluster, topic)
-    assert found == [(p, offset) for p in range(2) for offset in range(begin[str(p)], latest[p])]
+    assert found == [(p, offset) for p in range(2) for offset in range(begin[topic, p], latest[p])]
     assert len(found) > 100
 
 
