@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from pyspark.sql.types import StructType
 
 from odradek.spark_jobs.compat import DataSource, DataSourceReader, register_source, require_pushdown
-from odradek.spark_jobs.option_table import OptionError, ignored_options
+from odradek.spark_jobs.option_table import OptionError, check_names, ignored_options
 from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.tasks import spark_schema
 
@@ -37,6 +37,7 @@ class OdradekDataSource(DataSource):
         return FORMAT
 
     def schema(self) -> StructType:
+        check_names(map(str.lower, self.options), "R")
         # The columns do not depend on whether it is a stream; limits are checked by the reader.
         options = {k: v for k, v in self.options.items() if not k.lower().startswith(("starting", "ending"))}
         _warn_of_ignored(options, "R")

@@ -365,7 +365,8 @@ def parse_bootstrap(bootstrap: str | Sequence[str]) -> list[BrokerAddress]:
     items = bootstrap.split(",") if isinstance(bootstrap, str) else list(bootstrap)
     addresses: list[BrokerAddress] = []
     for item in filter(None, map(str.strip, items)):
-        host, colon, port = item.rpartition(":")
+        # Kafka's Java client ignores a listener name, as in PLAINTEXT://host:9092.
+        host, colon, port = item.rpartition("://")[2].rpartition(":")
         if not colon or not host or not port.isdecimal() or not 0 < int(port) < 65536:
             raise ValueError(f"{item!r} is not host:port")
         addresses.append(BrokerAddress(_FIRST_BOOTSTRAP_ID - len(addresses), host.strip("[]"), int(port)))

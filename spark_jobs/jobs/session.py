@@ -179,7 +179,8 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
                 launched[PYTHON] = python_with_folder(launched[PYTHON])
             # PySpark tells its workers' Python from the environment alone, when the context is made.
             os.environ["PYSPARK_PYTHON"] = launched[PYTHON]
-        for key, value in {"spark.ui.showConsoleProgress": "true", **launched, **said}.items():
+        progress = {"spark.ui.showConsoleProgress": str(sys.stderr.isatty()).lower()}
+        for key, value in {**progress, **launched, **said}.items():
             builder = builder.config(key, value)
         if master is not None:
             builder = builder.master(master)
@@ -230,7 +231,7 @@ def show_result(result: Mapping[str, Any], as_json: bool) -> None:
         return
     for key, value in result.items():
         if isinstance(value, list):
-            click.echo(f"{key}:")
+            click.echo(f"{key}:" if value else f"{key}: none")
             for row in value:
                 click.echo(
                     "  " + ("  ".join(f"{k}={v}" for k, v in row.items()) if isinstance(row, dict) else str(row))

@@ -58,6 +58,8 @@ class JsonDecoder:
             value = json.loads(payload)
             validate(value)
             return self._convert(value)
+        except (json.JSONDecodeError, UnicodeDecodeError) as error:
+            raise RecordError(f"schema {writer.id}: the value is not valid JSON: {error}") from None
         except (ValueError, OverflowError, RecursionError) as error:  # also what fastjsonschema says
             raise RecordError(f"schema {writer.id}: {error}") from None
 

@@ -36,6 +36,7 @@ _S3 = {
     "3.5.0": ("software.amazon.awssdk:bundle:2.35.4", f"{_ACCELERATOR}:1.3.1"),
 }
 _JARS, _CLASS_PATH, _EXTENSIONS = "spark.jars", "spark.driver.extraClassPath", "spark.sql.extensions"
+_SNAPSHOT_TASKS = "spark.databricks.delta.snapshotPartitions"
 
 
 class Installation(NamedTuple):
@@ -118,6 +119,8 @@ def with_jars(launch: Launch, path: str, kind: str | None = None) -> Launch:
     if needed:
         # Local executors share the driver's class path; spark.jars would copy the AWS SDK (600 MB) at every start.
         is_local = re.fullmatch(r"local(\[.*\])?", launch.master or given.get("spark.master", "local"))
+        if is_local and kind == DELTA and _SNAPSHOT_TASKS not in given:
+            added[_SNAPSHOT_TASKS] = str(os.cpu_count() or 1)  # Delta's default of 50 is for a cluster
         key, separator = (_CLASS_PATH, os.pathsep) if is_local else (_JARS, ",")
         added[key] = separator.join(filter(None, [given.get(key), *(str(local_jar(each)) for each in needed)]))
     return launch._replace(confs=(*launch.confs, *(f"{key}={value}" for key, value in added.items())))

@@ -267,3 +267,11 @@ def test_tokens_of_a_provider_are_for_the_executors_to_get() -> None:
     assert there.security.wrapper(SystemClock()) is there.security.wrapper(SystemClock()), "one token for all tasks"
     with pytest.raises(OptionError, match=r"option kafka\.sasl.jaas.config: .*clientSecret"):
         read_options(**{**login, "kafka.sasl.jaas.config": 'X required clientId="spark";'})  # type: ignore[arg-type]
+
+
+def test_load_names_a_mistyped_start_together_with_other_wrong_options():
+    from odradek.spark_jobs.source import OdradekDataSource
+
+    given = {**BASE, "subscribe": "t", "startingOffset": "earliest", "kafka.auto.offset.reset": "earliest"}
+    with pytest.raises(OptionError, match=r"auto\.offset\.reset is not supported.*is startingOffsets meant"):
+        OdradekDataSource(given).schema()

@@ -259,3 +259,7 @@ def test_bad_bootstrap(text: str) -> None:
 
 def test_bootstrap() -> None:
     assert [(each.host, each.port) for each in parse_bootstrap("a:1, [::1]:2,")] == [("a", 1), ("::1", 2)]
+
+
+def test_a_listener_name_before_a_bootstrap_address_is_ignored():
+    assert parse_bootstrap("PLAINTEXT://a:1,SASL_SSL://[::1]:2") == parse_bootstrap("a:1,[::1]:2")
