@@ -1,5 +1,7 @@
 """What test_releases.py runs on each release of PySpark: BOOTSTRAP SOURCE TARGET LOGS DIRECTORY. Prints JSON."""
 
+import contextlib
+import io
 import json
 import os
 import sys
@@ -48,7 +50,9 @@ def or_error(function):
 def pushed():
     register(spark, pushdown=True)
     frame = read(source, **{"odradek.single.query": "true"}).where("offset >= 25")
-    return [frame.count(), "GreaterThanOrEqual(offset" in frame._jdf.queryExecution().executedPlan().toString()]
+    with contextlib.redirect_stdout(io.StringIO()) as plan:
+        frame.explain("formatted")
+    return [frame.count(), "GreaterThanOrEqual(offset" in plan.getvalue()]
 
 
 def decoded():
