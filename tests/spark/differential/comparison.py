@@ -92,6 +92,12 @@ def _missing_assigned_partition(found):
     return "assign" in found.scenario.options and "has no partition" in found.our_error
 
 
+def _start_beyond_the_end(found):
+    """The connector fails too, unless it splits ranges: then it leaves the partition out."""
+    is_split = not {"minPartitions", "maxRecordsPerPartition"}.isdisjoint(found.scenario.options)
+    return is_split and "lies beyond its end" in found.our_error
+
+
 def _closed_consumer(found):
     """A failure of the connector's own, in tasks that skip deleted records."""
     is_closed = "This consumer has already been closed" in found.their_error
@@ -101,6 +107,7 @@ def _closed_consumer(found):
 DOCUMENTED = {
     "the connector uses a closed consumer": _closed_consumer,
     "an assigned partition does not exist": _missing_assigned_partition,
+    "a batch read starts beyond the end": _start_beyond_the_end,
     "a topic is deleted": _deleted_topic,
     "a topic is recreated": _recreated_topic,
     "availableNow with minOffsetsPerTrigger": _available_now_with_a_minimum,
