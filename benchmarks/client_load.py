@@ -22,7 +22,7 @@ from pathlib import Path
 from confluent_kafka import Producer
 
 from benchmarks.data_path import GB, NAMES, WAIT_S, Failures, consume, producer, running_targets, send_all
-from benchmarks.rounds import Found, Workloads, parser_of, percentiles, report, run_rounds
+from benchmarks.rounds import Found, Workloads, limits_of, parser_of, percentiles, report, run_rounds
 from benchmarks.targets import BrokerTarget, Target, cpu_seconds
 
 RATES = (500, 5000)
@@ -185,7 +185,7 @@ def main() -> None:
     scale = QUICK if options.quick else FULL
     with running_targets(options.targets) as targets:
         made = {target.name: workloads(target, scale) for target in targets}
-        outcome = run_rounds(made, options.rounds or scale.rounds, options.only)
+        outcome = run_rounds(made, options.rounds or scale.rounds, options.only, limits_of(options))
     report(outcome, options.json)
 
 

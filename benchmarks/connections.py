@@ -15,7 +15,7 @@ from functools import partial
 
 from benchmarks.data_path import NAMES, running_targets
 from benchmarks.hammer import PRODUCE_ERROR_AT, exchange, produce_frame, wait_answered
-from benchmarks.rounds import Found, Workloads, parser_of, percentiles, report, run_rounds
+from benchmarks.rounds import Found, Workloads, limits_of, parser_of, percentiles, report, run_rounds
 from benchmarks.targets import CLOCK, BrokerTarget, Target, cpu_seconds, resident_mb
 from odradek.log.files.handles import raise_descriptor_limit
 from odradek.network.client.connection import Connection
@@ -90,7 +90,7 @@ def main() -> None:
     raise_descriptor_limit(max(counts) + SPARE_DESCRIPTORS)
     with running_targets(options.targets) as targets:
         made = {target.name: workloads(target, *counts, seconds) for target in targets}
-        outcome = run_rounds(made, options.rounds or (1 if options.quick else ROUNDS), options.only)
+        outcome = run_rounds(made, options.rounds or (1 if options.quick else ROUNDS), options.only, limits_of(options))
     report(outcome, options.json)
 
 

@@ -17,7 +17,7 @@ from functools import partial
 from benchmarks.data_path import running_targets
 from benchmarks.groups import rebalance_over_sockets
 from benchmarks.hammer import COMMIT_ERROR_AT, commit_frame, exchange, wait_answered
-from benchmarks.rounds import Found, Workloads, parser_of, percentile, report, run_rounds
+from benchmarks.rounds import Found, Workloads, limits_of, parser_of, percentile, report, run_rounds
 from benchmarks.targets import CLOCK, HOST, Target, cpu_seconds
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -70,7 +70,7 @@ def main() -> None:
         for target in targets:
             prepare(target)
         made = {target.name: workloads(target, 0.5 if options.quick else SECONDS) for target in targets}
-        outcome = run_rounds(made, options.rounds or (1 if options.quick else ROUNDS), options.only)
+        outcome = run_rounds(made, options.rounds or (1 if options.quick else ROUNDS), options.only, limits_of(options))
     report(outcome, options.json)
 
 

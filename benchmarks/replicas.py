@@ -29,7 +29,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from benchmarks.client_load import value_of
 from benchmarks.clusters import running_comparable
 from benchmarks.data_path import WAIT_S, send_all
-from benchmarks.rounds import Found, Workloads, log, parser_of, report, run_rounds
+from benchmarks.rounds import Found, Workloads, limits_of, log, parser_of, report, run_rounds
 from benchmarks.scaling import Kind, Meter
 from benchmarks.targets import BROKER_SETTINGS, start_zookeeper
 from tests.support.cluster import Cluster
@@ -234,7 +234,7 @@ def main() -> None:
                 [cast(Kind, kind)] * BROKERS, directory / kind, f"{server.connect}/{kind}", SETTINGS
             )
             made[kind] = Replicas(stack.enter_context(cluster), scale, clients).workloads
-        outcome = run_rounds(made, options.rounds or scale.rounds, options.only)
+        outcome = run_rounds(made, options.rounds or scale.rounds, options.only, limits_of(options))
         report(outcome, options.json)
 
 

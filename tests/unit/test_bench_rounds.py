@@ -11,6 +11,7 @@ from benchmarks.bounded import left_behind, run_bounded
 from benchmarks.hammer import PRODUCE_ERROR_AT, exchange, produce_frame
 from benchmarks.rounds import Found, Workloads, percentile, report, run_rounds
 from benchmarks.targets import SinkTarget
+from benchmarks.warm_up import QUICK
 
 CHILD = """\
 import os, subprocess, sys, time
@@ -32,15 +33,15 @@ def test_a_workload_that_fails_is_named_and_tried_twice(capsys: pytest.CaptureFi
 
         return {"bad": bad, "good": good}
 
-    outcome = run_rounds({"odradek": workloads}, 3)
-    assert calls == ["bad 0", "good 0", "bad 1", "good 1", "good 2", "good 3"]
-    assert outcome.failures == {"odradek: bad": "RuntimeError: no answer (round 1 of 3)"}
+    outcome = run_rounds({"odradek": workloads}, 3, limits=QUICK)
+    assert calls == ["bad 0", "bad 1", "good 2", "good 3", "good 4", "good 5"]
+    assert outcome.failures == {"odradek: bad": "RuntimeError: no answer"}
     report(outcome, as_json=True)
     found = json.loads(capsys.readouterr().out)
-    assert found["workloads"] == {"good": {"s": {"odradek": {"median": 2.0, "least": 1.0, "greatest": 3.0}}}}
+    assert found["workloads"] == {"good": {"s": {"odradek": {"median": 4.0, "least": 3.0, "greatest": 5.0}}}}
     with pytest.raises(SystemExit):
         report(outcome, as_json=False)
-    assert list(run_rounds({"odradek": workloads}, 1, only="goo").workloads) == ["good"]
+    assert list(run_rounds({"odradek": workloads}, 1, "goo", QUICK).workloads) == ["good"]
 
 
 @pytest.fixture
