@@ -1,0 +1,150 @@
+"""A topic for one workload: creates it, connects raw clients to its leaders and checks what they wrote."""
+
+from __future__ import annotations
+
+import itertools
+import socket
+import ssl
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from typing import Any
+
+from benchmarks.raw_clients import CLIENT_ID, WAIT_S, Committer, Fetcher, Producer, connect, records_in
+from benchmarks.targets import CLOCK, cpu_seconds
+from odradek.broker.dev.polling import wait_until
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
+from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
+from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
+
+_LATEST = -1
+_NUMBERS = itertools.count()
+
+
+@dataclass(frozen=True)
+class Brokers:
+    """The running brokers of one target."""
+
+    bootstrap: str
+    pids: Sequence[int]
+    tls: ssl.SSLContext | None = None
+    tls_ports: Mapping[int, int] = field(default_factory=dict)
+    """By the port of the same broker's plaintext listener."""
+
+    def cpu_seconds(self) -> float:
+        return sum(map(cpu_seconds, self.pids))
+
+
+def _wait(condition: Callable[[], bool]) -> bool:
+    return wait_until(condition, CLOCK, WAIT_S * 1000, 10)
+
+
+class RawTopic:
+    """Create one with `raw_topic`. Its methods raise RuntimeError when the brokers do not do as expected."""
+
+    def __init__(self, brokers: Brokers, client: ClusterClient, name: str, partitions: int, stack: ExitStack) -> None:
+        self.name = name
+        self._brokers = brokers
+        self._client = client
+        self._stack = stack
+        self._producers: list[tuple[Producer, int]] = []
+        self._committers: list[Committer] = []
+
+        def has_leaders() -> bool:
+            found = client.metadata([name]).topics[name].partitions
+            return sum(each.leader >= 0 for each in found.values()) == partitions
+
+        if not _wait(has_leaders):
+            raise RuntimeError(f"{name} has partitions without a leader")
+        self._metadata = client.topic(name)
+        if not _wait(lambda: len(self.end_offsets()) == partitions):
+            raise RuntimeError(f"the leaders of {name} do not serve it")
+
+    def producer(
+        self, version: int, partition: int, batch: bytes, acks: int, *, idempotent: bool = False, tls: bool = False
+    ) -> Producer:
+        identity = self._producer_id() if idempotent else (-1, -1)
+        producer = Producer(self._to_leader(partition, tls), version, self.name, partition, batch, acks, identity)
+        self._producers.append((producer, records_in(batch)))
+        return producer
+
+    def fetcher(self, version: int, partition: int, batch: bytes) -> Fetcher:
+        return Fetcher(self._to_leader(partition), version, self.name, self._metadata.topic_id, partition, batch)
+
+    def committer(self, version: int, group: str) -> Committer:
+        if not _wait(lambda: not self._committed(group).error_code):
+            raise RuntimeError(f"the coordinator of {group} did not load")
+        address = self._client.coordinator(group)
+        sock = self._stack.enter_context(connect(address.host, address.port))
+        self._committers.append(Committer(sock, version, group, self.name))
+        return self._committers[-1]
+
+    def end_offsets(self) -> dict[int, int]:
+        """The high watermark of each partition whose leader responds without an error."""
+        by_leader: dict[int, list[ListOffsetsPartition]] = {}
+        for number, each in self._metadata.partitions.items():
+            entry = ListOffsetsPartition(partition_index=number, timestamp=_LATEST)
+            by_leader.setdefault(each.leader, []).append(entry)
+        found = {}
+        for leader, entries in by_leader.items():
+            topics = [ListOffsetsTopic(name=self.name, partitions=entries)]
+            response = self._client.call_broker(leader, ListOffsetsRequest(replica_id=-1, topics=topics))
+            found |= {
+                each.partition_index: each.offset for each in response.topics[0].partitions if not each.error_code
+            }
+        return found
+
+    def verify(self) -> None:
+        """Wait until end offsets equal the acknowledged records, and check committed offsets in the same way."""
+        expected: Counter[int] = Counter()
+        for producer, records in self._producers:
+            expected[producer.partition] += producer.acknowledged * records
+        if not _wait(lambda: Counter(self.end_offsets()) == expected):
+            raise RuntimeError(f"the end offsets are {self.end_offsets()}, acknowledged were {dict(expected)}")
+        for each in self._committers:
+            offset = self._committed(each.group).topics[0].partitions[0].committed_offset
+            if offset != each.acknowledged:
+                raise RuntimeError(f"{each.group} is at offset {offset}, acknowledged was {each.acknowledged}")
+
+    def _committed(self, group: str) -> Any:
+        topics = [OffsetFetchRequestTopic(name=self.name, partition_indexes=[0])]
+        request = OffsetFetchRequest(group_id=group, topics=topics)
+        return self._client.call_broker(self._client.coordinator(group).id, request, max_version=7)
+
+    def _producer_id(self) -> tuple[int, int]:
+        request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
+        responses = []
+
+        def is_granted() -> bool:
+            responses.append(self._client.call_any(request))
+            return not responses[-1].error_code
+
+        if not _wait(is_granted):
+            raise RuntimeError(f"no producer id: {responses[-1]}")
+        return responses[-1].producer_id, responses[-1].producer_epoch
+
+    def _to_leader(self, partition: int, tls: bool = False) -> socket.socket:
+        address = self._client.brokers()[self._metadata.partitions[partition].leader]
+        port = self._brokers.tls_ports[address.port] if tls else address.port
+        return self._stack.enter_context(connect(address.host, port, self._brokers.tls if tls else None))
+
+
+@contextmanager
+def raw_topic(brokers: Brokers, partitions: int = 1, replicas: int = 1) -> Iterator[RawTopic]:
+    """A new topic. At the end its clients are closed and it is deleted."""
+    name = f"load-{next(_NUMBERS)}"
+    with ExitStack() as stack:
+        client = stack.enter_context(
+            ClusterClient(brokers.bootstrap, CLIENT_ID, CLOCK, topic_patience_ms=WAIT_S * 1000)
+        )
+        topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=replicas)
+        result = client.call_controller(CreateTopicsRequest(topics=[topic])).topics[0]
+        if result.error_code:
+            raise RuntimeError(f"the topic was not created: {result}")
+        deletion = DeleteTopicsRequest(topic_names=[name], timeout_ms=WAIT_S * 1000)
+        stack.callback(client.call_controller, deletion, max_version=5)
+        yield RawTopic(brokers, client, name, partitions, stack)
