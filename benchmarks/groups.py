@@ -22,13 +22,13 @@ import statistics
 import tempfile
 import time
 import tracemalloc
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
 from benchmarks.async_connection import AsyncConnection
 from benchmarks.charts import replace_section
-from odradek.broker.coordinator.coordinator_log import Batch
+from odradek.broker.coordinator.coordinator_log import Batch, Write
 from odradek.broker.dev.cluster import DevCluster
 from odradek.broker.dev.processes import free_ports
 from odradek.broker.dev.zookeeper import ZooKeeperServer
@@ -98,6 +98,10 @@ class RealLog:
     ) -> None:
         info = append_as_leader(self.log, bytearray(batch), 0, AppendOrigin.COORDINATOR)
         on_done(ErrorCode.NONE, info.first_offset)
+
+    def append_group(self, partition: int, writes: Sequence[Write], required_acks: int, timeout_ms: int) -> None:
+        for batch, on_done in writes:
+            self.append(partition, batch, required_acks, timeout_ms, on_done)
 
     def read(self, partition: int, buffer_bytes: int) -> Iterable[Batch]:
         position = self.log.log_start_offset

@@ -12,7 +12,7 @@ interpreter executed for a request, which is the same in every run. `--top N` na
 `request_path.json` is needed; `--store` renews that file (see `benchmarks.bytecode_bound`).
 
 Workloads: Produce of one record of 100 bytes (acks 1), Produce of 100 such records, Fetch of one such batch,
-OffsetCommit of one offset.
+OffsetCommit of one offset; and the turns of `benchmarks.turn_loads`, in which each connection has sent one request.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ import tempfile
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from types import CodeType, FrameType
+from types import CodeType, FrameType, SimpleNamespace
 from typing import Any, cast
 
 from rich.console import Console
@@ -40,6 +40,7 @@ from rich.table import Table
 from benchmarks import bytecode_bound
 from benchmarks.hammer import COMMIT_ERROR_AT, commit_frame, wait_answered
 from benchmarks.targets import BROKER_SETTINGS, CLOCK, HOST, start_zookeeper
+from benchmarks.turn_loads import PARTITIONS, TURN_TOPIC, Steps, turn_loads
 from odradek.broker.assembly.inline_apis import inline_rule
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.dev.polling import wait_until
@@ -59,6 +60,7 @@ from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.network.server.connection_info import ConnectionInfo
 from odradek.network.server.connection_table import ConnectionTable
+from odradek.network.server.inline import InlineRule
 from odradek.network.server.request_metrics import RequestMetrics
 from odradek.network.server.request_reader import RequestReader
 from odradek.network.server.response_writer import ResponseWriter
@@ -84,7 +86,7 @@ class Loop:
     def ignore(self, *arguments: Any) -> None:
         pass
 
-    add_reader = remove_reader = add_writer = remove_writer = ignore
+    add_reader = remove_reader = add_writer = remove_writer = call_later = ignore
 
     def run(self) -> None:
         while self._soon:
@@ -96,19 +98,20 @@ class Loop:
 class DrivenConnection:
     """One connection of a broker, driven by hand."""
 
-    def __init__(self, broker: BrokerServer) -> None:
+    def __init__(self, broker: BrokerServer, inline: InlineRule | None = None) -> None:
         self._loop = Loop()
         self._metrics = RequestMetrics(broker.metrics)
-        table = ConnectionTable(cast(Any, self._loop), "PLAINTEXT", broker.socket_server.quotas, CLOCK, -1, -1)
+        uncounted: Any = SimpleNamespace(release=self._loop.ignore)
+        table = ConnectionTable(cast(Any, self._loop), "PLAINTEXT", uncounted, CLOCK, -1, -1)
         unused: Any = None
-        writer = ResponseWriter(table, self._metrics, unused, CLOCK, lambda: None)
+        writer = self.writer = ResponseWriter(table, self._metrics, unused, CLOCK, lambda: None)
         writer.thread_id = threading.get_ident()
         self._reader = RequestReader(
             table,
             writer,
             broker.socket_server.request_channel,
             Dispatcher(broker.context, handlers_for(broker.config)).handle,
-            inline=inline_rule(broker.context),
+            inline=inline or inline_rule(broker.context),
             memory_pool=None,
             clock=CLOCK,
             max_request_bytes=100 << 20,
@@ -116,13 +119,28 @@ class DrivenConnection:
         table.on_readable, table.on_writable = self._reader.on_readable, writer.on_writable
         table.on_closed = lambda connection: None
         writer.resume = self._reader.resume
-        self._client, server = socket.socketpair()
-        self._client.settimeout(10)
-        for each in (self._client, server):
+        self._table = table
+        self.broker = broker
+        self._client, self._connection = self.connect()
+
+    def connect(self) -> tuple[socket.socket, ServerConnection]:
+        """Both ends of one more connection to the same reader."""
+        client, server = socket.socketpair()
+        client.settimeout(10)
+        for each in (client, server):
             each.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 20)
         server.setblocking(False)
-        self._connection = ServerConnection(ConnectionInfo("benchmark"), PlaintextTransport(server), HOST, 0)
-        table.add(self._connection)
+        connection = ServerConnection(ConnectionInfo("benchmark"), PlaintextTransport(server), HOST, 0)
+        self._table.add(connection)
+        return client, connection
+
+    def turn(self, ready: list[ServerConnection]) -> None:
+        """One turn of the event loop, which has found these connections readable."""
+        self._reader.on_turn(ready)
+        self._loop.run()
+
+    def flush_metrics(self) -> None:
+        self._metrics.flush()
 
     def send(self, frames: bytes) -> None:
         self._client.sendall(frames)
@@ -180,18 +198,24 @@ def count_bytecodes(work: Callable[[], None]) -> Counter[CodeType]:
 
 
 def measure(path: DrivenConnection, frames: bytes, window: int, rounds: int) -> Outcome:
+    return measure_steps(Steps(lambda: path.send(frames), path.serve, lambda: path.receive(window), window), rounds)
+
+
+def measure_steps(steps: Steps, rounds: int) -> Outcome:
+    window = steps.requests
+
     def once() -> int:
-        path.send(frames)
+        steps.send()
         began = time.thread_time_ns()
-        path.serve()
+        steps.serve()
         spent = time.thread_time_ns() - began
-        path.receive(window)
+        steps.receive()
         return spent
 
     def counted() -> Counter[CodeType]:
-        path.send(frames)
-        counts = count_bytecodes(path.serve)
-        path.receive(window)
+        steps.send()
+        counts = count_bytecodes(steps.serve)
+        steps.receive()
         return counts
 
     for _ in range(_WARM_UP):
@@ -247,7 +271,9 @@ def frames_of(api: tuple[int, int], message: Message, window: int) -> bytes:
 
 
 @contextlib.contextmanager
-def running_broker(directory: Path, zookeeper: str) -> Iterator[tuple[BrokerServer, int]]:
+def running_broker(
+    directory: Path, zookeeper: str, overrides: Mapping[str, str] | None = None
+) -> Iterator[tuple[BrokerServer, int]]:
     """A broker in this process, and its port."""
     port = free_ports(1)[0]
     settings = {
@@ -256,6 +282,7 @@ def running_broker(directory: Path, zookeeper: str) -> Iterator[tuple[BrokerServ
         "listeners": f"PLAINTEXT://{HOST}:{port}",
         "log.dirs": str(directory / "data"),
         "zookeeper.connect": zookeeper,
+        **(overrides or {}),
     }
     broker = BrokerServer(KafkaConfig(settings))
     broker.startup()
@@ -270,7 +297,11 @@ def driven_broker(directory: Path, zookeeper: str) -> Iterator[DrivenConnection]
     """A connection to a broker in this process, which leads the topic's one partition and coordinates the group."""
     with running_broker(directory, zookeeper) as (broker, port):
         create = CreateTopicsRequest(
-            topics=[CreatableTopic(name=TOPIC, num_partitions=1, replication_factor=1)], timeout_ms=20_000
+            topics=[
+                CreatableTopic(name=TURN_TOPIC, num_partitions=PARTITIONS + 1, replication_factor=1),
+                CreatableTopic(name=TOPIC, num_partitions=1, replication_factor=1),
+            ],
+            timeout_ms=20_000,
         )
 
         def created() -> bool:
@@ -294,6 +325,7 @@ def run(directory: Path, zookeeper: str, window: int, rounds: int) -> dict[str, 
             "produce 100 records": measure(path, frames_of(PRODUCE, produce(many), 4), 4, rounds),
             "fetch 1 record": measure(path, frames_of(FETCH, fetch(len(lone)), window), window, rounds),
             "commit 1 offset": measure(path, COMMIT * window, window, rounds),
+            **{name: measure_steps(steps, rounds // 4) for name, steps in turn_loads(path, lone)},
         }
 
 

@@ -19,6 +19,7 @@ from odradek.log.errors import (
     UnexpectedAppendOffsetError,
 )
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET
+from odradek.log.follower_appends import append_continuation
 from odradek.log.partition_log import PartitionLog
 from odradek.log.producer_state import BatchMetadata, CompletedTxn, ProducerAppendInfo, VerificationGuard
 from odradek.log.records.batch import Buffer, RecordBatch
@@ -87,6 +88,13 @@ def append_as_follower(log: PartitionLog, records: Buffer) -> LogAppendInfo:
     Raises `UnexpectedAppendOffsetError` if they start below the log end, `CorruptRecordError`,
     `OffsetsOutOfOrderError`, `StorageError`.
     """
+    info = append_continuation(log, records) or _append_any_batches(log, records)
+    if info.valid_bytes and log.local.unflushed_messages >= log.local.config.flush_messages:
+        log.flush()
+    return info
+
+
+def _append_any_batches(log: PartitionLog, records: Buffer) -> LogAppendInfo:
     found = check_for_follower(records)
     if not found.batches:
         return LogAppendInfo(log_start_offset=log.log_start_offset)
@@ -124,8 +132,6 @@ def append_as_follower(log: PartitionLog, records: Buffer) -> LogAppendInfo:
         except NoDescriptorError:
             log.leader_epoch_cache.truncate_from_end(log.log_end_offset)
             raise
-    if log.local.unflushed_messages >= log.local.config.flush_messages:
-        log.flush()
     return info
 
 

@@ -59,6 +59,8 @@ class LogConfig:
     """Whether no limit is set on the timestamps of records."""
     stores_as_sent: bool = field(init=False, repr=False, compare=False)
     """Whether a well-formed batch is kept as the client made it, whatever keys and timestamps it has."""
+    keeps_own_batches: bool = field(init=False, repr=False, compare=False)
+    """Whether an uncompressed batch that a coordinator has built is kept as it is."""
 
     def __post_init__(self) -> None:
         derive = partial(object.__setattr__, self)
@@ -79,6 +81,10 @@ class LogConfig:
             and self.message_timestamp_type == "CreateTime"
             and any_timestamp
             and not compact,
+        )
+        derive(
+            "keeps_own_batches",
+            self.compression_type in ("producer", "uncompressed") and self.message_timestamp_type == "CreateTime",
         )
 
     @property

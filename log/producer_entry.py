@@ -14,6 +14,7 @@ from odradek.log.errors import (
     TransactionCoordinatorFencedError,
 )
 from odradek.log.records.batch import (
+    MAX_INT32,
     NO_PRODUCER_EPOCH,
     NO_SEQUENCE,
     NO_TIMESTAMP,
@@ -105,6 +106,13 @@ class ProducerStateEntry:
         """Whether a batch of the same epoch is not the next one."""
         next_sequence = increment_sequence(self.last_sequence, 1)
         return batch.producer_epoch == self.producer_epoch and batch.base_sequence != next_sequence
+
+    def add_next(self, last_offset: int, offset_delta: int, timestamp: int) -> None:
+        """Note a written batch that continues the sequence; see `ProducerStateManager.continued_entry`."""
+        batches = self.batches
+        last_sequence = (batches[-1][0] + offset_delta + 1) & MAX_INT32
+        batches.append(tuple.__new__(BatchMetadata, (last_sequence, last_offset, offset_delta, timestamp)))
+        self.last_timestamp = timestamp
 
     def set_epoch(self, epoch: int) -> None:
         """Takes a new epoch; batches of the old one are forgotten."""

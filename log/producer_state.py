@@ -172,6 +172,20 @@ class ProducerStateManager:
 
     # ---- appending
 
+    def continued_entry(self, producer_id: int, epoch: int, sequence: int) -> ProducerStateEntry | None:
+        """The producer's entry if a non-transactional batch with this first sequence is simply its next one."""
+        entry = self._entries.get(producer_id)
+        if (
+            entry is not None
+            and entry.producer_epoch == epoch
+            and entry.batches
+            and entry.batches[-1][0] + 1 == sequence > 0
+            and entry.current_txn_first_offset is None
+            and not (self._verifications and producer_id in self._verifications)
+        ):
+            return entry
+        return None
+
     def prepare_update(self, producer_id: int, origin: AppendOrigin) -> ProducerAppendInfo:
         """A collector for one append of a producer."""
         verification = self._verifications.get(producer_id) if self._verifications else None

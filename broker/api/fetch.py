@@ -67,8 +67,9 @@ _NONE = ErrorCode.NONE
 _NO_RECORDS = b""
 # About what an answer has beside records.
 _ANSWER_BYTES, _PARTITION_BYTES = 40, 50
-_CONSUMER_METRICS = ("FetchConsumer", "Fetch")
+CONSUMER_METRICS = ("FetchConsumer", "Fetch")
 _FOLLOWER_METRICS = ("FetchFollower", "Fetch")
+_ANY_CLIENT = ClientMetadata("", "", "", "", "")
 _REFUSED_PAUSE_MS = 100
 """A consumer without its records would ask at once, again and again."""
 _LEADER_HINT_ERRORS = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
@@ -90,7 +91,7 @@ def handle(call: Call[FetchRequest]) -> FetchResponse | None:
     request, broker, version = call.request, call.broker, call.header.api_version
     replica_id = request.replica_state.replica_id if version >= 15 else request.replica_id
     is_follower = replica_id >= 0
-    call.raw.metric_names = _FOLLOWER_METRICS if is_follower else _CONSUMER_METRICS
+    call.raw.metric_names = _FOLLOWER_METRICS if is_follower else CONSUMER_METRICS
     snapshot = broker.metadata_cache.snapshot
     may_read_all = _may_read_all(call, is_follower)
     exempt = is_follower and may_read_all
@@ -171,24 +172,16 @@ def _to_read(
 
 def _params(call: Call[FetchRequest], replica_id: int) -> FetchParams:
     request, version = call.request, call.header.api_version
-    max_bytes = request.max_bytes if version >= 3 else 2**31 - 1
-    client = None
-    if replica_id >= 0:
-        isolation = FetchIsolation.LOG_END
-    else:
-        max_bytes = min(max_bytes, call.broker.fetch_max_bytes)
+    if replica_id < 0:
+        limit = call.broker.fetch_max_bytes
         if call.has_quotas:
-            max_bytes = min(max_bytes, call.most_bytes())
-        isolation = FetchIsolation.TXN_COMMITTED if request.isolation_level == 1 else FetchIsolation.HIGH_WATERMARK
-        if version >= 11:
-            connection = call.connection
-            client = ClientMetadata(
-                request.rack_id,
-                call.header.client_id or "",
-                connection.client_host,
-                connection.principal,
-                connection.listener_name,
-            )
+            limit = min(limit, call.most_bytes())
+        connection, client_id = call.connection, call.header.client_id or ""
+        client = ClientMetadata(
+            request.rack_id, client_id, connection.client_host, connection.principal, connection.listener_name
+        )
+        return consumer_params(request, version, limit, client, replica_id)
+    max_bytes = request.max_bytes if version >= 3 else 2**31 - 1
     return FetchParams(
         version,
         replica_id,
@@ -196,9 +189,32 @@ def _params(call: Call[FetchRequest], replica_id: int) -> FetchParams:
         request.max_wait_ms,
         min(request.min_bytes, max_bytes),
         max_bytes,
-        isolation,
-        client,
+        FetchIsolation.LOG_END,
     )
+
+
+def consumer_params(
+    request: FetchRequest, version: int, limit: int, client: ClientMetadata = _ANY_CLIENT, replica_id: int = -1
+) -> FetchParams:
+    """`limit` bounds the bytes of the response. Only a replica selector looks at `client`."""
+    max_bytes = min(request.max_bytes, limit) if version >= 3 else limit
+    return FetchParams(
+        version,
+        replica_id,
+        request.replica_state.replica_epoch if version >= 15 else -1,
+        request.max_wait_ms,
+        min(request.min_bytes, max_bytes),
+        max_bytes,
+        FetchIsolation.TXN_COMMITTED if request.isolation_level == 1 else FetchIsolation.HIGH_WATERMARK,
+        client if version >= 11 else None,
+    )
+
+
+def respond_to_consumer(
+    call: Call[FetchRequest], context: FetchContext, key: PartitionKey, tp: TopicPartition, result: LogReadResult
+) -> None:
+    """Answer a fetch of one partition, of a version that needs no conversion."""
+    _respond(call, context, [(key, _answer(call, tp, result))], -1, exempt=False)
 
 
 def _read_woken(
@@ -278,6 +294,11 @@ def _answer(call: Call[FetchRequest], tp: TopicPartition, result: LogReadResult)
         if version >= 16 and error in _LEADER_HINT_ERRORS:
             answer.current_leader = current_leader(call, tp, LeaderIdAndEpoch)
         return answer
+    return partition_answer(tp, result)
+
+
+def partition_answer(tp: TopicPartition, result: LogReadResult) -> PartitionData:
+    """Of a read without an error."""
     answer = PartitionData(
         partition_index=tp.partition,
         high_watermark=result.high_watermark,

@@ -36,7 +36,7 @@ from odradek.network.protocol.messages.offset_commit import (
 
 def _error_form(call: Call[OffsetCommitRequest], code: ErrorCode, message: str | None) -> OffsetCommitResponse:
     everything = {name: code for name, _ in partitions_of(call.request.topics)}
-    return _response(everything)
+    return response_of(everything)
 
 
 @api(ApiKey.OFFSET_COMMIT, versions=(0, 9), error_form=_error_form)
@@ -49,7 +49,7 @@ def handle(call: Call[OffsetCommitRequest]) -> None:
     offsets: Offsets = {name: _value(call, partition, now) for name, partition in accepted.items()}
 
     def respond(results: Results) -> None:
-        call.respond(_response({**refused, **results}))
+        call.respond(response_of({**refused, **results}))
 
     if not offsets:
         respond({})
@@ -79,7 +79,7 @@ def _value(call: Call[OffsetCommitRequest], partition: OffsetCommitRequestPartit
     )
 
 
-def _response(results: Results) -> OffsetCommitResponse:
+def response_of(results: Results) -> OffsetCommitResponse:
     """Each topic and each partition once, whatever the request repeats."""
     return OffsetCommitResponse(
         topics=[

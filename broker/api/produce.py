@@ -75,6 +75,23 @@ def _error_form(call: Call[ProduceRequest], code: ErrorCode, message: str | None
 
 @api(ApiKey.PRODUCE, versions=(0, 11), error_form=_error_form)
 def handle(call: Call[ProduceRequest]) -> None:
+    entries, failed, transactional = check_partitions(call)
+    on_results = partial(respond, call, failed)
+    if transactional:
+        _check_transactional(call, call.request)
+    if not entries:
+        on_results({})
+    elif transactional:
+        batches = {tp: entries[tp] for tp in transactional if tp in entries}
+        _verify_and_append(call, entries, batches, failed, on_results)
+    elif call.header.api_version < 3:
+        convert_and_append(call, entries, partial(_append, call, on_results))
+    else:
+        _append(call, on_results, entries)
+
+
+def check_partitions(call: Call[ProduceRequest]) -> tuple[dict[TopicPartition, Any], Results, list[TopicPartition]]:
+    """The records to append, the partitions that fail before that, and those whose batch is transactional."""
     request, broker, version = call.request, call.broker, call.header.api_version
     known = broker.metadata_cache.snapshot.topics
     checks_topics = not broker.authorizer.allows_everything
@@ -102,21 +119,12 @@ def handle(call: Call[ProduceRequest]) -> None:
                 failed[tp] = fault
             else:
                 entries[tp] = records
+    return entries, failed, transactional
 
-    def respond(results: Results) -> None:
-        _respond(call, request, {**failed, **results} if failed else results)
 
-    if transactional:
-        _check_transactional(call, request)
-    if not entries:
-        respond({})
-    elif transactional:
-        batches = {tp: entries[tp] for tp in transactional if tp in entries}
-        _verify_and_append(call, entries, batches, failed, respond)
-    elif version < 3:
-        convert_and_append(call, entries, partial(_append, call, respond))
-    else:
-        _append(call, respond, entries)
+def respond(call: Call[ProduceRequest], failed: Results, results: Results) -> None:
+    """Answer with the results of the appends and of the partitions that failed before."""
+    _respond(call, call.request, {**failed, **results} if failed else results)
 
 
 def _verify_and_append(

@@ -12,6 +12,9 @@ from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_outline import has_more_than
+from odradek.broker.turns.fetch import FetchGroups
+from odradek.broker.turns.offset_commit import MAX_COMMIT_BYTES, OffsetCommitGroups
+from odradek.broker.turns.produce import ProduceGroups, is_quick_to_append
 from odradek.log.config import MAX_INT64
 from odradek.log.records.batch import ATTRIBUTES_OFFSET, HEADER_SIZE, MAGIC_OFFSET
 from odradek.network.protocol.api import ApiKey
@@ -25,8 +28,6 @@ OUTLINE_ABOVE = 1 << 14
 """Bytes of a Produce that can hold very many partitions; what is smaller holds less than 500."""
 MAX_BYTES = 1 << 16
 """Of a request without records, before it is decoded: some milliseconds."""
-MAX_COMMIT_BYTES = 1 << 12
-"""About a hundred offsets."""
 MAX_METADATA_TOPICS = 100
 MAX_SESSION_PARTITIONS = 1_000
 _CODEC_AT = ATTRIBUTES_OFFSET + 1
@@ -53,12 +54,7 @@ def inline_rule(broker: BrokerContext) -> InlineRule:
                 if records[_CODEC_AT] & _NOT_INLINE:
                     return False
                 log = broker.replica_manager.partitions.log_of(topic.name, data.index)
-                if log is None:
-                    return False
-                config = log.config
-                if config.flush_messages != MAX_INT64:
-                    return False
-                if not config.stores_as_sent and (config.compact or config.compression_type not in _AS_IT_IS):
+                if log is None or not is_quick_to_append(log.config):
                     return False
         return True
 
@@ -89,7 +85,7 @@ def inline_rule(broker: BrokerContext) -> InlineRule:
             return known <= MAX_METADATA_TOPICS
         return len(topics) <= MAX_METADATA_TOPICS and not creates_topics_of(broker, request.message)
 
-    return InlineRule(
+    rule = InlineRule(
         {
             ApiKey.PRODUCE: produce,
             ApiKey.FETCH: fetch,
@@ -99,3 +95,8 @@ def inline_rule(broker: BrokerContext) -> InlineRule:
             ApiKey.HEARTBEAT: at_most(MAX_BYTES),
         }
     )
+    rule.groups[ApiKey.PRODUCE] = ProduceGroups(broker, rule).handle
+    rule.groups[ApiKey.FETCH] = FetchGroups(broker).handle
+    if not compresses_offsets:
+        rule.groups[ApiKey.OFFSET_COMMIT] = OffsetCommitGroups(broker).handle
+    return rule

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 
 from odradek.log.records.batch import RecordBatch
@@ -10,6 +10,8 @@ from odradek.log.records.old_formats import LegacyBatch
 from odradek.network.protocol.errors import ErrorCode
 
 Batch = RecordBatch | LegacyBatch
+Write = tuple[bytes | bytearray, Callable[[ErrorCode, int], None]]
+"""A batch and its `on_done`."""
 ALL_REPLICAS = -1
 
 
@@ -29,6 +31,9 @@ class CoordinatorLog(Protocol):
 
         With a transactional id the leader first verifies that the partition belongs to its transaction (KIP-890).
         """
+
+    def append_group(self, partition: int, writes: Sequence[Write], required_acks: int, timeout_ms: int) -> None:
+        """`append` for several non-transactional batches, which share a write and the wait for the replicas."""
 
     def read(self, partition: int, buffer_bytes: int) -> Iterable[Batch]:
         """All batches from the log start offset to the log end offset. Raises LookupError without a local log."""

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from odradek.broker.coordinator.batch_verification import Ask, Errors, Guards, verify_batches
-from odradek.broker.coordinator.coordinator_log import Batch
+from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS, Batch, Write
+from odradek.log.group_appends import Append
 from odradek.log.partition_log import PartitionLog
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.validation import AppendOrigin
@@ -42,6 +43,9 @@ class InternalTopic:
         transactional_id: str | None = None,
     ) -> None:
         """Append one batch; `on_done` gets the error and the batch's offset, possibly on another thread."""
+        if transactional_id is None:
+            self.append_group(partition, [(batch, on_done)], required_acks, timeout_ms)
+            return
         tp = TopicPartition(self.name, partition)
 
         def append(guards: Guards, errors: Errors) -> None:
@@ -58,10 +62,27 @@ class InternalTopic:
                 guards=guards,
             )
 
-        if transactional_id is None:
-            append({}, {})
+        verify_batches(self._ask, self._replica_manager.partitions.get_log, transactional_id, {tp: batch}, append)
+
+    def append_group(self, partition: int, writes: Sequence[Write], required_acks: int, timeout_ms: int) -> None:
+        """`append` for several non-transactional batches, which share a write and the wait for the replicas."""
+        tp, appender = TopicPartition(self.name, partition), self._replica_manager.appender
+        needs_all_replicas = required_acks == ALL_REPLICAS
+        group = [Append(batch, needs_all_replicas, on_done) for batch, on_done in writes]
+        if required_acks not in (ALL_REPLICAS, 0, 1):
+            for append in group:
+                append.sender(ErrorCode.INVALID_REQUIRED_ACKS, -1)
+            return
+        all_stored, log_start_offset = appender.append(tp, group, AppendOrigin.COORDINATOR)
+        if not all_stored:
+            for append in group:
+                if isinstance(append.outcome, Exception):
+                    append.sender(appender.result(tp, append, log_start_offset).error, -1)
+            group = [append for append in group if not isinstance(append.outcome, Exception)]
+        if group and needs_all_replicas and not appender.is_replicated(tp, group[-1].last_offset):
+            appender.await_replication(tp, group, timeout_ms, _on_replicated)
         else:
-            verify_batches(self._ask, self._replica_manager.partitions.get_log, transactional_id, {tp: batch}, append)
+            _on_replicated(group, ErrorCode.NONE)
 
     def read(self, partition: int, buffer_bytes: int) -> Iterator[Batch]:
         """All batches of the partition, `buffer_bytes` at a time. Raises LookupError without a local log."""
@@ -85,6 +106,18 @@ class InternalTopic:
 
     def _log(self, partition: int) -> PartitionLog | None:
         return self._replica_manager.partitions.get_log(TopicPartition(self.name, partition))
+
+
+def _on_replicated(appends: list[Append], error: ErrorCode) -> None:
+    """Every callback runs; the first that fails has its exception raised afterwards."""
+    failure = None
+    for append in appends:
+        try:
+            append.sender(error, append.first_offset)
+        except Exception as raised:
+            failure = failure or raised
+    if failure is not None:
+        raise failure
 
 
 def read_batches(log: PartitionLog, chunk_bytes: int) -> Iterator[Batch]:

@@ -213,6 +213,15 @@ class FetchManager:
             return session.cached_size
         return len(standby.active)
 
+    def holds_only(self, session_id: int, key: PartitionKey) -> bool:
+        """Whether the session is a consumer's and has this partition and no other."""
+        session = self._cache.get(session_id)
+        if session is None or session.privileged:
+            return False
+        with session.lock:
+            cached = session.partitions.get(session.identity(key))
+            return cached is not None and cached.key == key and len(session.partitions) == 1
+
     def context(
         self,
         version: int,

@@ -6,7 +6,7 @@ A partition is loaded when this broker becomes its leader and dropped when it st
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from odradek.broker.coordinator.coordinator_log import CoordinatorLog
 from odradek.broker.coordinator.ownership import Ownership
@@ -84,6 +84,16 @@ class GroupMetadataManager:
         """The group, of whichever protocol."""
         with self._ownership.lock:
             return self._groups_beside(group_id).get(group_id)
+
+    def find_served(self, group_ids: Sequence[str]) -> Groups:
+        """Those of the groups, all of one partition, that exist and have no `status_error`."""
+        partition = self.partition_of(group_ids[0])
+        with self._ownership.lock:
+            owned = self._ownership.get(partition)
+            if owned is None or not self.is_active or self._ownership.error(partition):
+                return {}
+            loaded = owned.loaded
+            return {group_id: loaded[group_id] for group_id in group_ids if group_id in loaded}
 
     def find_as(self, group_id: str, kind: type[G]) -> G | None:
         """The group if it is one of this protocol."""

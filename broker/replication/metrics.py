@@ -88,7 +88,7 @@ class ReplicaMetrics:
         self._metrics = metrics
         self._has_topic = has_topic
         # Lock-free: a deque takes and gives single entries in one step.
-        self._appends: deque[tuple[str, int, int]] = deque()
+        self._appends: deque[tuple[str, int, int, int]] = deque()
         self._reads: deque[str | tuple[str, int]] = deque()
         self._sent: deque[tuple[str, int]] = deque()
         self._flush_lock = threading.Lock()
@@ -120,10 +120,10 @@ class ReplicaMetrics:
                 meters = self._topics[topic] = TopicMeters(self._metrics, topic)
         return meters
 
-    def appended(self, topic: str, size: int, messages: int) -> None:
-        """One append to one partition."""
+    def appended(self, topic: str, size: int, messages: int, batches: int = 1) -> None:
+        """Batches appended to one partition, with their bytes and records in total."""
         appends = self._appends
-        appends.append((topic, size, messages))
+        appends.append((topic, size, messages, batches))
         if len(appends) >= _PENDING_BOUND:
             self.flush()
 
@@ -172,11 +172,17 @@ class ReplicaMetrics:
         with self._flush_lock:
             appends, reads = Counter(_taken(self._appends)), Counter(_taken(self._reads))
             sent = Counter(_taken(self._sent))
-        for (topic, size, messages), count in appends.items():
+        totals: dict[str, list[int]] = {}
+        for (topic, size, messages, batches), count in appends.items():
+            total = totals.setdefault(topic, [0, 0, 0])
+            total[0] += batches * count
+            total[1] += size * count
+            total[2] += messages * count
+        for topic, (batches, size, messages) in totals.items():
             for meters in self._both(topic):
-                meters.total_produce.mark(count)
-                meters.bytes_in.mark(size * count)
-                meters.messages_in.mark(messages * count)
+                meters.total_produce.mark(batches)
+                meters.bytes_in.mark(size)
+                meters.messages_in.mark(messages)
         for read, count in reads.items():
             topic, times = (read, 1) if isinstance(read, str) else read
             for meters in self._both(topic):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -19,6 +19,7 @@ from odradek.broker.replication.partition_environment import PartitionEnvironmen
 from odradek.log import appends
 from odradek.log.append_info import LogAppendInfo
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
+from odradek.log.group_appends import Append, append_group
 from odradek.log.offset_metadata import LogOffsetMetadata
 from odradek.log.partition_log import PartitionLog
 from odradek.log.producer_entry import VerificationGuard
@@ -272,19 +273,44 @@ class Partition:
         Raises NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS (acks=all only, before anything is written) and the errors
         of the log.
         """
+        append = Append(records, required_acks == -1, guard=guard)
+        with self.lock:
+            _, log_start_offset, moved = self.append_group([append], origin)
+            return append.info(log_start_offset, self.leader_epoch), moved
+
+    def append_group(self, group: Sequence[Append], origin: AppendOrigin) -> tuple[int, int, bool]:
+        """Append batches in order and set the outcome of each. Raises NOT_LEADER_OR_FOLLOWER.
+
+        Returns the bytes written (-1 unless every batch was stored as sent), the log start offset, and whether the high
+        watermark moved.
+        """
         with self.lock:
             log = self.log
             if log is None or self.leader_id != self.environment.broker_id:
                 raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-            if required_acks == -1 and len(self.isr_state.isr) < self.effective_min_isr:
-                raise ApiError(
-                    ErrorCode.NOT_ENOUGH_REPLICAS,
-                    f"The size of the current ISR {list(self.isr_state.isr)} is insufficient to satisfy the min.isr "
-                    f"requirement of {self.effective_min_isr} for partition {self.topic_partition}",
-                )
-            info = appends.append_as_leader(log, records, self.leader_epoch, origin, guard)
-            self.end_rests()
-            return info, self.maybe_advance_high_watermark()
+            in_sync = len(self.isr_state.isr)
+            if in_sync >= log.config.min_insync_replicas or in_sync >= self.effective_min_isr:
+                size = append_group(log, group, self.leader_epoch, origin)
+            else:
+                size = -1
+                append_group(log, self._refuse_acks_all(group), self.leader_epoch, origin)
+            if size < 0 and all(isinstance(append.outcome, Exception) for append in group):
+                return size, log.log_start_offset, False
+            if self.remote_replicas:
+                self.end_rests()
+            return size, log.log_start_offset, self.maybe_advance_high_watermark()
+
+    def _refuse_acks_all(self, group: Sequence[Append]) -> list[Append]:
+        """Fail the appends that need more in-sync replicas than there are; returns the others."""
+        error = ApiError(
+            ErrorCode.NOT_ENOUGH_REPLICAS,
+            f"The size of the current ISR {list(self.isr_state.isr)} is insufficient to satisfy the min.isr "
+            f"requirement of {self.effective_min_isr} for partition {self.topic_partition}",
+        )
+        for append in group:
+            if append.needs_all_replicas:
+                append.outcome = error
+        return [append for append in group if not append.needs_all_replicas]
 
     def append_as_follower(
         self, records: Any, *, source_start: int = 0, is_future: bool = False

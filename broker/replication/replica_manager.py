@@ -16,6 +16,7 @@ from odradek.broker.replication.awaited_followers import AwaitedFollowers, Follo
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
 from odradek.broker.replication.idle_reads import idle_read
 from odradek.broker.replication.isr.changes import maybe_shrink_isr
+from odradek.broker.replication.leader_appender import LeaderAppender
 from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
 from odradek.broker.replication.log_dirs.moves import LogDirMoves
@@ -36,9 +37,9 @@ from odradek.broker.replication.results import (
 )
 from odradek.broker.replication.waiting.delayed_delete_records import DelayedDeleteRecords, DeleteRecordsCallback
 from odradek.broker.replication.waiting.delayed_fetch import DelayedFetch, FetchCallback, Standby
-from odradek.broker.replication.waiting.delayed_produce import DelayedProduce, ProduceCallback
+from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
-from odradek.log.errors import DecompressionError, LogError, UnknownCompressionError
+from odradek.log.group_appends import Append
 from odradek.log.management.manager import LogManager
 from odradek.log.partition_log import PartitionLog
 from odradek.log.producer_entry import VerificationGuard
@@ -55,7 +56,6 @@ logger = logging.getLogger("broker.replication.replica_manager")
 
 ALL_REPLICAS: Final = -1
 _VALID_ACKS = (-1, 0, 1)
-_NONE: Final = ErrorCode.NONE
 _METRICS_FLUSH_MS = 1000
 
 
@@ -99,9 +99,12 @@ class ReplicaManager:
         self.fetchers = fetchers
         self.awaited = AwaitedFollowers(clock, config.get_int("replica.fetch.wait.max.ms"), self.is_alive)
         self._selector = selector
+        self.selects_replicas = selector is not None
+        """Whether a consumer may be sent to another replica."""
         self.is_shutting_down = False
         self._scheduler = scheduler
         self._action_queue = action_queue
+        self.appender = LeaderAppender(partitions, delayed, replica_metrics, self._action_queue)
         self._checkpointing = False
         self.log_dir_moves = LogDirMoves(config, partitions, log_manager, delayed.check_all, clock, metrics, workers)
         metrics.gauges_together("kafka.server", "ReplicaManager", COUNTS, partial(counts, partitions))
@@ -258,78 +261,18 @@ class ReplicaManager:
         if required_acks not in _VALID_ACKS:
             callback({tp: PartitionAppendResult(ErrorCode.INVALID_REQUIRED_ACKS) for tp in entries})
             return
+        appender = self.appender
         results: dict[TopicPartition, PartitionAppendResult] = {}
-        waiting = False
         for tp, records in entries.items():
             if not internal_topics_allowed and tp.topic in INTERNAL_TOPICS:
                 refused = ErrorCode.INVALID_TOPIC_EXCEPTION
                 results[tp] = PartitionAppendResult(refused)
                 self.metrics.append_failed(tp.topic, refused, len(records))
                 continue
-            guard = None if guards is None else guards.get(tp)
-            result = results[tp] = self._append_one(tp, records, origin, required_acks, guard)
-            if required_acks == ALL_REPLICAS and result.error is ErrorCode.NONE and not waiting:
-                waiting = not self._is_replicated(tp, result)
-        if waiting:
-            operation = DelayedProduce(timeout_ms, results, self.partitions, self.metrics, callback)
-            self.delayed.produce.try_complete_else_watch(operation, list(entries))
-        else:
-            callback(results)
-
-    def _append_one(
-        self,
-        tp: TopicPartition,
-        records: Any,
-        origin: AppendOrigin,
-        required_acks: int,
-        guard: VerificationGuard | None,
-    ) -> PartitionAppendResult:
-        try:
-            partition = self.partitions.get_or_raise(tp)
-            info, moved = partition.append_as_leader(records, origin, required_acks, guard)
-        except Exception as error:
-            return self._append_failure(tp, error, len(records))
-        if self.delayed.is_watched(tp):
-            self._action_queue.add(partial(self._after_append, tp, moved))
-        first, last = info.first_offset, info.last_offset
-        self.metrics.appended(tp.topic, len(records), last - first + 1)
-        result = PartitionAppendResult(_NONE, first, last, info.log_append_time, info.log_start_offset)
-        if info.conversion is not None:
-            result.conversion = info.conversion
-            self.metrics.produce_converted(tp.topic, info.conversion.records)
-        return result
-
-    def _append_failure(self, tp: TopicPartition, error: Exception, size: int) -> PartitionAppendResult:
-        code, message = error_of(error)
-        if code is ErrorCode.UNKNOWN_SERVER_ERROR:
-            # Bytes that cannot be decompressed are the producer's fault, not one of this code.
-            of_client = isinstance(error, DecompressionError | UnknownCompressionError)
-            logger.error("append to %s failed: %s", tp, error, exc_info=None if of_client else error)
-        self.metrics.append_failed(tp.topic, code, size)
-        if isinstance(error, LogError):
-            self.metrics.refused(error.faults)
-        record_errors: Sequence[Any] = getattr(error, "record_errors", ())
-        log_start = -1
-        if record_errors:
-            log = self.partitions.get_log(tp)
-            log_start = -1 if log is None else log.log_start_offset
-        # A text goes to the producer only where it says what is wrong with its records.
-        text = message if record_errors else None
-        return PartitionAppendResult(code, log_start_offset=log_start, record_errors=record_errors, error_message=text)
-
-    def _is_replicated(self, tp: TopicPartition, result: PartitionAppendResult) -> bool:
-        """Settle an acks=all result that need not wait; `False` if it must."""
-        partition = self.partitions.get(tp)
-        if partition is None:
-            return False
-        done, error = partition.has_enough_replicas(result.last_offset + 1)
-        return done and error is ErrorCode.NONE
-
-    def _after_append(self, tp: TopicPartition, high_watermark_moved: bool) -> None:
-        if high_watermark_moved:
-            self.delayed.check_all(tp)
-        else:
-            self.delayed.fetch.check_and_complete(tp)  # followers wait for the log end, not for the high watermark
+            append = Append(records, required_acks == ALL_REPLICAS, None, None if guards is None else guards.get(tp))
+            _, log_start_offset = appender.append(tp, [append], origin)
+            results[tp] = appender.result(tp, append, log_start_offset)
+        appender.acknowledge(timeout_ms, required_acks, results, callback)
 
     # ------------------------------------------------------------------ fetch
 

@@ -47,7 +47,7 @@ class QuotaCall(Call[Any]):
 
     def respond(self, response: Any | None) -> None:
         if not self._charged:
-            self._charge(response)
+            self.charge(has_response=response is not None)
         delay = self.throttle_time_ms
         if delay > 0 and not self.answered:
             if response is not None and hasattr(response, "throttle_time_ms"):
@@ -59,14 +59,16 @@ class QuotaCall(Call[Any]):
         """Not beside a quota's: of two the longer one counts."""
         self.throttle_time_ms = max(self.throttle_time_ms, pause_ms)
 
-    def _charge(self, response: Any | None) -> None:
+    def charge(self, *, has_response: bool) -> int:
+        """Count the request, which `respond` otherwise does; returns the throttle time in milliseconds."""
         self._charged = True
         waits = [(self.throttle_time_ms, self._quotas.mutation)]
         if self.header.api_key == ApiKey.PRODUCE:
             waits.append((self._quotas.produce.record(self._user, self._client, self.size), self._quotas.produce))
-        if response is not None:
+        if has_response:
             waits.append((self._request_time(), self._quotas.request))
         self._wait_for(waits)
+        return self.throttle_time_ms
 
     def _request_time(self) -> int:
         raw = self.raw

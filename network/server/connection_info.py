@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Callable
+from typing import Any
 
 ANONYMOUS = "User:ANONYMOUS"
 UNKNOWN_SOFTWARE = "unknown"
@@ -40,6 +41,7 @@ class ConnectionInfo:
         "principal",
         "privileged",
         "provisional",
+        "repeated",
         "security_protocol",
         "software_name",
         "software_version",
@@ -63,6 +65,8 @@ class ConnectionInfo:
         self.client_host = client_host
         self.privileged = privileged
         self.provisional: Callable[[], bool] | None = None
+        self.repeated: dict[int, Any] = {}
+        """By API key: what a group handler keeps of this connection's last request, to recognize the next one."""
         self.token_authenticated = False
         self.software_name = UNKNOWN_SOFTWARE
         self.software_version = UNKNOWN_SOFTWARE

@@ -54,6 +54,8 @@ class ConnectionTable:
         self.on_writable: Ready
         self.on_closed: Ready
         """Lets go of what reader and writer hold for a connection."""
+        self.readers: dict[int, ServerConnection] = {}
+        """The connections that are registered for reading, by descriptor."""
         self.draining = False
         """No request is begun any more; may be set from any thread."""
         self._listener_name = listener_name
@@ -61,6 +63,8 @@ class ConnectionTable:
         self._now = clock.monotonic_ns
         self._max_idle_ns = max_idle_ms * _MS
         self._connections: OrderedDict[ServerConnection, None] = OrderedDict()  # least recently used first
+        self.mark_used = self._connections.move_to_end
+        """`touch` for a caller that sets `last_active_ns` itself."""
         self._handshakes = Deadlines(loop, self._now, HANDSHAKE_MS, self._close_handshake)
         self._logins = Deadlines(loop, self._now, max_login_ms, self._close_login)
         self._budget = budget or ConnectionBudget(clock)
@@ -119,11 +123,13 @@ class ConnectionTable:
     def start_reading(self, connection: ServerConnection) -> None:
         if not connection.reading:
             connection.reading = True
+            self.readers[connection.fd] = connection
             self.loop.add_reader(connection.fd, self.on_readable, connection)
 
     def stop_reading(self, connection: ServerConnection) -> None:
         if connection.reading:
             connection.reading = False
+            del self.readers[connection.fd]
             self.loop.remove_reader(connection.fd)
 
     def start_writing(self, connection: ServerConnection) -> None:

@@ -4,15 +4,21 @@ Handing a request to another thread costs tens of microseconds under one interpr
 takes. So a processor runs a request itself when its API is on a named list, the list's predicate says that this
 request cannot wait for anything (a cold read, an fsync, ZooKeeper, a decompression), and nobody waits in the channel.
 Everything else goes through the channel to the handler pool.
+
+An API may also have a group handler, which is offered a turn's small requests first, under the same rule that nothing
+may wait. It runs whether or not the channel is empty: otherwise many busy connections, once in the channel, would keep
+it from ever emptying.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 
 from odradek.network.server.request import Request
 
 Predicate = Callable[[Request], bool]
+GroupHandler = Callable[[list[Request]], Sequence[Request]]
+"""Handles small requests of one API that were read in one turn. Returns those it declines, untouched."""
 
 
 class InlineRule:
@@ -22,8 +28,9 @@ class InlineRule:
     `request.message` decodes once for predicate and handler together. One that raises sends the request to the pool.
     """
 
-    def __init__(self, apis: Mapping[int, Predicate | None]) -> None:
+    def __init__(self, apis: Mapping[int, Predicate | None], groups: Mapping[int, GroupHandler] | None = None) -> None:
         self.apis: dict[int, Predicate | None] = dict(apis)
+        self.groups: dict[int, GroupHandler] = dict(groups or {})
 
     def allows(self, request: Request) -> bool:
         try:

@@ -1,8 +1,9 @@
 """One event loop in its own thread: reads requests from its connections and writes their responses.
 
-A request is read, the connection is muted, and the request either runs right here (the inline rule) or goes through
-the request channel to a handler. Its response comes back through the writer and is written: at once when it was
-produced on this thread, else after a wake-up that serves every response that waits.
+Each turn of the loop reads all ready connections. A connection is muted when it has given a request. The request runs
+right here (the inline rule), alone or in a group with the turn's other requests of its API, or goes through the request
+channel to a handler. Its response comes back through the writer and is written: at once when it was produced on this
+thread, else after a wake-up that serves every response that waits.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from odradek.network.server.request_reader import RequestReader
 from odradek.network.server.response_writer import ResponseWriter
 from odradek.network.server.server_config import NEW_CONNECTIONS_PER_PROCESSOR, ListenerConfig
 from odradek.network.server.server_connection import ServerConnection
-from odradek.network.server.timed_selector import TimedSelector
+from odradek.network.server.turn_selector import TurnSelector
 from odradek.network.server.wake_up import WakeUp
 
 if TYPE_CHECKING:
@@ -71,7 +72,7 @@ class Processor:
         self._clock = clock
         self._privileged = privileged
         self._request_metrics = request_metrics
-        self._selector = TimedSelector(clock)
+        self._selector = TurnSelector(clock)
         self._loop = asyncio.SelectorEventLoop(self._selector)
         self._table = ConnectionTable(self._loop, listener.name, quotas, clock, max_idle_ms, max_login_ms, budget)
         self._writer = ResponseWriter(self._table, request_metrics, cold_reads, clock, self._wake)
@@ -86,6 +87,8 @@ class Processor:
             max_request_bytes=max_request_bytes,
         )
         self._table.on_readable = self._reader.on_readable
+        self._selector.readers = self._table.readers
+        self._selector.on_turn = self._reader.on_turn
         self._table.on_writable = self._writer.on_writable
         self._table.on_closed = self._on_closed
         self._writer.resume = self._reader.resume

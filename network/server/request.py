@@ -46,6 +46,10 @@ class Responder(Protocol):
         """SEND: the payload is the encoded parts. START_THROTTLING: milliseconds. Otherwise there is none."""
         ...
 
+    def respond_group(self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...]) -> None:
+        """Answer requests of one group with whole encoded frames, all of which carry `error_codes`."""
+        ...
+
     def is_gone(self, request: Request) -> bool:
         """Whether its connection is closed, by the peer too, so that an answer would reach nobody. One that has only
         ended its half, and still reads, counts as gone: nobody can tell."""
@@ -64,14 +68,14 @@ class Request:
     """
 
     __slots__ = (
-        "_frame",
-        "_frame_offset",
         "_message",
         "_pool",
+        "body_offset",
         "connection",
         "conversion",
         "dequeued_ns",
         "error_codes",
+        "frame",
         "header",
         "link",
         "local_done_ns",
@@ -90,7 +94,7 @@ class Request:
         self,
         header: RequestHeader,
         spec: ApiSpec,
-        frame: memoryview,
+        frame: bytes | memoryview,
         body_offset: int,
         connection: ConnectionInfo,
         responder: Responder,
@@ -99,8 +103,8 @@ class Request:
     ) -> None:
         self.header = header
         self.spec = spec
-        self._frame = frame
-        self._frame_offset = body_offset
+        self.frame = frame
+        self.body_offset = body_offset
         self._message: Any = None
         self.connection = connection
         self.responder = responder
@@ -125,7 +129,7 @@ class Request:
     @property
     def body(self) -> memoryview:
         """The bytes after the header; empty once the buffer has been given back."""
-        return self._frame[self._frame_offset :]
+        return memoryview(self.frame)[self.body_offset :]
 
     @property
     def message(self) -> Any:
@@ -133,7 +137,7 @@ class Request:
         message = self._message
         if message is None:
             # Bytes after the message are ignored, as Kafka does: librdkafka sends some after its Metadata request.
-            message, _ = self.spec.request.decode_from(self._frame, self._frame_offset, self.header.api_version)
+            message, _ = self.spec.request.decode_from(self.frame, self.body_offset, self.header.api_version)
             self._message = message
         return message
 

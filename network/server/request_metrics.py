@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
 from odradek.network.protocol.api import API
@@ -26,6 +27,9 @@ GROUP = "kafka.network"
 TYPE = "RequestMetrics"
 _MS = 1_000_000
 _PENDING_BOUND = 1024
+_GROUPED_BOUND = 8192
+_SIZE_AT = 6
+_VERSION_AND_SIZE = attrgetter("header.api_version", "size")
 _HISTOGRAMS = (
     "RequestBytes",
     "RequestQueueTimeMs",
@@ -55,6 +59,10 @@ class RequestMetrics:
         self._metrics = metrics
         self._request_log = request_log
         self._log = request_log()
+        self.is_logging = self._log is not None
+        """Whether a request log wants each request with its own times, so that `record_group` will not do."""
+        self._groups: dict[tuple[Any, ...], list[tuple[int, int]]] = {}
+        self._grouped = 0
         self._pending: list[tuple[Any, ...]] = []
         self._histograms: dict[str, tuple[Histogram, ...]] = {}
         self._rates: dict[tuple[str, int], Meter] = {}
@@ -91,11 +99,30 @@ class RequestMetrics:
         if len(pending) >= _PENDING_BOUND:
             self.flush()
 
+    def record_group(self, requests: list[Request], error_codes: tuple[int, ...], ready_ns: int, done_ns: int) -> None:
+        """Requests of one API, none of a deprecated version, that were read, handled and answered together."""
+        first = requests[0]
+        received = first.received_ns
+        handled = first.local_done_ns or ready_ns
+        alike = (
+            first.metric_names, first.header.api_key, error_codes, (handled - received) // _MS,
+            max(0, ready_ns - handled) // _MS, (done_ns - ready_ns) // _MS, (done_ns - received) // _MS,
+        )  # fmt: skip
+        self._groups.setdefault(alike, []).extend(map(_VERSION_AND_SIZE, requests))
+        self._grouped += len(requests)
+        if self._grouped >= _GROUPED_BOUND:
+            self.flush()
+
     def flush(self) -> None:
         """Feed what has been recorded to the registry, and see whether the request log is on."""
         self._log = self._request_log()
+        self.is_logging = self._log is not None
         pending, self._pending = self._pending, []
+        groups, self._groups, self._grouped = self._groups, {}, 0
         counts: Counter[tuple[Any, ...]] = Counter()
+        for (names, key, codes, local, remote, sending, total), members in groups.items():
+            for (version, size), count in Counter(members).items():
+                counts[names, version, key, codes, None, None, size, 0, local, remote, 0, 0, sending, total] += count
         short: dict[tuple[Any, ...], int] = {}
         for (
             names, version, size, received, dequeued, local, ready, taken, done, throttle, key, codes, conversion,
@@ -129,14 +156,26 @@ class RequestMetrics:
             counts[values] += 1
         for (names, version, key, codes, size, throttle, sending, total), count in short.items():
             counts[names, version, key, codes, None, None, size, 0, 0, 0, throttle, 0, sending, total] += count
+        self._feed(counts)
+
+    def _feed(self, counts: Counter[tuple[Any, ...]]) -> None:
+        """Sizes are fed apart from the rest: they differ far more often."""
+        sizes: Counter[tuple[tuple[str, ...], int]] = Counter()
+        but_for_size: Counter[tuple[Any, ...]] = Counter()
+        for values, count in counts.items():
+            sizes[values[0], values[_SIZE_AT]] += count
+            but_for_size[values[:_SIZE_AT] + values[_SIZE_AT + 1 :]] += count
+        for (names, size), count in sizes.items():
+            self.request_bytes += size * count
+            for name in names:
+                self._of(name)[0].update(size, count)
         errors: Counter[tuple[int, int]] = Counter()
-        for (names, version, key, codes, conversion, client, *values_of_one), count in counts.items():
+        for (names, version, key, codes, conversion, client, *times), count in but_for_size.items():
             for code in codes:
                 errors[key, code] += count
             self.requests += count
-            self.request_bytes += values_of_one[0] * count
             for name in names:
-                for histogram, value in zip(self._of(name), values_of_one, strict=True):
+                for histogram, value in zip(self._of(name)[1:], times, strict=True):
                     histogram.update(value, count)
                 self._rate(name, version).mark(count)
                 if client is not None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ProtocolError
-from odradek.network.protocol.header import decode_request_header
+from odradek.network.protocol.header import RequestHeader, decode_request_header
 from odradek.network.server import mute
 from odradek.network.server.authenticator import SessionExpired
 from odradek.network.server.body_buffers import BodyBuffers
@@ -20,11 +20,17 @@ from odradek.network.server.refusal import unserved
 from odradek.network.server.request import Request
 from odradek.network.server.request_channel import RequestChannel
 from odradek.network.server.response_writer import ANSWERED
-from odradek.network.server.server_connection import HOLD_CLOSING, HOLD_MEMORY, HOLD_OUTPUT, ServerConnection
+from odradek.network.server.server_connection import (
+    HOLD_CLOSING,
+    HOLD_MEMORY,
+    HOLD_OUTPUT,
+    KnownHeader,
+    ServerConnection,
+)
+from odradek.network.server.turn import MAX_GROUPED_BYTES, Turn
 from odradek.timer.news import News
 
 if TYPE_CHECKING:
-    from odradek.network.protocol.header import RequestHeader
     from odradek.network.server.connection_table import ConnectionTable
     from odradek.network.server.memory_pool import MemoryPool
     from odradek.network.server.response_writer import ResponseWriter
@@ -39,6 +45,8 @@ _COALESCE_REQUESTS = 64
 _HANDED_OVER: Final = TRANSITIONS[mute.REQUEST_RECEIVED][TRANSITIONS[mute.MUTE][NOT_MUTED]]
 _API_VERSIONS: Final = int(ApiKey.API_VERSIONS)
 _SIZE: Final = struct.Struct(">i").unpack_from
+_START: Final = struct.Struct(">iii").unpack_from  # size, API key and version, correlation id
+_CORRELATION_END: Final = 8
 
 
 class RequestReader:
@@ -81,20 +89,80 @@ class RequestReader:
         # A read of up to this many bytes may be served without a look at the limits.
         self._short = 4 + min(_SCRATCH_BYTES, max_request_bytes) if memory_pool is None else 0
         self._hungry: OrderedDict[ServerConnection, None] = OrderedDict()  # refused by the memory pool
+        self._turn = Turn(inline.groups, table, self._dispatch)
+        self._groups = self._turn.groups
+        self._joined: Request | None = None  # the request that joined a group last
+        self._is_end_due = False
+        self._pipelined: list[ServerConnection] = []  # have more to serve or to send once their group has run
 
     # -- bytes ---------------------------------------------------------------------------------------------------
 
     def on_readable(self, connection: ServerConnection) -> None:
         """The loop says that bytes have come, or that the peer has closed."""
-        if connection.mute_state != NOT_MUTED or connection.hold or connection.ahead is not None:
+        self.on_turn([connection])
+
+    def on_turn(self, ready: list[ServerConnection]) -> None:
+        """Read every ready connection, then handle the groups of requests that have formed."""
+        now = self._now()
+        scratch, writer, mark_used = self._scratch, self._writer, self._table.mark_used
+        for connection in ready:
+            known = connection.last_header
+            if known is None or connection.mute_state or connection.hold or connection.ahead is not None:
+                self._read_available(connection)
+                continue
+            try:
+                count = connection.recv_into(scratch)
+            except BlockingIOError:
+                continue
+            except OSError as error:
+                self._table.close(connection, f"lost: {error}", logging.DEBUG)
+                continue
+            size, start, correlation_id = _START(scratch)
+            if size + 4 == count <= self._short and start == known[0] and size <= MAX_GROUPED_BYTES:
+                frame = scratch[4:count].tobytes()
+                _, tail, key, version, client_id, spec, offset, group = known
+                if frame[_CORRELATION_END:offset] == tail:
+                    # Exactly one request with the header of the last one: what `_receive` does, without decoding.
+                    connection.last_active_ns = now
+                    mark_used(connection)
+                    connection.mute_state = _HANDED_OVER
+                    header = RequestHeader(key, version, correlation_id, client_id)
+                    connection.request = request = Request(
+                        header, spec, frame, offset, connection.info, writer, connection, now
+                    )
+                    group.append(request)
+                    continue
+            self._read_available(connection, count)
+        self._end_turn()
+
+    def _end_turn(self) -> None:
+        """Run the groups. Requests that a connection has sent ahead form the next groups, one at a time."""
+        self._run_groups()
+        while self._pipelined:
+            connections, self._pipelined = self._pipelined, []
+            for connection in connections:
+                connection.in_service = False
+                if not connection.closed:
+                    self._continue(connection)
+            self._run_groups()
+
+    def _run_groups(self) -> None:
+        self._joined = None
+        self._turn.run()
+
+    def _read_available(self, connection: ServerConnection, count: int = -1) -> None:
+        """Read and serve what has come; `count` bytes of it are in the scratch buffer already."""
+        if connection.mute_state != NOT_MUTED or connection.hold or connection.ahead is not None or connection.closed:
             self._table.stop_reading(connection)  # until `resume`
             return
+        connection.last_header = None
         try:
             while True:
                 if connection.body is not None:
                     self._read_body(connection, connection.body)
                 elif connection.transport.handshake_done:
-                    self._read(connection)
+                    self._take(connection, connection.recv_into(self._scratch) if count < 0 else count)
+                    count = -1
                 else:
                     self._handshake(connection)
                 if not connection.buffers_input or not self._has_more(connection):
@@ -111,9 +179,21 @@ class RequestReader:
         """The connection may be read again: first what has been read ahead, then the socket."""
         if connection.closed or connection.in_service or connection.mute_state != NOT_MUTED or connection.hold:
             return
+        if connection.ahead is not None:
+            self._table.touch(connection, self._now())
+        self._continue(connection)
+        if self._joined is not None and not self._is_end_due:
+            # Connections that were answered together are resumed together, and their requests form one group.
+            self._is_end_due = True
+            self._table.loop.call_soon(self._end_resumed_turn)
+
+    def _end_resumed_turn(self) -> None:
+        self._is_end_due = False
+        self._end_turn()
+
+    def _continue(self, connection: ServerConnection) -> None:
         try:
-            if connection.ahead is not None:
-                self._table.touch(connection, self._now())
+            if connection.ahead is not None or connection.unsent:
                 self._serve(connection)
         except Exception:
             logger.exception("closing %s", connection.info.id)
@@ -121,7 +201,7 @@ class RequestReader:
         if not connection.closed and connection.mute_state == NOT_MUTED and not connection.hold:
             self._table.start_reading(connection)
             if connection.buffers_input and self._has_more(connection):
-                self.on_readable(connection)
+                self._read_available(connection)
 
     def memory_available(self) -> None:
         """The memory pool has room again: go on with the connections that it refused."""
@@ -135,7 +215,7 @@ class RequestReader:
 
     def forget(self, connection: ServerConnection) -> None:
         """The connection is closed: give back what was read of it."""
-        connection.ahead = connection.body = None
+        connection.ahead = connection.body = connection.last_header = None
         pooled, connection.body_pooled = connection.body_pooled, 0
         self._give_back(pooled)
         self._hungry.pop(connection, None)
@@ -164,10 +244,9 @@ class RequestReader:
             return False
         return connection.transport.handshake_done and connection.transport.pending()
 
-    def _read(self, connection: ServerConnection) -> None:
-        """Read what has come: a whole small request, several, or the beginning of a large one."""
+    def _take(self, connection: ServerConnection, count: int) -> None:
+        """Take the bytes just read: a whole small request, several, or the beginning of a large one."""
         scratch = self._scratch
-        count = connection.recv_into(scratch)
         self._table.touch(connection, self._now())
         if 4 < count <= self._short and _SIZE(scratch)[0] == count - 4 and not connection.rest:
             # Exactly one request, which is the rule: none of the cases of `_serve` applies.
@@ -176,6 +255,8 @@ class RequestReader:
                 self._receive(connection, memoryview(bytearray(scratch[4:count])), 0)
             finally:
                 connection.in_service = False
+            if connection.request is self._joined is not None and connection.authenticator is None:
+                self._remember_header(connection, self._joined)
         elif count == 0:
             self._table.close(connection, "closed by the peer", logging.DEBUG)
         elif count > 4 and _SIZE(scratch)[0] > count - 4 and not connection.rest:
@@ -194,6 +275,14 @@ class RequestReader:
             connection.ahead = memoryview(data)
             connection.ahead_at = 0
             self._serve(connection)
+
+    def _remember_header(self, connection: ServerConnection, request: Request) -> None:
+        header, frame, offset = request.header, request.frame, request.body_offset
+        if header.unknown_tags is None:
+            connection.last_header = KnownHeader(
+                _SIZE(frame)[0], bytes(frame[_CORRELATION_END:offset]), header.api_key, header.api_version,
+                header.client_id, request.spec, offset, self._groups[header.api_key],
+            )  # fmt: skip
 
     def _read_body(self, connection: ServerConnection, body: memoryview) -> None:
         """Read into the buffer of the announced size until it is full or the socket is empty."""
@@ -226,17 +315,24 @@ class RequestReader:
         try:
             if connection.authenticator is None and self._memory_pool is None:
                 self._serve_whole(connection)
-            while self._next_frame(connection):
+            while not self._awaits_group(connection) and self._next_frame(connection):
                 pass
         finally:
             connection.in_service = False
         if connection.closed:
+            return
+        if self._awaits_group(connection):
+            connection.in_service = True  # its response may wait for the next one
+            self._pipelined.append(connection)
             return
         if connection.unsent and not connection.hold & HOLD_OUTPUT:
             self._writer.flush(connection)
         if connection.ahead is not None and connection.mute_state == NOT_MUTED and not connection.hold:
             # Requests are still at hand: go on in the loop's next round, after its other work.
             self._table.loop.call_soon(self.resume, connection)
+
+    def _awaits_group(self, connection: ServerConnection) -> bool:
+        return connection.request is self._joined is not None
 
     def _serve_whole(self, connection: ServerConnection) -> None:
         """Serve the requests that lie there in full, as long as each is answered at once: what `_next_frame` does, with
@@ -262,7 +358,7 @@ class RequestReader:
             if end == end_of_view:
                 connection.ahead = None
             receive(connection, view[at + 4 : end], 0)
-            if connection.ahead is None:  # the last, or the connection is closed
+            if connection.ahead is None or connection.request is not None:  # the last, closed, or not answered yet
                 return
             at = end
 
@@ -342,17 +438,26 @@ class RequestReader:
             return
         if authenticator is not None and not self._admit(connection, header, frame, pooled, now):
             return
-        channel = self._channel
         request = Request(header, spec, frame, offset, connection.info, self._writer, connection, now)
         if pooled:
             request.hold(self._memory_pool, pooled)
         connection.mute_state = _HANDED_OVER
         connection.request = request
-        if header.api_key in self._inline_apis and channel.is_empty() and self._inline.allows(request):
-            run_request(request, self._handler, now)
+        group = self._groups.get(header.api_key)
+        if group is not None and request.size <= MAX_GROUPED_BYTES and connection.info.provisional is None:
+            group.append(request)
+            self._joined = request
+        else:
+            self._dispatch(request)
+
+    def _dispatch(self, request: Request) -> None:
+        """Run a request by itself, here or on the handler pool."""
+        channel = self._channel
+        if request.header.api_key in self._inline_apis and channel.is_empty() and self._inline.allows(request):
+            run_request(request, self._handler, self._now())
         elif not channel.put(request):
             request.release_buffer()
-            self._table.close(connection, "the server shuts down", logging.DEBUG)
+            self._table.close(request.link, "the server shuts down", logging.DEBUG)
 
     def _refuse(self, connection: ServerConnection, pooled: int, reason: str, level: int = logging.WARNING) -> None:
         self._give_back(pooled)

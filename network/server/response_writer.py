@@ -28,6 +28,7 @@ logger = logging.getLogger("network.server.response_writer")
 
 _WARM_CHUNK = 256 << 10
 _SHORT = 1024
+_AWAITS_RESPONSE: Final = mute.MUTED_AND_RESPONSE_PENDING
 _HUNG_UP = getattr(select, "POLLRDHUP", select.POLLHUP)
 
 
@@ -86,6 +87,38 @@ class ResponseWriter:
             self.discard()
         else:
             self._wake()
+
+    def respond_group(self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...]) -> None:
+        """Answer requests of one turn and API with encoded frames. One reading of the clock serves them all."""
+        now = self.now_ns()
+        is_here = get_ident() == self.thread_id and not self._metrics.is_logging
+        sent_requests = []
+        for request, frame in zip(requests, frames):  # noqa: B905  (the keyword makes the call several times slower)
+            connection: ServerConnection = request.link
+            if (
+                is_here
+                and connection.request is request
+                and connection.mute_state == _AWAITS_RESPONSE
+                and not (connection.in_service or connection.unsent)
+            ):
+                try:
+                    sent = connection.send(frame)
+                except OSError:  # the second attempt, below, deals with it
+                    sent = 0
+                if sent == len(frame):
+                    sent_requests.append(request)
+                    connection.request = None
+                    if connection.reading and connection.ahead is None and not connection.buffers_input:
+                        connection.mute_state = NOT_MUTED
+                    else:
+                        self.answered(connection)
+                    continue
+                frame = frame[sent:]
+            request.dequeued_ns = request.dequeued_ns or request.received_ns
+            request.response_ready_ns, request.error_codes = now, error_codes
+            self.respond(request, SEND, [frame])
+        if sent_requests:
+            self._metrics.record_group(sent_requests, error_codes, now, self.now_ns())
 
     def is_gone(self, request: Request) -> bool:
         """From any thread. While a request is in service its connection is not read, so the system is asked."""
@@ -238,7 +271,7 @@ class ResponseWriter:
         state = connection.mute_state = ANSWERED[connection.mute_state]
         if connection.in_service or state != NOT_MUTED:
             return
-        if connection.ahead is not None or connection.buffers_input:
+        if connection.ahead is not None or (connection.buffers_input and connection.transport.pending()):
             # Not from here: this may run inside the handler of another connection's request.
             self._table.loop.call_soon(self.resume, connection)
         elif not connection.reading and not connection.hold:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.network.server.mute import NOT_MUTED
 from odradek.network.server.outbox import Outbox
 
 if TYPE_CHECKING:
+    from odradek.network.protocol.api import ApiSpec
     from odradek.network.server.authenticator import Authenticator
     from odradek.network.server.connection_info import ConnectionInfo
     from odradek.network.server.file_range import FileRange
@@ -20,6 +21,21 @@ HOLD_MEMORY: Final = 1  # the memory pool is empty
 HOLD_OUTPUT: Final = 2  # the peer is slow to take its answers
 HOLD_CLOSING: Final = 4  # it is closed as soon as its last answer is out
 HOLD_DRAINING: Final = 8  # the server stops
+
+
+class KnownHeader(NamedTuple):
+    """The header of a connection's last grouped request; the next is nearly always equal but for its correlation id."""
+
+    key_and_version: int
+    """The first four bytes, as an int32."""
+    tail: bytes
+    """The bytes after the correlation id."""
+    api_key: int
+    api_version: int
+    client_id: str
+    spec: ApiSpec
+    body_offset: int
+    group: list[Request]
 
 
 class ServerConnection:
@@ -40,6 +56,7 @@ class ServerConnection:
         "in_service",
         "info",
         "last_active_ns",
+        "last_header",
         "mute_state",
         "outbox",
         "reading",
@@ -73,6 +90,7 @@ class ServerConnection:
         self.body: memoryview | None = None
         self.body_pooled = 0
         self.filled = 0
+        self.last_header: KnownHeader | None = None
         # Output.
         self.outbox = Outbox()
         self.unsent: list[Request] = []  # answered, not yet written in full

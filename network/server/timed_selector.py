@@ -26,12 +26,18 @@ class TimedSelector(selectors.DefaultSelector):
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
         if timeout is not None and timeout <= 0:
             return super().select(timeout)
-        began = self._waiting_since = self._now()
+        self.begin_wait()
         try:
             return super().select(timeout)
         finally:
-            self._waiting_since = 0
-            self._waited_ns += self._now() - began
+            self.end_wait()
+
+    def begin_wait(self) -> None:
+        self._waiting_since = self._now()
+
+    def end_wait(self) -> None:
+        began, self._waiting_since = self._waiting_since, 0
+        self._waited_ns += self._now() - began
 
     def idle_ratio(self) -> float:
         """Share of the last second or longer that was spent waiting, from 0 to 1. From any thread."""

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 
 from odradek.broker.coordinator.append_errors import Caller, told
 from odradek.broker.groups.base import GroupBase
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.groups.meters import GroupMeters
-from odradek.broker.groups.offsets.committer import TransactionalProducer
+from odradek.broker.groups.offsets.committer import Committer, TransactionalProducer
 from odradek.broker.groups.offsets.group_offsets import CommittedOffset, OffsetAndMetadata
-from odradek.broker.groups.records.writer import GroupWriter
+from odradek.broker.groups.records.writer import GroupWriter, OffsetsWrite
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
@@ -21,6 +22,8 @@ logger = logging.getLogger("broker.groups.offsets.commits")
 
 Offsets = dict[TopicPartition, OffsetAndMetadata]
 Results = dict[TopicPartition, ErrorCode]
+Commit = tuple[Committer, Offsets, Callable[[Results], None]]
+"""One OffsetCommit request: who commits what, and the callback for the results."""
 
 
 class OffsetCommits:
@@ -67,36 +70,64 @@ class OffsetCommits:
         They are visible once acknowledged, those of a transaction once its marker is written. Partitions whose
         metadata is too long are refused and the others go on.
         """
+        write = self.stage(group, offsets, on_done, producer)
+        if write is None:
+            return
+        if producer is None:
+            self._writer.write_offsets_together([write])
+        else:
+            self._writer.write_offsets(write[0], write[1], producer, write[2])
+
+    def stage(
+        self,
+        group: GroupBase,
+        offsets: Offsets,
+        on_done: Callable[[Results], None],
+        producer: TransactionalProducer | None = None,
+    ) -> OffsetsWrite | None:
+        """The first half of `commit`: mark the offsets as pending, and return what `write` must get before the group's
+        lock is released. None if all are refused, and `on_done` has been called."""
         limit = self._config.offset_metadata_max_chars
         results: Results = {}
-        accepted: Offsets = {}
         for partition, value in offsets.items():
             if len(value.metadata) > limit // 2 and _utf16_units(value.metadata) > limit:
                 results[partition] = ErrorCode.OFFSET_METADATA_TOO_LARGE
-            else:
-                accepted[partition] = value
+        accepted = {tp: value for tp, value in offsets.items() if tp not in results} if results else offsets
         if not accepted:
             on_done(results)
-            return
-
-        def done(error: ErrorCode, batch_offset: int) -> None:
-            with group.lock:
-                if not group.is_dead or group.is_replaced:
-                    self._acknowledge(group, accepted, error, batch_offset, producer)
-            if error is not ErrorCode.NONE:
-                logger.debug("offsets of group %s were not stored: %s", group.group_id, error.name)
-            else:
-                self._meters.offset_commits.mark(len(accepted))
-            results.update(dict.fromkeys(accepted, told(Caller.OFFSET_COMMIT, error)))
-            on_done(results)
-
+            return None
         if producer is None:
             group.offsets.prepare(accepted)
         else:
             with self._lock:
                 self._open.setdefault(producer.producer_id, set()).add(group.group_id)
             group.offsets.prepare_txn(producer.producer_id, accepted)
-        self._writer.write_offsets(group.group_id, accepted, producer, done)
+        return group.group_id, accepted, partial(self._on_written, group, accepted, producer, results, on_done)
+
+    def write(self, staged: Sequence[OffsetsWrite]) -> None:
+        """Append non-transactional commits of groups that one partition keeps; called under all their locks."""
+        self._writer.write_offsets_together(staged)
+
+    def _on_written(
+        self,
+        group: GroupBase,
+        accepted: Offsets,
+        producer: TransactionalProducer | None,
+        refused: Results,
+        on_done: Callable[[Results], None],
+        error: ErrorCode,
+        batch_offset: int,
+    ) -> None:
+        with group.lock:
+            if not group.is_dead or group.is_replaced:
+                self._acknowledge(group, accepted, error, batch_offset, producer)
+        if error:
+            logger.debug("offsets of group %s were not stored: %s", group.group_id, error.name)
+            error = told(Caller.OFFSET_COMMIT, error)
+        else:
+            self._meters.offset_commits.mark(len(accepted))
+        results = dict.fromkeys(accepted, error)
+        on_done({**refused, **results} if refused else results)
 
     def _acknowledge(
         self,
@@ -108,9 +139,9 @@ class OffsetCommits:
     ) -> None:
         state = group.offsets
         for partition, value in offsets.items():
-            commit = CommittedOffset(batch_offset, value)
+            commit = tuple.__new__(CommittedOffset, (batch_offset, value))
             if producer is None:
-                if error is ErrorCode.NONE:
+                if not error:
                     state.appended(partition, commit)
                 else:
                     state.failed(partition, value)

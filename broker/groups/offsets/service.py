@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
 from odradek.broker.groups.base import GroupBase
 from odradek.broker.groups.metadata_manager import GroupMetadataManager
-from odradek.broker.groups.offsets.commits import OffsetCommits, Offsets, Results
+from odradek.broker.groups.offsets.commits import Commit, OffsetCommits, Offsets, Results
 from odradek.broker.groups.offsets.committer import Committer, TransactionalProducer
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.offsets.removal import OffsetRemoval
@@ -48,17 +48,48 @@ class OffsetService:
 
     def commit(self, committer: Committer, offsets: Offsets, callback: Callable[[Results], None]) -> None:
         """OffsetCommit; the callback runs when the offsets are stored with the required acknowledgements."""
-        group, error = self._group_for_commit(committer)
-        if group is None:
-            callback(dict.fromkeys(offsets, error))
+        self.commit_group([(committer, offsets, callback)])
+
+    def commit_group(self, commits: Sequence[Commit]) -> None:
+        """Commits of groups that one partition of the offsets topic keeps, with one append.
+
+        All their locks are held until then, so that each group's records reach the log in the order of its changes.
+        They are taken in the order of the group ids; nothing else holds two.
+        """
+        if not commits:
             return
-        with group.lock:
-            error = group.commit_error(committer)
-            if error is ErrorCode.NONE:
-                self._note_commit(group, committer.member_id)
-                self._commits.commit(group, offsets, callback)
-                return
-        callback(dict.fromkeys(offsets, error))
+        groups = self._owned.find_served([committer[0] for committer, _, _ in commits])
+        admitted, refused, staged = [], [], []
+        for commit in commits:
+            group = groups.get(commit[0][0])
+            if group is None:
+                group, error = self._group_for_commit(commit[0])
+                if group is None:
+                    refused.append((commit, error))
+                    continue
+                groups[group.group_id] = group
+            admitted.append((group, commit))
+        locks = [groups[group_id].lock for group_id in sorted(groups)]
+        for lock in locks:
+            lock.acquire()
+        try:
+            for group, commit in admitted:
+                committer, offsets, callback = commit
+                error = group.commit_error(committer)
+                if error:
+                    refused.append((commit, error))
+                    continue
+                if committer.member_id:
+                    self._note_commit(group, committer.member_id)
+                if (write := self._commits.stage(group, offsets, callback)) is not None:
+                    staged.append(write)
+            if staged:
+                self._commits.write(staged)
+        finally:
+            for lock in locks:
+                lock.release()
+        for (_, offsets, callback), error in refused:
+            callback(dict.fromkeys(offsets, error))
 
     def _group_for_commit(self, committer: Committer) -> tuple[GroupBase | None, ErrorCode]:
         error = self._owned.status_error(committer.group_id, allow_empty_id=True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from odradek.broker.coordinator.append_errors import Caller, told
 from odradek.broker.coordinator.coordinator_log import CoordinatorLog
@@ -12,6 +12,7 @@ from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.offsets.committer import TransactionalProducer
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.records import keys, values
+from odradek.broker.groups.records.offset_batches import offsets_batch
 from odradek.broker.internal_topic_names import partition_for
 from odradek.log.records.record import BatchBuilder
 from odradek.log.topic_partition import TopicPartition
@@ -21,6 +22,8 @@ from odradek.timer.clock import Clock
 logger = logging.getLogger("broker.groups.records.writer")
 
 Entry = tuple[bytes, bytes | None]
+OffsetsWrite = tuple[str, Mapping[TopicPartition, OffsetAndMetadata], Callable[[ErrorCode, int], None]]
+"""Group id, offsets, and what gets the append error and the offset of the batch."""
 
 
 class GroupWriter:
@@ -92,6 +95,26 @@ class GroupWriter:
         )
         transactional_id = None if producer is None else producer.transactional_id
         self._append(group_id, builder, entries, on_done, transactional_id)
+
+    def write_offsets_together(self, writes: Sequence[OffsetsWrite]) -> None:
+        """`write_offsets` outside a transaction, for groups that one partition of the offsets topic keeps."""
+        config = self._config
+        if config.compression_codec:
+            for group_id, offsets, on_done in writes:
+                self.write_offsets(group_id, offsets, None, on_done)
+            return
+        now, version = self._clock.wall_ms(), config.versions.offset
+        partition = partition_for(writes[0][0], self._partitions)
+        if not self._log.is_local(partition):
+            for _, _, on_done in writes:
+                on_done(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
+            return
+        batches = [(offsets_batch(group_id, offsets, version, now), done) for group_id, offsets, done in writes]
+        acks, timeout_ms = config.commit_required_acks, config.commit_timeout_ms
+        if len(batches) == 1:
+            self._log.append(partition, batches[0][0], acks, timeout_ms, batches[0][1])
+        else:
+            self._log.append_group(partition, batches, acks, timeout_ms)
 
     @property
     def _codec(self) -> int:

@@ -10,6 +10,9 @@ from typing import Any
 from tests.simulation.real.runtime import runtime
 from tests.simulation.real.threads import Event
 
+_LATE_POLLS = 0.3
+_LATEST_POLL_S = 0.004
+
 
 class Readable:
     """Level-triggered: its callback runs in every iteration of the loop while `is_readable`."""
@@ -34,10 +37,11 @@ class Readable:
 class EventLoop:
     """Sockets accept every write, so there are no writers. A callback that raises fails the run."""
 
-    def __init__(self, selector: object) -> None:
+    def __init__(self, selector: Any) -> None:
+        self._selector = selector
         self._runtime = runtime()
         self._readers: dict[Readable, Callable[[], None]] = {}
-        self._notified: set[Readable] = set()
+        self._notified: dict[Readable, None] = {}
         self._calls: deque[Callable[[], None]] = deque()
         self._has_work = Event()
         self._stopped = False
@@ -52,13 +56,25 @@ class EventLoop:
 
     def notify(self, source: Readable) -> None:
         if source.is_readable and source in self._readers and source not in self._notified:
-            self._notified.add(source)
-            self.call_soon(self._read, source)
+            if not self._notified:
+                # A busy loop polls late, and then finds several connections ready.
+                if self._runtime.rng.random() < _LATE_POLLS:
+                    self.call_later(self._runtime.rng.random() * _LATEST_POLL_S, self._poll)
+                else:
+                    self.call_soon(self._poll)
+            self._notified[source] = None
 
-    def _read(self, source: Readable) -> None:
-        self._notified.remove(source)
-        if source.is_readable and source in self._readers:
+    def _poll(self) -> None:
+        """One turn, as `TurnSelector` takes it: all connections together, then the other sources."""
+        notified, self._notified = self._notified, {}
+        connections = self._selector.readers
+        ready = [source for source in notified if source.is_readable and source in self._readers]
+        others = [source for source in ready if source not in connections]
+        if len(others) < len(ready):
+            self._selector.on_turn([connections[source] for source in ready if source in connections])
+        for source in others:
             self._readers[source]()
+        for source in notified:
             self.notify(source)
 
     def call_soon(self, callback: Callable[..., None], *arguments: Any) -> None:

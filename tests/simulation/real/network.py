@@ -53,6 +53,8 @@ class Net:
         self.inline_requests: Counter[int] = Counter()
         self.queued_requests: Counter[int] = Counter()
         """By API key: run by a processor, and by the handler pool."""
+        self.grouped_requests: Counter[int] = Counter()
+        """By API key: those of the inline requests that shared a group with another."""
         self.taps: list[Tap] = []
 
     def delay(self) -> float:

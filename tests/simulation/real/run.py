@@ -84,6 +84,7 @@ class Outcome:
     queued_requests: Counter[int] = field(default_factory=Counter)
     error: Exception | None = None
     """The exception that `problem` describes."""
+    grouped_requests: Counter[int] = field(default_factory=Counter)
 
 
 class Run:
@@ -321,4 +322,5 @@ def run(seed: int, plan: Plan | None = None) -> Outcome:
     return Outcome(
         seed, cluster.trace, problem, one.faults.happened, one.steps(), one.history.acked, committed,
         cluster.runtime.switches, cluster.net.frames, cluster.net.inline_requests, cluster.net.queued_requests, failure,
+        cluster.net.grouped_requests,
     )  # fmt: skip

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
@@ -10,7 +10,7 @@ from typing import Any
 
 from odradek.network.server import processor, response_writer
 from odradek.network.server.handler_pool import HandlerPool
-from odradek.network.server.inline import InlineRule
+from odradek.network.server.inline import GroupHandler, InlineRule
 from odradek.network.server.request import SEND, Request
 from odradek.network.server.request_channel import RequestChannel
 from tests.simulation.real.event_loop import EventLoop, Readable
@@ -24,7 +24,7 @@ _DRAIN_S = 1
 
 def install_event_loop(patch: Callable[[Any, str, Any], None]) -> None:
     patch(processor, "asyncio", SimpleNamespace(SelectorEventLoop=EventLoop, set_event_loop=_ignore))
-    patch(processor, "TimedSelector", _ignore)
+    patch(processor, "TurnSelector", lambda clock: SimpleNamespace())
     patch(processor, "WakeUp", Readable)
     patch(processor, "ResponseWriter", _TappedWriter)
     patch(response_writer, "get_ident", THREADING.get_ident)
@@ -62,10 +62,10 @@ class SimServer:
             self._channel,
             self._handle,
             name=NETWORK_THREAD,
-            inline=inline,
+            inline=InlineRule(inline.apis, {key: partial(self._group, each) for key, each in inline.groups.items()}),
             quotas=self.quotas,
             memory_pool=None,
-            request_metrics=SimpleNamespace(record=_ignore, flush=_ignore),
+            request_metrics=SimpleNamespace(record=_ignore, record_group=_ignore, flush=_ignore, is_logging=False),
             cold_reads=None,
             clock=clock,
             privileged=listener.name == config.privileged_listener_name,
@@ -81,6 +81,14 @@ class SimServer:
         for tap in net.taps:
             tap.asked(self.process, request)
         self._handler(request)
+
+    def _group(self, handler: GroupHandler, requests: list[Request]) -> Sequence[Request]:
+        declined = handler(requests)
+        taken = len(requests) - len(declined)
+        self._net.inline_requests[requests[0].header.api_key] += taken
+        if taken > 1:
+            self._net.grouped_requests[requests[0].header.api_key] += taken
+        return declined
 
     def accept(self, end: ServerEnd) -> None:
         if not self._processor.offer(end, "127.0.0.1"):

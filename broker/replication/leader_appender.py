@@ -1,0 +1,120 @@
+"""Appends to partitions that this broker leads: the write, its metrics, and the wait for the in-sync replicas."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from functools import partial
+from typing import Any, Final
+
+from odradek.broker.replication.action_queue import ActionQueue
+from odradek.broker.replication.metrics import ReplicaMetrics
+from odradek.broker.replication.partitions import Partitions
+from odradek.broker.replication.results import PartitionAppendResult
+from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, ReplicatedCallback
+from odradek.broker.replication.waiting.delayed_produce import DelayedProduce, ProduceCallback
+from odradek.broker.replication.waiting.purgatories import DelayedOperations
+from odradek.log.errors import DecompressionError, LogError, UnknownCompressionError
+from odradek.log.group_appends import Append
+from odradek.log.records.validation import AppendOrigin
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ErrorCode, error_of
+
+logger = logging.getLogger("broker.replication.replica_manager")
+
+_NONE: Final = ErrorCode.NONE
+
+
+class LeaderAppender:
+    """Thread-safe. Purgatory checks go on the action queue, because the caller may hold locks."""
+
+    def __init__(
+        self, partitions: Partitions, delayed: DelayedOperations, metrics: ReplicaMetrics, action_queue: ActionQueue
+    ) -> None:
+        self._partitions = partitions
+        self._delayed = delayed
+        self._metrics = metrics
+        self._action_queue = action_queue
+
+    def append(self, tp: TopicPartition, group: Sequence[Append], origin: AppendOrigin) -> tuple[bool, int]:
+        """Append batches to one partition and set the outcome of each.
+
+        Returns whether all were stored as sent, and the log start offset.
+        """
+        try:
+            size, log_start_offset, moved = self._partitions.get_or_raise(tp).append_group(group, origin)
+        except Exception as error:
+            for append in group:
+                append.outcome = error
+            size, log_start_offset, moved = -1, -1, False
+        if self._delayed.is_watched(tp):
+            # Followers wait for the log end, consumers and producers for the high watermark.
+            check = self._delayed.check_all if moved else self._delayed.fetch.check_and_complete
+            self._action_queue.add(partial(check, tp))
+        if size < 0:
+            for append in group:
+                self._count(tp, append)
+            return False, log_start_offset
+        self._metrics.appended(tp[0], size, group[-1].last_offset - group[0].first_offset + 1, len(group))
+        return True, log_start_offset
+
+    def _count(self, tp: TopicPartition, append: Append) -> None:
+        outcome, size = append.outcome, len(append.records)
+        if not isinstance(outcome, Exception):
+            self._metrics.appended(tp.topic, size, append.last_offset - append.first_offset + 1)
+            if outcome is not None and outcome.conversion is not None:
+                self._metrics.produce_converted(tp.topic, outcome.conversion.records)
+            return
+        code, _ = error_of(outcome)
+        if code is ErrorCode.UNKNOWN_SERVER_ERROR:
+            # Bytes that cannot be decompressed are the producer's fault, not one of this code.
+            of_client = isinstance(outcome, DecompressionError | UnknownCompressionError)
+            logger.error("append to %s failed: %s", tp, outcome, exc_info=None if of_client else outcome)
+        self._metrics.append_failed(tp.topic, code, size)
+        if isinstance(outcome, LogError):
+            self._metrics.refused(outcome.faults)
+
+    def result(self, tp: TopicPartition, append: Append, log_start_offset: int) -> PartitionAppendResult:
+        """The outcome of an append in the terms of a response."""
+        outcome = append.outcome
+        if outcome is None:
+            return PartitionAppendResult(_NONE, append.first_offset, append.last_offset, -1, log_start_offset)
+        if isinstance(outcome, Exception):
+            code, message = error_of(outcome)
+            record_errors: Sequence[Any] = getattr(outcome, "record_errors", ())
+            if not record_errors:  # a message goes to the producer only if it says what is wrong with its records
+                return PartitionAppendResult(code)
+            return PartitionAppendResult(code, -1, -1, -1, log_start_offset, record_errors, message)
+        result = PartitionAppendResult(
+            _NONE, outcome.first_offset, outcome.last_offset, outcome.log_append_time, outcome.log_start_offset
+        )
+        result.conversion = outcome.conversion
+        return result
+
+    def acknowledge(
+        self,
+        timeout_ms: int,
+        required_acks: int,
+        results: dict[TopicPartition, PartitionAppendResult],
+        callback: ProduceCallback,
+    ) -> None:
+        """Call back with the results of one request, with acks=all once each of its partitions is replicated."""
+        if required_acks == -1:
+            for tp, result in results.items():
+                if result.error is _NONE and not self.is_replicated(tp, result.last_offset):
+                    operation = DelayedProduce(timeout_ms, results, self._partitions, self._metrics, callback)
+                    self._delayed.produce.try_complete_else_watch(operation, list(results))
+                    return
+        callback(results)
+
+    def await_replication(
+        self, tp: TopicPartition, group: list[Append], timeout_ms: int, callback: ReplicatedCallback
+    ) -> None:
+        """Call back for written batches of separate requests, given in log order, as the replicas reach them."""
+        operation = DelayedAppends(timeout_ms, tp, group, self._partitions, self._metrics, callback)
+        self._delayed.produce.try_complete_else_watch(operation, (tp,), has_looked=True)
+
+    def is_replicated(self, tp: TopicPartition, last_offset: int) -> bool:
+        """Whether an append with acks=all up to this offset has succeeded already."""
+        partition = self._partitions.get(tp)
+        return partition is not None and partition.has_enough_replicas(last_offset + 1) == (True, _NONE)

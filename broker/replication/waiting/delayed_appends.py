@@ -1,0 +1,78 @@
+"""Appends of separate requests with acks=all that wait together for the in-sync replicas of one partition."""
+
+from __future__ import annotations
+
+import threading
+from bisect import bisect_left
+from collections.abc import Callable
+from operator import attrgetter
+
+from odradek.broker.replication.metrics import ReplicaMetrics
+from odradek.broker.replication.partitions import Partitions
+from odradek.log.group_appends import Append
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer.purgatory import DelayedOperation
+
+ReplicatedCallback = Callable[[list[Append], ErrorCode], None]
+"""Called with each append exactly once, from any thread, for one or more at a time."""
+
+_LAST_OFFSET = attrgetter("last_offset")
+
+
+class DelayedAppends(DelayedOperation):
+    """Each append is released when the high watermark passes it, or fails with the partition.
+
+    Those still waiting at the timeout get REQUEST_TIMED_OUT; their records stay.
+    """
+
+    def __init__(
+        self,
+        timeout_ms: int,
+        tp: TopicPartition,
+        appends: list[Append],
+        partitions: Partitions,
+        metrics: ReplicaMetrics,
+        callback: ReplicatedCallback,
+    ) -> None:
+        """`appends` are in log order."""
+        super().__init__(timeout_ms)
+        self._tp = tp
+        self._waiting = appends
+        self._waiting_lock = threading.Lock()  # the timeout may come during a check
+        self._partitions = partitions
+        self._metrics = metrics
+        self._callback = callback
+
+    def try_complete(self) -> bool:
+        waiting = self._waiting
+        if not waiting:
+            return False
+        try:
+            partition = self._partitions.get_or_raise(self._tp)
+            log = partition.log
+            count = 1 if log is None else bisect_left(waiting, log.high_watermark, key=_LAST_OFFSET) or 1
+            done, error = partition.has_enough_replicas(waiting[count - 1].last_offset + 1)
+        except ApiError as failure:
+            done, error = True, failure.code
+        if not done:
+            return False
+        if error not in (ErrorCode.NONE, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND):
+            count = len(waiting)
+        released = self._take(count)
+        if released:
+            self._callback(released, error)
+        return not self._waiting and self.force_complete()
+
+    def _take(self, count: int | None) -> list[Append]:
+        with self._waiting_lock:
+            taken = self._waiting[:count]
+            self._waiting = self._waiting[len(taken) :]
+        return taken
+
+    def on_complete(self) -> None:
+        expired = self._take(None)
+        if expired:
+            self._metrics.produce_expired.mark(len(expired))
+            self._metrics.produce_expired_for(self._tp).mark(len(expired))
+            self._callback(expired, ErrorCode.REQUEST_TIMED_OUT)

@@ -1,0 +1,171 @@
+"""A group of batches, and a follower's continuation, leave what appending them the general way leaves."""
+
+import errno
+import os
+from random import Random
+
+import pytest
+
+from odradek.log import appends
+from odradek.log.config import LogConfig
+from odradek.log.errors import StorageError
+from odradek.log.files import file_records
+from odradek.log.group_appends import MAX_BATCHES_PER_WRITE, Append, append_group
+from odradek.log.offset_lookup import fetch_offset_by_timestamp
+from odradek.log.records.batch import MAX_INT32, RecordBatch
+from odradek.log.records.compression import Codec
+from odradek.log.records.validation import AppendOrigin
+from tests.unit.log.harness import Harness, append, batch, contents, segment_bases
+
+CLIENT = AppendOrigin.CLIENT
+T0 = 1_700_000_000_000
+CONFIGS = [
+    LogConfig(index_interval_bytes=200),
+    LogConfig(segment_bytes=3000, index_interval_bytes=200, max_message_bytes=400),
+    LogConfig(segment_ms=50),
+    LogConfig(cleanup_policy=("compact",)),
+    LogConfig(message_timestamp_type="LogAppendTime"),
+]
+
+
+@pytest.fixture
+def writes(monkeypatch):
+    """The sizes of the writes to segments from now on."""
+    sizes, write = [], file_records.pwrite_fully
+    monkeypatch.setattr(
+        file_records, "pwrite_fully", lambda fd, data, at: (sizes.append(len(data)), write(fd, data, at))
+    )
+    return sizes
+
+
+class Producers:
+    """Batches that are mostly in order, with repeats, gaps, new epochs, transactions and damage."""
+
+    def __init__(self, seed):
+        self.random = Random(seed)
+        self.next = {producer: (0, self.random.choice((0, MAX_INT32 - 20))) for producer in range(6)}
+        self.sent = []
+        self.now = T0
+
+    def batch(self):
+        random = self.random
+        if self.sent and random.random() < 0.05:
+            return random.choice(self.sent[-8:])
+        self.now += random.randrange(3)
+        values = [random.randbytes(random.choice((0, 5, 50, 200))) for _ in range(random.choice((1, 1, 1, 2, 3)))]
+        options = {"timestamp": self.now - random.randrange(5), "key": random.choice((None, b"k", b"k"))}
+        if random.random() < 0.03:
+            options["codec"] = Codec.GZIP
+        if random.random() < 0.7:
+            producer = random.randrange(6)
+            epoch, sequence = self.next[producer]
+            if random.random() < 0.03:
+                epoch, sequence = epoch + 1, 0
+            self.next[producer] = epoch, (sequence + len(values)) & MAX_INT32
+            sequence = min(MAX_INT32, sequence + (random.random() < 0.02))
+            options.update(producer_id=producer, producer_epoch=epoch, base_sequence=sequence)
+            options["transactional"] = random.random() < 0.01
+        built = batch(*values, **options)
+        if random.random() < 0.08:
+            at = random.randrange(len(built))
+            built[at] ^= 1 << random.randrange(8)
+            if at > 20 and not 27 <= at < 43 and random.random() < 0.7:
+                built[17:21] = RecordBatch(built).compute_crc().to_bytes(4)
+        self.sent.append(bytes(built))
+        return self.sent[-1]
+
+
+def stored(log):
+    files = [open(segment.path, "rb").read() for segment in log.segments]  # noqa: SIM115
+    return segment_bases(log), files, log.producers.entries(), list(log.leader_epoch_cache.entries)
+
+
+def outcome_of(work):
+    try:
+        return work()
+    except Exception as error:
+        return type(error), str(error)
+
+
+@pytest.mark.parametrize("seed", range(15))
+def test_a_group_has_the_outcomes_and_the_bytes_of_its_batches_one_by_one(tmp_path, seed, writes):
+    config, producers = CONFIGS[seed % len(CONFIGS)], Producers(seed)
+    alone, grouped = (Harness(tmp_path / name, config).open() for name in ("alone", "grouped"))
+    successes = shared = 0
+    for turn in range(40):
+        epoch, batches = turn // 15, [producers.batch() for _ in range(producers.random.randrange(1, 12))]
+        expected = [outcome_of(lambda: appends.append_as_leader(alone, each, epoch)) for each in batches]  # noqa: B023
+        group, before = [Append(each, False) for each in batches], len(writes)
+        append_group(grouped, group, epoch, CLIENT)
+        assert [outcome_of(lambda: each.info(0, epoch)) for each in group] == expected  # noqa: B023
+        written = sum(not isinstance(each, tuple) and not each.duplicate for each in expected)
+        successes, shared = successes + written, shared + written - (len(writes) - before)
+    assert stored(grouped) == stored(alone)
+    assert successes > 30
+    assert (shared > 0) == config.stores_as_sent
+    for offset in range(alone.log_end_offset):
+        assert contents(grouped, offset)[:1] == contents(alone, offset)[:1]
+    for timestamp in range(T0, producers.now + 2, 3):
+        assert fetch_offset_by_timestamp(grouped, timestamp) == fetch_offset_by_timestamp(alone, timestamp)
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_a_follower_stores_a_continuation_as_it_stores_any_batches(tmp_path, seed, monkeypatch):
+    config, producers = CONFIGS[seed % 3], Producers(seed)
+    leader, general, quick = (Harness(tmp_path / name, config).open() for name in ("leader", "general", "quick"))
+    continued, continuation = [], appends.append_continuation
+
+    def only_for_quick(log, records):
+        continued.append(continuation(log, records) if log is quick else None)
+        return continued[-1]
+
+    monkeypatch.setattr(appends, "append_continuation", only_for_quick)
+    for turn in range(120):
+        append_group(leader, [Append(producers.batch(), False) for _ in range(3)], turn // 50, CLIENT)
+        data = bytearray(leader.read(general.log_end_offset, producers.random.choice((150, 9000, 9000))).records.read())
+        if data and producers.random.random() < 0.1:
+            data[-1] ^= 1
+        expected = outcome_of(lambda: appends.append_as_follower(general, data))  # noqa: B023
+        assert outcome_of(lambda: appends.append_as_follower(quick, data)) == expected  # noqa: B023
+    assert stored(quick) == stored(general)
+    assert sum(each is not None for each in continued) > 10
+
+
+def test_a_hundred_producers_share_one_write(tmp_path, writes):
+    log = Harness(tmp_path, LogConfig()).open()
+
+    def group(sequence):
+        return [
+            Append(bytes(batch(b"v", producer_id=producer, producer_epoch=0, base_sequence=sequence)), False)
+            for producer in range(100)
+        ]
+
+    append_group(log, group(0), 0, CLIENT)
+    writes.clear()
+    second = group(1)
+    assert append_group(log, second, 0, CLIENT) == 100 * len(second[0].records)
+    assert writes == [100 * len(second[0].records)]
+    assert [each.first_offset for each in second] == list(range(100, 200))
+
+
+def test_a_write_holds_a_bounded_number_of_batches(tmp_path, writes):
+    log = Harness(tmp_path, LogConfig()).open()
+    append(log, b"first")
+    one = bytes(batch(b"v"))
+    append_group(log, [Append(one, False) for _ in range(MAX_BATCHES_PER_WRITE + 1)], 0, CLIENT)
+    assert writes[1:] == [MAX_BATCHES_PER_WRITE * len(one), len(one)]
+
+
+def test_a_failed_write_fails_its_batches_and_changes_no_producer(tmp_path, monkeypatch):
+    harness = Harness(tmp_path, LogConfig())
+    log = harness.open()
+    append(log, b"first", producer_id=7, producer_epoch=0, base_sequence=0)
+
+    def full(*_):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    monkeypatch.setattr(file_records, "pwrite_fully", full)
+    group = [Append(batch(b"a"), False), Append(batch(b"b", producer_id=7, producer_epoch=0, base_sequence=1), False)]
+    assert append_group(log, group, 0, CLIENT) == -1
+    assert [type(each.outcome) for each in group] == [StorageError, StorageError]
+    assert (log.log_end_offset, log.producers.last_entry(7).last_sequence, len(harness.failures)) == (1, 0, 1)
