@@ -10,7 +10,7 @@ from typing import Any
 from tests.simulation.real.runtime import runtime
 from tests.simulation.real.threads import Event
 
-_LATE_POLLS = 0.3
+_LATE_POLLS = 0.5
 _LATEST_POLL_S = 0.004
 
 

@@ -24,6 +24,7 @@ from tests.simulation.real.consumer_history import ConsumerHistory
 from tests.simulation.real.consumer_members import NAME as CONSUMERS
 from tests.simulation.real.consumer_members import ConsumerMember
 from tests.simulation.real.control_history import ControlHistory
+from tests.simulation.real.crowd import CrowdMember
 from tests.simulation.real.faults import Faults
 from tests.simulation.real.group_history import GroupHistory
 from tests.simulation.real.history import History
@@ -138,6 +139,7 @@ class Run:
             self.clients.append(Transactions(cluster, "t1", history))
             self.clients.append(Operator(cluster, "o1", history))
             for number in (1, 2, 3):
+                self.clients.append(CrowdMember(cluster, f"x{number}", history))
                 self.clients.append(Member(cluster, f"m{number}", self.groups))
                 self.clients.append(ConsumerMember(cluster, f"c{number}", self.consumers))
         for partition in range(PARTITIONS):

@@ -43,7 +43,7 @@ def test_short_requests_run_inline_and_the_others_on_the_handler_pool() -> None:
     assert {ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.METADATA, ApiKey.OFFSET_COMMIT} <= set(outcome.inline_requests)
     assert {ApiKey.PRODUCE, ApiKey.LEADER_AND_ISR} <= set(outcome.queued_requests)
     assert ApiKey.LEADER_AND_ISR not in outcome.inline_requests
-    assert ApiKey.PRODUCE in outcome.grouped_requests
+    assert {ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.OFFSET_COMMIT} <= set(outcome.grouped_requests)
 
 
 def test_five_brokers_keep_what_they_acknowledged() -> None:
