@@ -11,7 +11,7 @@ import os
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 BUSY_SHARE = 0.05
@@ -40,8 +40,10 @@ class Reading:
     others: float
     """CPU time of user processes outside the benchmark."""
     unlisted: float = 0.0
-    """CPU time of the machine that no listed process accounts for: that of other containers."""
+    """CPU time of the machine that no listed user process accounts for: kernel threads and other containers."""
     steal: float = 0.0
+    kernel: Mapping[int, float] = field(default_factory=dict)
+    """CPU time by kernel thread. It cannot be a sum, because no parent inherits it when one exits."""
 
 
 def reading_of(machine: str, processes: Mapping[int, Process], root: int, now: float) -> Reading:
@@ -53,8 +55,9 @@ def reading_of(machine: str, processes: Mapping[int, Process], root: int, now: f
     while more := {pid for pid, each in processes.items() if each.parent in own} - own:
         own |= more
     others = sum(each.cpu_s for pid, each in processes.items() if pid not in own and not each.is_kernel)
-    listed = sum(each.cpu_s for each in processes.values())
-    return Reading(now * cores, others, user + nice + system - listed, steal)
+    listed = sum(each.cpu_s for each in processes.values() if not each.is_kernel)
+    kernel = {pid: each.cpu_s for pid, each in processes.items() if each.is_kernel}
+    return Reading(now * cores, others, user + nice + system - listed, steal, kernel)
 
 
 def process_of(stat: str) -> Process:
@@ -88,7 +91,8 @@ class LoadMeter:
             after = self._read()
             self._capacity += after.capacity - before.capacity
             self._others += after.others - before.others
-            self._unlisted += after.unlisted - before.unlisted
+            kernel = sum(used - before.kernel.get(pid, 0) for pid, used in after.kernel.items())
+            self._unlisted += after.unlisted - before.unlisted - kernel
             self._steal += after.steal - before.steal
 
     @property
@@ -97,7 +101,7 @@ class LoadMeter:
         if self._capacity <= 0:
             return 0.0
         # `unlisted` falls when processes are charged for interrupts, which the machine's total leaves out.
-        return (max(self._others, 0) + max(self._unlisted, 0) + self._steal) / self._capacity
+        return (max(self._others, self._others + self._unlisted, 0) + self._steal) / self._capacity
 
     @property
     def is_busy(self) -> bool:

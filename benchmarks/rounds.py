@@ -151,7 +151,8 @@ class Comparison:
             units.setdefault(unit, {})[target] = Spread.of([each[unit] for each in samples])
         self.outcome.conditions.setdefault(name, {})[target] = conditions
         unit = next(iter(samples[0]))
-        notes = [f"warm-up {conditions.warm_up_s:.0f} s", f"other load {conditions.other_load:.0%}", *conditions.flags]
+        notes = [f"warm-up {conditions.warm_up_s:.0f} s"] if conditions.warm_up_s else []
+        notes += [f"other load {conditions.other_load:.0%}", *conditions.flags]
         log(f"{name}: {target} {units[unit][target].median:,.2f} {unit} ({', '.join(notes)})")
 
     def fail(self, target: str, name: str, error: BaseException) -> None:
