@@ -97,7 +97,7 @@ def running_brokers(kinds: Sequence[Kind], count: int) -> Iterator[dict[str, Bro
             stack.callback(cluster.kill)
             cluster.start()
             pids = [broker.process.pid for broker in cluster.brokers if broker.process is not None]
-            targets[kind] = Brokers(cluster.bootstrap, pids, tls, ports)
+            targets[kind] = Brokers(cluster.bootstrap, pids, [broker.data for broker in cluster.brokers], tls, ports)
         yield targets
 
 

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
 from benchmarks.raw_clients import CLIENT_ID, WAIT_S, Committer, Fetcher, Producer, connect, records_in
@@ -31,6 +32,7 @@ class Brokers:
 
     bootstrap: str
     pids: Sequence[int]
+    log_dirs: Sequence[Path]
     tls: ssl.SSLContext | None = None
     tls_ports: Mapping[int, int] = field(default_factory=dict)
     """By the port of the same broker's plaintext listener."""
@@ -89,7 +91,7 @@ class RawTopic:
         for number, each in self._metadata.partitions.items():
             entry = ListOffsetsPartition(partition_index=number, timestamp=_LATEST)
             by_leader.setdefault(each.leader, []).append(entry)
-        found = {}
+        found: dict[int, int] = {}
         for leader, entries in by_leader.items():
             topics = [ListOffsetsTopic(name=self.name, partitions=entries)]
             response = self._client.call_broker(leader, ListOffsetsRequest(replica_id=-1, topics=topics))
@@ -135,7 +137,10 @@ class RawTopic:
 
 @contextmanager
 def raw_topic(brokers: Brokers, partitions: int = 1, replicas: int = 1) -> Iterator[RawTopic]:
-    """A new topic. At the end its clients are closed and it is deleted."""
+    """A new topic. At the end its clients are closed and it is deleted.
+
+    The end waits for the files to go, so that removing them does not disturb the next measurement.
+    """
     name = f"load-{next(_NUMBERS)}"
     with ExitStack() as stack:
         client = stack.enter_context(
@@ -146,5 +151,6 @@ def raw_topic(brokers: Brokers, partitions: int = 1, replicas: int = 1) -> Itera
         if result.error_code:
             raise RuntimeError(f"the topic was not created: {result}")
         deletion = DeleteTopicsRequest(topic_names=[name], timeout_ms=WAIT_S * 1000)
+        stack.callback(_wait, lambda: not any(any(each.glob(f"{name}-*")) for each in brokers.log_dirs))
         stack.callback(client.call_controller, deletion, max_version=5)
         yield RawTopic(brokers, client, name, partitions, stack)
