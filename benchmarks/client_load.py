@@ -2,12 +2,12 @@
 
     python -m benchmarks.client_load [--quick] [--json] [--targets sink,odradek,kafka] [--rounds N] [--only TEXT]
 
-Client, targets and turns are those of `benchmarks.data_path`. One thing at a time differs from records of 1 KB, without
-a codec, to one partition, with acks=1. Values are half random bytes, half zeros, so codecs have work. Latency is from
-handing a record over to its acknowledgement, of records that are due at even distances whether or not the last one has
-been acknowledged. A transaction has ten records and is committed before the next begins. Reads from a cold cache come
-after the system was told to forget the data files. The sink knows neither transactions nor files nor more than one
-partition.
+Client and targets are those of `benchmarks.data_path`. Each load changes records of 1 KB without a codec, to one
+partition, with acks=1; `benchmarks.batches` measures that baseline, 100-byte records, lz4 and zstd. Values are half
+random bytes, half zeros, so codecs have work. Latency is from handing a record over to its acknowledgement, of records
+that are due at even distances whether or not the last one has been acknowledged. A transaction has ten records and is
+committed before the next begins. Reads from a cold cache come after the system was told to forget the data files. The
+sink knows neither transactions nor files nor more than one partition.
 """
 
 from __future__ import annotations
@@ -47,11 +47,7 @@ class Load:
 
 
 LOADS = (
-    Load(),
-    Load(size=100),
     Load(size=10_000),
-    Load(codec="lz4"),
-    Load(codec="zstd"),
     Load(size=100, codec="lz4"),
     Load(acks="all"),
     Load(partitions=100),
@@ -68,8 +64,8 @@ class Scale:
     loads: tuple[Load, ...] = LOADS
 
 
-FULL = Scale(3, 250_000_000, 4)
-QUICK = Scale(1, 5_000_000, 0.5, (Load(), Load(codec="lz4"), Load(partitions=100)))
+FULL = Scale(3, 250_000_000, 2)
+QUICK = Scale(1, 5_000_000, 0.5, (Load(size=100, codec="lz4"), Load(partitions=100)))
 
 
 def value_of(size: int) -> bytes:
@@ -177,6 +173,11 @@ def workloads(target: Target, scale: Scale) -> Callable[[int], Workloads]:
     return of_round
 
 
+def family(workload: str) -> str:
+    """Its first word: produce, latency, transactions or catch."""
+    return workload.split(maxsplit=1)[0]
+
+
 def main() -> None:
     """Run it from the command line."""
     parser = parser_of(__doc__)
@@ -185,7 +186,7 @@ def main() -> None:
     scale = QUICK if options.quick else FULL
     with running_targets(options.targets) as targets:
         made = {target.name: workloads(target, scale) for target in targets}
-        outcome = run_rounds(made, options.rounds or scale.rounds, options.only, limits_of(options))
+        outcome = run_rounds(made, options.rounds or scale.rounds, options.only, limits_of(options), family)
     report(outcome, options.json)
 
 

@@ -1,9 +1,8 @@
-"""Many connections: what a thousand idle ones take, and what a hundred that all have a request under way get.
+"""What a thousand idle connections cost a broker.
 
-    python -m benchmarks.connections [--quick] [--json] [--targets sink,odradek,kafka] [--rounds N] [--only TEXT]
+    python -m benchmarks.connections [--quick] [--json] [--targets odradek,kafka] [--rounds N] [--only TEXT]
 
-Idle connections ask for the versions once and stay. A busy one sends a record of 100 bytes (acks=1), waits for its
-acknowledgement and sends the next; all write to one partition. The client decodes nothing, so that it costs little.
+Each connection sends one ApiVersions request and stays open. `benchmarks.small_requests` measures busy connections.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
 
-from benchmarks.data_path import NAMES, running_targets
+from benchmarks.data_path import running_targets
 from benchmarks.hammer import PRODUCE_ERROR_AT, exchange, produce_frame, wait_answered
 from benchmarks.rounds import Found, Workloads, limits_of, parser_of, percentiles, report, run_rounds
 from benchmarks.targets import CLOCK, BrokerTarget, Target, cpu_seconds, resident_mb
@@ -53,6 +52,7 @@ def idle(target: Target, count: int, first: Found) -> Found:
 
 
 def busy(target: Target, topic: str, count: int, seconds: float, partitions: int = 1) -> Found:
+    """One record a request on `count` connections, for `benchmarks.interpreters`."""
     target.create_topic(topic, partitions)
     try:
         frames = [produce_frame(topic, partition=number % partitions) for number in range(count)]
@@ -67,29 +67,20 @@ def busy(target: Target, topic: str, count: int, seconds: float, partitions: int
     return each | percentiles(done.latencies_ms)
 
 
-def workloads(target: Target, idle_count: int, busy_count: int, seconds: float) -> Callable[[int], Workloads]:
-    first: Found = {}
-
-    def of_round(number: int) -> Workloads:
-        found: dict[str, Callable[[], Found]] = {}
-        if isinstance(target, BrokerTarget):
-            found[f"{idle_count:,} idle connections"] = partial(idle, target, idle_count, first)
-        name = f"{busy_count} busy connections, one record a request"
-        found[name] = partial(busy, target, f"busy-{number}", busy_count, seconds)
-        return found
-
-    return of_round
+def workloads(target: Target, count: int) -> Callable[[int], Workloads]:
+    found = {f"{count:,} idle connections": partial(idle, target, count, {})}
+    return lambda _: found if isinstance(target, BrokerTarget) else {}
 
 
 def main() -> None:
     """Run it from the command line."""
     parser = parser_of(__doc__)
-    parser.add_argument("--targets", default=",".join(NAMES), help="comma-separated, of " + ", ".join(NAMES))
+    parser.add_argument("--targets", default="odradek,kafka", help="comma-separated")
     options = parser.parse_args()
-    counts, seconds = ((50, 20), 0.5) if options.quick else ((IDLE, BUSY), SECONDS)
-    raise_descriptor_limit(max(counts) + SPARE_DESCRIPTORS)
+    count = 50 if options.quick else IDLE
+    raise_descriptor_limit(count + SPARE_DESCRIPTORS)
     with running_targets(options.targets) as targets:
-        made = {target.name: workloads(target, *counts, seconds) for target in targets}
+        made = {target.name: workloads(target, count) for target in targets}
         outcome = run_rounds(made, options.rounds or (1 if options.quick else ROUNDS), options.only, limits_of(options))
     report(outcome, options.json)
 

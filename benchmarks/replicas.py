@@ -67,10 +67,8 @@ FULL = Scale(3, 200, 1_000_000)
 QUICK = Scale(1, 10, 20_000)
 
 BY_SHAPE = {
-    "1 KB, 1 replica, acks=1, 1 partition": Shape(1, 1, "1"),
     "1 KB, 3 replicas, acks=1, 1 partition": Shape(1, 3, "1"),
     "1 KB, 3 replicas, acks=all, 1 partition": Shape(1, 3, "all"),
-    "1 KB, 1 replica, acks=1, 100 partitions": Shape(100, 1, "1"),
     "1 KB, 3 replicas, acks=all, 100 partitions": Shape(100, 3, "all"),
 }
 LINKEDIN = {
@@ -214,6 +212,10 @@ def _found(rate: float, size: int, cpu: float) -> Found:
     return {**({"records/s": rate} if size == SMALL else {"MB/s": rate * size / 1e6}), "CPU s/GB": cpu}
 
 
+def family(workload: str) -> str:
+    return "consume" if workload in CONSUMERS else "produce"
+
+
 def main() -> None:
     """Run it from the command line."""
     parser = parser_of(__doc__)
@@ -234,7 +236,7 @@ def main() -> None:
                 [cast(Kind, kind)] * BROKERS, directory / kind, f"{server.connect}/{kind}", SETTINGS
             )
             made[kind] = Replicas(stack.enter_context(cluster), scale, clients).workloads
-        outcome = run_rounds(made, options.rounds or scale.rounds, options.only, limits_of(options))
+        outcome = run_rounds(made, options.rounds or scale.rounds, options.only, limits_of(options), family, BROKERS)
         report(outcome, options.json)
 
 

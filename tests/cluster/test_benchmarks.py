@@ -6,7 +6,10 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from benchmarks import client_load, connections, group_load
+from benchmarks import batches, client_load, connections, group_load, raw_topic, small_requests
+from benchmarks.closed_loop import write
+from benchmarks.raw_clients import CLASSIC, MODERN, Versions
+from benchmarks.raw_comparison import Workload
 from benchmarks.rounds import Workloads
 from benchmarks.targets import OdradekTarget
 from odradek.broker.dev.polling import wait_until
@@ -38,15 +41,15 @@ def of_clients(target: OdradekTarget) -> Callable[[int], Workloads]:
 
 
 def of_connections(target: OdradekTarget) -> Callable[[int], Workloads]:
-    return connections.workloads(target, 30, 5, 0.1)
+    return connections.workloads(target, 30)
 
 
 def of_groups(target: OdradekTarget) -> Callable[[int], Workloads]:
     group_load.prepare(target)
-    return group_load.workloads(target, 0.1)
+    return group_load.workloads(target)
 
 
-@pytest.mark.parametrize(("make", "count"), [(of_clients, 6), (of_connections, 2), (of_groups, 2)])
+@pytest.mark.parametrize(("make", "count"), [(of_clients, 6), (of_connections, 1), (of_groups, 1)])
 def test_every_workload_gives_figures(
     target: OdradekTarget, make: Callable[[OdradekTarget], Callable[[int], Workloads]], count: int
 ) -> None:
@@ -57,6 +60,47 @@ def test_every_workload_gives_figures(
         assert found, name
         assert all(value >= 0 for unit, value in found.items() if unit != "KB each"), (name, found)
         assert all(found[unit] > 0 for unit in ("MB/s", "per s", "s", "ms, p50") if unit in found), (name, found)
+
+
+@pytest.fixture
+def brokers(target: OdradekTarget) -> raw_topic.Brokers:
+    """Without log directories, so that nothing waits for deleted files."""
+    return raw_topic.Brokers(target.address, [target.pid], [])
+
+
+@pytest.mark.parametrize(
+    "workload",
+    [each for each in (*small_requests.WORKLOADS, *batches.WORKLOADS) if each.brokers == 1 and each.family != "TLS"],
+    ids=lambda each: each.name,
+)
+def test_raw_workloads_run_window_after_window(brokers: raw_topic.Brokers, workload: Workload) -> None:
+    with workload.prepare(brokers) as window:
+        for _ in range(2):
+            assert next(iter(window(0.01).values())) > 0
+
+
+@pytest.mark.parametrize("versions", [CLASSIC, MODERN])
+def test_raw_clients_raise_the_errors_of_responses(brokers: raw_topic.Brokers, versions: Versions) -> None:
+    with raw_topic.raw_topic(brokers) as topic:
+        with pytest.raises(RuntimeError, match="error_code=21"):
+            write([topic.producer(versions.produce, 0, small_requests.BATCH, acks=2)], 0)
+        fetcher = topic.fetcher(versions.fetch, 0, small_requests.BATCH)
+        fetcher.offset = 5
+        fetcher.send()
+        with pytest.raises(RuntimeError, match=r"error codes \[0, 1\]"):
+            fetcher.receive()
+
+
+def test_an_acknowledged_record_that_is_missing_fails_the_window(
+    brokers: raw_topic.Brokers, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with raw_topic.raw_topic(brokers) as topic:
+        producer = topic.producer(MODERN.produce, 0, small_requests.BATCH, acks=1)
+        write([producer], 0)
+        producer.acknowledged += 1
+        monkeypatch.setattr(raw_topic, "WAIT_S", 0)
+        with pytest.raises(RuntimeError, match=r"end offsets are \{0: 1\}, acknowledged were \{0: 2\}"):
+            topic.verify()
 
 
 def test_files_are_found_that_the_system_is_to_forget(target: OdradekTarget) -> None:
