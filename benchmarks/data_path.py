@@ -1,29 +1,29 @@
 """Produce and consume throughput of a broker with a real client, against Apache Kafka and a bare socket sink.
 
     python -m benchmarks.data_path [--quick] [--json] [--targets sink,odradek,kafka] [--rounds N] [--data-dir DIR]
-                                  [--only TEXT]
+                                  [--only TEXT] [--warm-up S] [--share X]
 
 The client is confluent-kafka (librdkafka) in this process; every target is a process of its own on the same machine, so
-rates compare with each other and not with other machines. Targets take turns within each round, after a warm-up of
-30 s each (Apache Kafka doubles in that time). A figure is the median of the rounds; beside every rate stand the CPU
-seconds that the server used for a GB (or, for one-record requests, the microseconds for a request). `ratio` is the rate
-over the sink's: the sink only reads and answers, so it is what this client and machine could reach at best.
+rates compare with each other and not with other machines. Warm-up and rounds are those of `benchmarks.rounds`. A figure
+is the median of the rounds; beside every rate stand the CPU seconds that the server used for a GB (or, for one-record
+requests, the microseconds for a request). `ratio` is the rate over the sink's: the sink only reads and answers, so it
+is what this client and machine could reach at best.
 
 Workloads: produce and consume 1000-byte and 100-byte records with default batching (acks=1), and one record a request
-with one and with four connections.
+with one and with four connections. The client limits most of these rates, so `make bench` runs `benchmarks.batches` and
+`benchmarks.small_requests` instead.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
-import statistics
 import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -32,8 +32,11 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from rich.console import Console
 from rich.table import Table
 
-from benchmarks.rounds import Spread, log, told
+from benchmarks import warm_up
+from benchmarks.machine_load import LoadMeter
+from benchmarks.rounds import Conditions, Found, Outcome, Workloads, flagged, log, run_rounds
 from benchmarks.targets import KafkaTarget, OdradekTarget, SinkTarget, Target, cpu_seconds, resident_mb, start_zookeeper
+from benchmarks.warm_up import Limits
 from tests.reference.kafka import ReferenceUnavailableError, libraries
 
 NAMES = ("sink", "odradek", "kafka")
@@ -44,7 +47,7 @@ WAIT_S = 120.0
 
 @dataclass(frozen=True)
 class Scale:
-    """How much is done: seconds of warm-up a target, rounds, and bytes and requests of one measurement."""
+    """How much is done: a JVM's minimum warm-up in seconds, rounds, and bytes and requests of one measurement."""
 
     warm_up_s: float
     rounds: int
@@ -52,26 +55,8 @@ class Scale:
     requests: int
 
 
-FULL = Scale(warm_up_s=30, rounds=5, batch_bytes=1_000_000_000, requests=60_000)
-QUICK = Scale(warm_up_s=1, rounds=1, batch_bytes=100_000_000, requests=8_000)
-
-
-@dataclass
-class Sample:
-    """One measurement: a rate in MB/s or requests/s, and CPU seconds a GB or microseconds a request."""
-
-    rate: float
-    cpu: float
-
-
-@dataclass
-class Outcome:
-    """What was measured of one target."""
-
-    start_s: float = 0.0
-    idle_mb: float = 0.0
-    busy_mb: float = 0.0
-    samples: dict[str, list[Sample]] = field(default_factory=dict)
+FULL = Scale(warm_up_s=40, rounds=5, batch_bytes=1_000_000_000, requests=60_000)
+QUICK = Scale(warm_up_s=0, rounds=1, batch_bytes=100_000_000, requests=8_000)
 
 
 def producer(address: str, **settings: Any) -> Producer:
@@ -170,125 +155,93 @@ def consume(target: Target, topic: str, size: int, count: int) -> float:
 class Bench:
     """Runs the workloads over the targets."""
 
-    def __init__(self, targets: Sequence[Target], scale: Scale, log: Callable[[str], None], only: str = "") -> None:
+    def __init__(self, targets: Sequence[Target], scale: Scale, limits: Limits, only: str = "") -> None:
         self.targets = targets
         self.scale = scale
+        self.limits = limits
         self.only = only
-        self.log = log
-        self.outcomes = {target.name: Outcome() for target in targets}
-        self.failures: dict[str, str] = {}
-        self._topics = 0
 
-    def run(self) -> None:
-        for target in self.targets:
-            target.start()
-            outcome = self.outcomes[target.name]
-            outcome.start_s = target.start_s
-        time.sleep(IDLE_WAIT_S)
-        for target in self.targets:
-            self.outcomes[target.name].idle_mb = resident_mb(target.pid)
-        for target in self.targets:
-            self.log(f"warming {target.name} up")
-            until = time.monotonic() + self.scale.warm_up_s
-            while time.monotonic() < until:
-                self.round(target, 0.1, keep=False)
-        for number in range(self.scale.rounds):
+    def run(self) -> dict[str, Any]:
+        """The figures, ready for JSON."""
+        with (meter := LoadMeter()).watching():
             for target in self.targets:
-                self.log(f"round {number + 1} of {self.scale.rounds}: {target.name}")
-                self.round(target, 1.0, keep=True)
-        for target in self.targets:
-            self.outcomes[target.name].busy_mb = resident_mb(target.pid)
-
-    def round(self, target: Target, share: float, *, keep: bool) -> None:
-        """All workloads once."""
-        for size in (1000, 100):
-            if self.only not in f"produce {size} B, consume {size} B":
-                continue
-            # Small records cost the client far more a byte; a fifth of the bytes takes about as long.
-            count = int(self.scale.batch_bytes * share * (1 if size == 1000 else 0.2)) // size
-            topic = self.topic(target, size)
-            work = partial(produce_batches, target, topic, size, count)
-            self.measure(target, f"produce {size} B", count * size, keep, work)
-            work = partial(consume, target, topic, size, count)
-            self.measure(target, f"consume {size} B", count * size, keep, work)
-            target.delete_topic(topic)
-        for connections in (1, 4):
-            name = f"one record a request, {connections} conn."
-            if self.only not in name:
-                continue
-            count = int(self.scale.requests * share)
-            topic = self.topic(target, 100)
-            work = partial(produce_singly, target, topic, 100, count, connections)
-            self.measure(target, name, count, keep, work, by_request=True)
-            target.delete_topic(topic)
-
-    def topic(self, target: Target, size: int) -> str:
-        self._topics += 1
-        name = f"bench{self._topics}-{size}"
-        target.create_topic(name)
-        return name
-
-    def measure(
-        self,
-        target: Target,
-        workload: str,
-        amount: int,
-        keep: bool,
-        work: Callable[[], float],
-        *,
-        by_request: bool = False,
-    ) -> None:
-        what = f"{target.name}: {workload}"
-        if what in self.failures:
-            return
-        before = cpu_seconds(target.pid)
-        try:
-            seconds = work()
-        except Exception as error:  # it is named, and the rest goes on
-            self.failures[what] = told(error)
-            self.log(f"{what} failed: {told(error)}")
-            return
-        cpu = cpu_seconds(target.pid) - before
-        if keep:
-            rate = amount / seconds / (1 if by_request else 1e6)
-            cost = cpu / amount * (1e6 if by_request else GB)
-            self.outcomes[target.name].samples.setdefault(workload, []).append(Sample(rate, cost))
-
-
-def summary(outcomes: dict[str, Outcome]) -> dict[str, Any]:
-    """Medians, ready for JSON."""
-    workloads = list(dict.fromkeys(name for outcome in outcomes.values() for name in outcome.samples))
-    result: dict[str, Any] = {"targets": {}, "workloads": {}}
-    for name, outcome in outcomes.items():
-        result["targets"][name] = {
-            "start_s": round(outcome.start_s, 3),
-            "idle_mb": round(outcome.idle_mb, 1),
-            "busy_mb": round(outcome.busy_mb, 1),
+                target.start()
+            time.sleep(IDLE_WAIT_S)
+        idle_mb = {target.name: resident_mb(target.pid) for target in self.targets}
+        made = {target.name: partial(self.workloads, target) for target in self.targets}
+        outcome = run_rounds(made, self.scale.rounds, self.only, self.limits, lambda name: name.split()[0])
+        processes = {
+            target.name: {
+                "start_s": round(target.start_s, 3),
+                "idle_mb": round(idle_mb[target.name], 1),
+                "busy_mb": round(resident_mb(target.pid), 1),
+                "flags": Conditions.of(meter).flags,
+            }
+            for target in self.targets
         }
-    for workload in workloads:
-        single = workload.startswith("one record")
-        row: dict[str, Any] = {"unit": "requests/s" if single else "MB/s"}
-        row["cpu_unit"] = "us/request" if single else "s/GB"
-        for name, outcome in outcomes.items():
-            if samples := outcome.samples.get(workload):
-                rate = Spread.of([each.rate for each in samples])
-                row[name] = {
-                    "rate": round(rate.median, 1),
-                    "least": round(rate.least, 1),
-                    "greatest": round(rate.greatest, 1),
-                    "cpu": round(statistics.median(each.cpu for each in samples), 2),
-                }
-        for name in row.keys() & outcomes.keys():
-            if "sink" in row:
-                row[name]["ratio"] = round(row[name]["rate"] / row["sink"]["rate"], 2)
-        result["workloads"][workload] = row
+        return {"targets": processes, "workloads": summary(outcome), "failures": outcome.failures}
+
+    def workloads(self, target: Target, number: int) -> Workloads:
+        found: dict[str, Callable[[], Found]] = {}
+        for size in (1000, 100):
+            # Small records cost the client far more a byte; a fifth of the bytes takes about as long.
+            count = int(self.scale.batch_bytes * (1 if size == 1000 else 0.2)) // size
+            topic = f"bench{number}-{size}"
+            found[f"produce {size} B"] = partial(batched, target, topic, size, count, produce_batches)
+            found[f"consume {size} B"] = partial(batched, target, topic, size, count, consume)
+        for connections in (1, 4):
+            work = partial(single, target, f"bench{number}-100", self.scale.requests, connections)
+            found[f"one record a request, {connections} conn."] = work
+        return found
+
+
+def batched(target: Target, topic: str, size: int, count: int, work: Callable[[Target, str, int, int], float]) -> Found:
+    """`work` is `produce_batches` or `consume`."""
+    target.create_topic(topic)
+    try:
+        if work is consume:
+            produce_batches(target, topic, size, count)
+        used = cpu_seconds(target.pid)
+        seconds = work(target, topic, size, count)
+        return {"MB/s": count * size / seconds / 1e6, "s/GB": (cpu_seconds(target.pid) - used) / (count * size) * GB}
+    finally:
+        target.delete_topic(topic)
+
+
+def single(target: Target, topic: str, count: int, connections: int) -> Found:
+    target.create_topic(topic)
+    try:
+        used = cpu_seconds(target.pid)
+        seconds = produce_singly(target, topic, 100, count, connections)
+        return {"requests/s": count / seconds, "us/request": (cpu_seconds(target.pid) - used) / count * 1e6}
+    finally:
+        target.delete_topic(topic)
+
+
+def summary(outcome: Outcome) -> dict[str, Any]:
+    """Medians by workload, ready for JSON."""
+    result: dict[str, Any] = {}
+    for workload, units in outcome.workloads.items():
+        (unit, rates), (cpu_unit, cpu) = units.items()
+        row: dict[str, Any] = {"unit": unit, "cpu_unit": cpu_unit}
+        for name, rate in rates.items():
+            row[name] = {
+                "rate": round(rate.median, 1),
+                "least": round(rate.least, 1),
+                "greatest": round(rate.greatest, 1),
+                "cpu": round(cpu[name].median, 2),
+                "flags": outcome.conditions[workload][name].flags,
+            }
+            if "sink" in rates:
+                row[name]["ratio"] = round(rate.median / rates["sink"].median, 2)
+        result[workload] = row
     return result
 
 
 def show(result: dict[str, Any]) -> None:
     """Two tables."""
     names = list(result["targets"])
-    console = Console(width=120)
+    console = Console(width=120, markup=False)
     rates = Table(title="Rate (CPU of the server), ratio to the sink")
     rates.add_column("workload")
     rates.add_column("unit")
@@ -301,7 +254,7 @@ def show(result: dict[str, Any]) -> None:
                 cells.append("failed")
                 continue
             ratio = f"  {cell['ratio']:.2f}" if "ratio" in cell and name != "sink" else ""
-            cells.append(f"{cell['rate']:,.0f} ({cell['cpu']:.2f}){ratio}")
+            cells.append(flagged(f"{cell['rate']:,.0f} ({cell['cpu']:.2f}){ratio}", cell["flags"]))
         rates.add_row(workload, f"{row['unit']} ({row['cpu_unit']})", *cells)
     console.print(rates)
     sizes = Table(title="Process")
@@ -309,7 +262,7 @@ def show(result: dict[str, Any]) -> None:
     for name in names:
         sizes.add_column(name, justify="right")
     for key, label in (("start_s", "start to serving, s"), ("idle_mb", "idle, MB"), ("busy_mb", "after the runs, MB")):
-        sizes.add_row(label, *(str(result["targets"][name][key]) for name in names))
+        sizes.add_row(label, *(flagged(str(each[key]), each["flags"]) for each in result["targets"].values()))
     console.print(sizes)
 
 
@@ -319,7 +272,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument("--json", action="store_true", help="one JSON object on stdout")
     parser.add_argument("--targets", default=",".join(NAMES), help="comma-separated, of " + ", ".join(NAMES))
     parser.add_argument("--rounds", type=int, help="override the number of rounds")
-    parser.add_argument("--warm-up", type=float, help="override the seconds of warm-up of each target")
+    parser.add_argument("--warm-up", type=float, help="a JVM's minimum seconds on a new kind of workload (40)")
     parser.add_argument("--share", type=float, default=1, help="of the bytes and requests of a measurement (1)")
     parser.add_argument("--data-dir", type=Path, help="where brokers keep their data (default: a temporary folder)")
     parser.add_argument("--only", default="", help="only workloads whose name contains this text")
@@ -338,15 +291,14 @@ def main(arguments: Sequence[str] | None = None) -> None:
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.data_dir, prefix="data-path-")))
         targets = make_targets(names, directory, stack, log)
-        bench = Bench(targets, scale, log, options.only)
-        bench.run()
-    result = summary(bench.outcomes)
+        limits = replace(warm_up.QUICK if options.quick else Limits(), jvm_s=scale.warm_up_s)
+        result = Bench(targets, scale, limits, options.only).run()
     if options.json:
-        print(json.dumps({**result, "failures": bench.failures}), flush=True)
+        print(json.dumps(result), flush=True)
         return
     show(result)
-    if bench.failures:
-        sys.exit("\n".join(f"{name} failed: {text}" for name, text in bench.failures.items()))
+    if result["failures"]:
+        sys.exit("\n".join(f"{name} failed: {text}" for name, text in result["failures"].items()))
 
 
 def make_targets(

@@ -26,11 +26,13 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping
+from dataclasses import asdict
 from pathlib import Path
 
 from benchmarks.clusters import running_comparable
-from benchmarks.rounds import log, told
+from benchmarks.machine_load import LoadMeter
+from benchmarks.rounds import Conditions, flagged, log, told
 from benchmarks.targets import cpu_seconds, resident_mb
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.dev.processes import free_ports
@@ -317,20 +319,21 @@ def measure(kind: Kind, directory: Path, zookeeper: str, partitions: int, failur
 
 
 def measure_all(
-    directory: Path, kinds: Sequence[Kind], partitions: int, rounds: int
+    directory: Path, meters: Mapping[Kind, LoadMeter], partitions: int, rounds: int
 ) -> tuple[dict[str, dict[str, float]], dict[str, str]]:
-    """The medians of each kind, and what of which kinds failed how."""
+    """The medians of each kind in `meters`, and what of which kinds failed how."""
     found: dict[str, list[dict[str, float]]] = {}
     failures: dict[str, str] = {}
     server = ZooKeeperServer(directory / "zookeeper", free_ports(1)[0])
     try:
         server.wait_until_ready(CLOCK)
         for number in range(rounds):
-            for kind in kinds:
+            for kind, meter in meters.items():
                 where = f"{kind}-{number}"
                 began = time.monotonic()
                 try:
-                    run = measure(kind, directory / where, f"{server.connect}/{where}", partitions, failures)
+                    with meter.watching():
+                        run = measure(kind, directory / where, f"{server.connect}/{where}", partitions, failures)
                     found.setdefault(kind, []).append(run)
                 except Exception as error:  # the other kind's figures stay
                     failures[kind] = told(error)
@@ -348,7 +351,7 @@ def measure_all(
     return medians, failures
 
 
-def show(medians: dict[str, dict[str, float]], partitions: int) -> None:
+def show(medians: dict[str, dict[str, float]], conditions: Mapping[str, Conditions], partitions: int) -> None:
     """A table for docs/performance.md."""
     names = {
         "create": f"create {partitions} partitions, known everywhere, s",
@@ -371,7 +374,10 @@ def show(medians: dict[str, dict[str, float]], partitions: int) -> None:
     print("| | Odradek | Kafka | ratio |\n|---|---|---|---|")
     for metric, text in names.items():
         ours, theirs = medians.get("odradek", {}).get(metric), medians.get("kafka", {}).get(metric)
-        cells = ["-" if value is None else f"{value:.2f}" for value in (ours, theirs)]
+        cells = [
+            "-" if value is None else flagged(f"{value:.2f}", conditions[kind].flags)
+            for kind, value in zip(KINDS, (ours, theirs), strict=True)
+        ]
         print(f"| {text} | {' | '.join(cells)} |", f"{ours / theirs:.2f} |" if ours and theirs else "- |")
 
 
@@ -389,15 +395,17 @@ def main() -> None:
     asked = options.targets.split(",")
     if unknown := [each for each in asked if each not in KINDS]:
         parser.error(f"no such target: {', '.join(unknown)}")
-    kinds = [kind for kind in KINDS if kind in asked]
+    meters = {kind: LoadMeter() for kind in KINDS if kind in asked}
     with tempfile.TemporaryDirectory(prefix="odradek-failover-") as name:
-        medians, failures = measure_all(Path(name), kinds, partitions, rounds)
+        medians, failures = measure_all(Path(name), meters, partitions, rounds)
+        conditions: dict[str, Conditions] = {kind: Conditions.of(meter) for kind, meter in meters.items()}
         # Before the directory is removed: so many files take minutes on a busy disk.
         if options.json:
             shared = {"partitions": partitions, "rounds": rounds, "session_s": SESSION_MS / 1000}
-            print(json.dumps({**shared, **medians, "failures": failures}), flush=True)
+            checked = {kind: asdict(each) for kind, each in conditions.items()}
+            print(json.dumps({**shared, **medians, "conditions": checked, "failures": failures}), flush=True)
             return
-        show(medians, partitions)
+        show(medians, conditions, partitions)
         if failures:
             sys.exit("\n".join(f"{kind} failed: {text}" for kind, text in failures.items()))
 

@@ -25,8 +25,9 @@ from pathlib import Path
 from rich.console import Console
 from rich.table import Table
 
+from benchmarks.machine_load import LoadMeter
 from benchmarks.request_path import running_broker
-from benchmarks.rounds import log, told
+from benchmarks.rounds import Conditions, flagged, log, told
 from benchmarks.targets import CLOCK, HOST, BrokerTarget, KafkaTarget, OdradekTarget, resident_mb, start_zookeeper
 from odradek.broker.dev.polling import wait_until
 from odradek.network.client.connection import Connection
@@ -58,6 +59,7 @@ class Figures:
     brokers: dict[str, dict[int, Held]] = field(default_factory=dict)
     objects: dict[str, float] = field(default_factory=dict)
     failures: dict[str, str] = field(default_factory=dict)
+    conditions: dict[str, Conditions] = field(default_factory=dict)
 
 
 def make_topic(address: str, partitions: int, name: str = TOPIC) -> None:
@@ -141,13 +143,14 @@ def objects(partitions: int, directory: Path, zookeeper: str) -> dict[str, float
 
 
 def show(figures: Figures) -> None:
-    console = Console(width=120)
+    console = Console(width=120, markup=False)
     table = Table(title="An idle partition")
     for column in ("broker", "partitions", "resident, bytes", "descriptors"):
         table.add_column(column, justify="left" if column == "broker" else "right")
     for kind, held in figures.brokers.items():
         for count, each in held.items():
-            table.add_row(kind, f"{count:,}", f"{each.resident_bytes:,.0f}", f"{each.descriptors:.2f}")
+            resident = flagged(f"{each.resident_bytes:,.0f}", figures.conditions[kind].flags)
+            table.add_row(kind, f"{count:,}", resident, f"{each.descriptors:.2f}")
     console.print(table)
     if figures.objects:
         console.print(f"Objects of Python in Odradek: {sum(figures.objects.values()):,.0f} bytes, of that by file:")
@@ -171,7 +174,9 @@ def main() -> None:
         try:
             for kind in kinds:
                 try:
-                    figures.brokers[kind] = measure_kind(kind, counts, Path(name), f"{server.connect}/{kind}")
+                    with (meter := LoadMeter()).watching():
+                        figures.brokers[kind] = measure_kind(kind, counts, Path(name), f"{server.connect}/{kind}")
+                    figures.conditions[kind] = Conditions.of(meter)
                 except Exception as error:  # the other kind's figures stay
                     figures.failures[kind] = told(error)
             if "odradek" in kinds:

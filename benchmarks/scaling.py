@@ -5,7 +5,7 @@
 One topic without replicas whose partitions lie evenly on all brokers; one client process produces records of 1 KB to
 all partitions (acks=1) and reads them again; then a hundred connections, spread over the brokers, send one record a
 request with one under way, by a client that costs little, so that it is the brokers that have no more. Clusters take
-turns within a round; one round more warms up. Beside the rate stand the CPU seconds of all brokers for a GB, or the
+turns after the warm-up of `benchmarks.rounds`. Beside the rate stand the CPU seconds of all brokers for a GB, or the
 microseconds for a request, which a loaded machine changes less, and how many cores they used while it lasted: what is
 above 1 for one broker was done outside the interpreter's lock.
 """
@@ -15,15 +15,16 @@ from __future__ import annotations
 import argparse
 import json
 import os
-import statistics
+import sys
 import tempfile
 import time
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass
+from functools import partial
 from pathlib import Path
-from typing import Literal, cast
+from typing import Any, Literal, cast
 
-from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, OFFSET_END, Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from rich.console import Console
 from rich.table import Table
@@ -31,8 +32,9 @@ from rich.table import Table
 from benchmarks.clusters import running_comparable
 from benchmarks.data_path import WAIT_S, producer, send_all
 from benchmarks.hammer import PRODUCE_ERROR_AT, exchange_with, produce_frame
-from benchmarks.rounds import log
+from benchmarks.rounds import Comparison, Found, flagged, log
 from benchmarks.targets import cpu_seconds, start_zookeeper
+from benchmarks.warm_up import QUICK, Limits
 from tests.support.cluster import Cluster
 
 Kind = Literal["odradek", "kafka"]
@@ -40,6 +42,7 @@ TOPIC = "scaling"
 PARTITIONS = 4
 SIZE = 1000
 CONNECTIONS = 100
+SETTINGS = {"log.retention.check.interval.ms": "1000", "log.segment.delete.delay.ms": "100"}
 WORKS = {"produce": ("MB/s", "CPU s/GB"), "consume": ("MB/s", "CPU s/GB"), "requests": ("per s", "CPU us each")}
 """What is measured, with the units of its rate and of its CPU."""
 
@@ -83,7 +86,7 @@ def consume(bootstrap: str, count: int) -> None:
     settings = {"group.id": "scaling", "enable.auto.commit": False, "queued.min.messages": 1_000_000}
     reader = Consumer({"bootstrap.servers": bootstrap, "fetch.queue.backoff.ms": 1, **settings})
     try:
-        reader.assign([TopicPartition(TOPIC, number, 0) for number in range(PARTITIONS)])
+        reader.assign([TopicPartition(TOPIC, number, OFFSET_BEGINNING) for number in range(PARTITIONS)])
         deadline, got = time.monotonic() + WAIT_S, 0
         while got < count:
             got += len(reader.consume(10_000, 1.0))
@@ -103,6 +106,15 @@ def prepare(cluster: Cluster) -> None:
     consume(cluster.bootstrap, 20_000)
 
 
+def empty(cluster: Cluster) -> None:
+    """Delete all records: a warm-up writes tens of gigabytes."""
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    for deleted in admin.delete_records(
+        [TopicPartition(TOPIC, each, OFFSET_END) for each in range(PARTITIONS)]
+    ).values():
+        deleted.result(60)
+
+
 def exchange_requests(cluster: Cluster, seconds: float) -> int:
     """How many were answered by the brokers that lead the partitions, a connection's always by the same."""
     brokers = len(cluster.brokers)
@@ -111,25 +123,28 @@ def exchange_requests(cluster: Cluster, seconds: float) -> int:
     return exchange_with(frames, PRODUCE_ERROR_AT, seconds).count
 
 
-def measure(cluster: Cluster, megabytes: int, seconds: float) -> dict[str, Sample]:
+def measure(cluster: Cluster, work: str, megabytes: int, seconds: float) -> Found:
+    """One window of one of `WORKS`, as the fields of a `Sample`. What it writes is deleted afterwards."""
     count = megabytes * 1000
+    if work == "consume":
+        meter = Meter(cluster)
+        consume(cluster.bootstrap, count)
+        return asdict(meter.stop(count * SIZE))
     sender = producer(cluster.bootstrap)
     meter = Meter(cluster)
-    send_all([sender], TOPIC, bytes(SIZE), count, PARTITIONS)
-    produced = meter.stop(count * SIZE)
-    meter = Meter(cluster)
-    consume(cluster.bootstrap, count)
-    consumed = meter.stop(count * SIZE)
-    meter = Meter(cluster)
-    requests = meter.stop_after_requests(exchange_requests(cluster, seconds))
-    return {"produce": produced, "consume": consumed, "requests": requests}
+    if work == "produce":
+        send_all([sender], TOPIC, bytes(SIZE), count, PARTITIONS)
+        sample = meter.stop(count * SIZE)
+    else:
+        sample = meter.stop_after_requests(exchange_requests(cluster, seconds))
+    empty(cluster)
+    return asdict(sample)
 
 
 def run(
-    kinds: list[Kind], brokers: list[int], rounds: int, megabytes: int, seconds: float
-) -> dict[str, dict[str, Sample]]:
-    """Medians by `KIND x BROKERS`."""
-    found: dict[str, dict[str, list[Sample]]] = {}
+    kinds: list[Kind], brokers: list[int], comparison: Comparison, megabytes: int, seconds: float
+) -> dict[str, dict[str, dict[str, Any]]]:
+    """The fields of a `Sample` as medians, and `flags`, by `KIND x BROKERS` and work."""
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="scaling-")))
         server = start_zookeeper(directory)
@@ -139,23 +154,21 @@ def run(
             for count in brokers:
                 name = f"{kind} x {count}"
                 where = name.replace(" ", "")
-                made = running_comparable([kind] * count, directory / where, f"{server.connect}/{where}")
+                made = running_comparable([kind] * count, directory / where, f"{server.connect}/{where}", SETTINGS)
                 log(f"starting {name}")
                 clusters[name] = stack.enter_context(made)
                 prepare(clusters[name])
-        for number in range(rounds + 1):
-            for name, cluster in clusters.items():
-                log(f"round {number} of {rounds}: {name}" if number else f"warm-up: {name}")
-                samples = measure(cluster, megabytes, seconds)
-                for work, sample in samples.items() if number else ():
-                    found.setdefault(name, {}).setdefault(work, []).append(sample)
-    return {
-        name: {
-            work: Sample(*(statistics.median(getattr(one, key) for one in each) for key in ("rate", "cpu", "cores")))
-            for work, each in works.items()
-        }
-        for name, works in found.items()
-    }
+        for work in WORKS:
+            for cluster in clusters.values() if work == "consume" else ():
+                send_all([producer(cluster.bootstrap)], TOPIC, bytes(SIZE), megabytes * 1000, PARTITIONS)
+            works = {name: partial(measure, each, work, megabytes, seconds) for name, each in clusters.items()}
+            comparison.compare(work, works, jvms=max(brokers))
+    found: dict[str, dict[str, dict[str, Any]]] = {}
+    for work, fields in comparison.outcome.workloads.items():
+        for name, conditions in comparison.outcome.conditions[work].items():
+            medians = {key: by_cluster[name].median for key, by_cluster in fields.items()}
+            found.setdefault(name, {})[work] = {**medians, "flags": conditions.flags}
+    return found
 
 
 def main() -> None:
@@ -170,10 +183,12 @@ def main() -> None:
     kinds = (options.kinds or ("odradek" if options.quick else "odradek,kafka")).split(",")
     brokers = [int(each) for each in options.brokers.split(",")]
     rounds = options.rounds or (1 if options.quick else 5)
-    megabytes, seconds = (20, 0.5) if options.quick else (200, 3.0)
-    found = run(cast(list[Kind], kinds), brokers, rounds, megabytes, seconds)
+    megabytes, seconds = (20, 0.5) if options.quick else (200, 1.5)
+    comparison = Comparison(rounds, QUICK if options.quick else Limits())
+    found = run(cast(list[Kind], kinds), brokers, comparison, megabytes, seconds)
+    failures = comparison.outcome.failures
     if options.json:
-        print(json.dumps({name: {work: asdict(each) for work, each in works.items()} for name, works in found.items()}))
+        print(json.dumps({**found, "failures": failures} if failures else found))
         return
     table = Table(title=f"{os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f}")
     table.add_column()
@@ -181,8 +196,15 @@ def main() -> None:
         for column in (f"{work} {rate}", cpu, "cores"):
             table.add_column(column, justify="right")
     for name, works in found.items():
-        table.add_row(name, *(f"{value:,.2f}" for work in WORKS for value in asdict(works[work]).values()))
-    Console(width=140).print(table)
+        cells = [
+            flagged(f"{works[work][key]:,.2f}", works[work]["flags"] if key == "rate" else ()) if work in works else ""
+            for work in WORKS
+            for key in ("rate", "cpu", "cores")
+        ]
+        table.add_row(name, *cells)
+    Console(width=140, markup=False).print(table)
+    if failures:
+        sys.exit("\n".join(f"{name} failed: {text}" for name, text in failures.items()))
 
 
 if __name__ == "__main__":
