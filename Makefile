@@ -1,5 +1,5 @@
 # make run           a three-broker cluster, used once by a real client, and stopped again
-# make bench         figures beside Apache Kafka's, 25 to 50 minutes: build/bench/index.html; FORM=--quick in a minute
+# make bench         figures beside Apache Kafka's, up to 25 minutes on a quiet machine: build/bench/index.html; FORM=--quick in two
 # make up            the same cluster in the foreground until Ctrl-C
 # make test          lint, types and the tests that need only Python, in three processes (WORKERS=3)
 # make test-system   the other tests: mixed clusters, containers, the browser, Kerberos; .ci/run installs what they need

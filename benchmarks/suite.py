@@ -3,11 +3,12 @@
     python -m benchmarks.suite [--quick] [--parts NAMES] [--against FILE] [--directory build/bench] [--markdown FILE]
                                [--docs] [--stored FILE]
 
-25 to 50 minutes on two cores, by these and by the disk; `--quick` takes about a minute and only shows that
-everything runs. Each part is a module of this package with `--json`. Odradek, Apache Kafka 3.9.1 and, where there is
-one, the bare sink take turns in it. Results are kept as `result-TIME.json` in the directory, the page is `index.html`
-there: first what falls short of Kafka, then what has changed since the last stored run (or that of `--against`), then
-each part. The same as Markdown is `results.md` (or `--markdown`); `--docs` puts it into docs/performance.md.
+The default parts take at most 25 minutes on two quiet cores; `--parts` selects parts, including the slow ones that are
+left out by default. `--quick` takes about two minutes and only shows that everything runs. Each part is a module of
+this package with `--json`, and `benchmarks.rounds` describes the method. Results are kept as `result-TIME.json` in the
+directory, the page is `index.html` there: first what falls short of Kafka, then what has changed since the last stored
+run (or that of `--against`), then each part. The tables are also written as Markdown to `results.md` (or `--markdown`).
+`--docs` puts them into docs/performance.md under "Results", unless a figure is invalid because the machine was busy.
 
 Runs are compared by their ratios to Kafka in the same run, because machines and their other work differ between runs.
 A part that fails, or is not done in time, is named on the page, and so is a workload of one; the rest goes on, and the
@@ -23,21 +24,22 @@ import signal
 import sys
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from benchmarks.bounded import run_bounded
 from benchmarks.charts import replace_section
+from benchmarks.machine_load import LoadMeter
 from benchmarks.rounds import log, told
 from benchmarks.suite_markdown import markdown
 from benchmarks.suite_page import page
 from benchmarks.suite_parts import PARTS, Part
-from benchmarks.suite_results import Results, Row
+from benchmarks.suite_results import Results, Row, invalid_parts
 from tests.support.paths import ROOT
 
 DIRECTORY = ROOT / "build" / "bench"
 DOCUMENT = ROOT / "docs" / "performance.md"
-HEADING = "One run of all of them"
+HEADING = "Results"
 
 
 @dataclass(frozen=True)
@@ -60,12 +62,30 @@ class Output:
 def run_part(part: Part, quick: bool) -> tuple[list[Row], dict[str, str]]:
     """Its rows, and what of it failed. Raises RuntimeError with the end of what it said if all of it did."""
     arguments = (part.quick or ()) if quick else part.arguments
-    printed = run_bounded(part.module, ["--json", *arguments], part.limit_s, lambda line: log(f"    {line}"))
+    with (meter := LoadMeter()).watching():
+        printed = run_bounded(part.module, ["--json", *arguments], part.limit_s, lambda line: log(f"    {line}"))
     lines = printed.strip().splitlines()
     if not lines:
         raise RuntimeError("it printed nothing")
     found = json.loads(lines[-1])
-    return list(part.read(found)), found.pop("failures", {})
+    failures = found.pop("failures", {})
+    return [checked(row, meter.is_busy) for row in part.read(found)], failures
+
+
+def checked(row: Row, was_busy: bool) -> Row:
+    """A row whose part has no busy check of its own gets that of the part's whole run."""
+    return replace(row, flags={target: ["invalid"] for target in row.values}) if was_busy and not row.flags else row
+
+
+def publish(results: Results, directory: Path) -> bool:
+    """Put the tables into the documentation unless a figure is invalid. Returns whether they were written."""
+    if invalid := invalid_parts(results):
+        stored = directory / f"result-{results.time}.json"
+        log(f"{DOCUMENT.name} is unchanged: the machine was busy, so some figures are invalid. Measure them again:")
+        log(f'    python -m benchmarks.suite --docs --stored {stored} --parts "{",".join(invalid)}"')
+        return False
+    replace_section(DOCUMENT, HEADING, markdown(results))
+    return True
 
 
 def run(parts: Sequence[Part], results: Results, output: Output) -> None:
@@ -101,8 +121,9 @@ def last_stored(directory: Path, results: Results) -> Results | None:
 def main() -> None:
     """Run it from the command line."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--quick", action="store_true", help="about a minute, to see that everything runs")
-    parser.add_argument("--parts", help="comma-separated, of: " + ", ".join(f"'{part.name}'" for part in PARTS))
+    parser.add_argument("--quick", action="store_true", help="about two minutes, to see that everything runs")
+    listed = ", ".join(f"'{part.name}'{'' if part.default else ' (not by default)'}" for part in PARTS)
+    parser.add_argument("--parts", help=f"comma-separated, of: {listed}")
     parser.add_argument("--against", type=Path, help="a stored result to compare with (the last one)")
     parser.add_argument("--directory", type=Path, default=DIRECTORY, help="where results and page go")
     parser.add_argument("--markdown", type=Path, help="where the tables go as Markdown (results.md beside the page)")
@@ -111,7 +132,7 @@ def main() -> None:
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that the running part is ended
     # A number in a name has a comma of its own.
-    names = options.parts or ("" if options.stored else ",".join(part.name for part in PARTS))
+    names = options.parts or ("" if options.stored else ",".join(part.name for part in PARTS if part.default))
     wanted = [part for part in PARTS if part.name in names]
     if names and not wanted:
         parser.error(f"no such part: {names}")
@@ -122,10 +143,10 @@ def main() -> None:
     output = Output(options.directory, options.markdown or options.directory / "results.md", before)
     run([part for part in wanted if not results.quick or part.quick is not None], results, output)
     print(output.write(results))
-    if options.docs:
-        replace_section(DOCUMENT, HEADING, markdown(results))
+    refused = options.docs and not publish(results, options.directory)
     if results.failures:
         log("\n".join(f"{name} failed: {text}" for name, text in results.failures.items()))
+    if results.failures or refused:
         sys.exit(1)
 
 

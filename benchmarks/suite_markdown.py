@@ -2,58 +2,51 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 
-from benchmarks import linkedin
 from benchmarks.charts import figure
-from benchmarks.suite_results import Results, Row, shortcomings
+from benchmarks.rounds import flagged
+from benchmarks.suite_results import FLAGS, Results, Row
 
-TITLES = {"sink": "sink", "odradek": "Odradek", "kafka": "Kafka"}
+TITLES = {"odradek": "Odradek", "kafka": "Kafka"}
 
 
 def markdown(results: Results) -> str:
-    """The machine, what falls short of Kafka, and a table a part; without a heading of its own."""
+    """The machine and a table for each part, without a heading of its own."""
     machine = results.machine
-    minutes = sum(results.seconds.values()) / 60
-    form = "`make bench FORM=--quick`, whose figures say nothing" if results.quick else "`make bench`"
+    form = "`make bench FORM=--quick`, too short to be meaningful," if results.quick else "`make bench`"
+    rows = [row for each in results.parts.values() for row in each]
     lines = [
-        f"{form}, {results.time[:10]}: {machine.cores} cores, Python {machine.python}, load average {machine.load} "
-        f"at the start, {minutes:.0f} minutes. Medians; in brackets the least and the greatest of the rounds.",
-        "",
+        f"Measured with {form} on {results.time[:10]}: {machine.processor}, Python {machine.python}.",
+        "Repeated measurements are given as medians. The ratio is Odradek's figure divided by Kafka's.",
     ]
-    lines += [f"Failed: {name}: {text.splitlines()[-1]}\n" for name, text in results.failures.items()]
-    short = shortcomings(results)
-    compared = sum(row.of_kafka is not None for rows in results.parts.values() for row in rows)
-    lines += [f"Short of Kafka in {len(short)} of {compared} figures{':' if short else '.'}", ""]
-    lines += [f"- {part}: {row.beside_kafka}" for part, row in short]
-    for name, rows in results.parts.items():
+    if any(row.may_be_chance for row in rows):
+        lines.append("`~` marks a ratio where the ranges of the two brokers' rounds overlap.")
+    lines += [f"`[{flag}]`: {text}." for flag, text in FLAGS.items() if any(row.has(flag) for row in rows)]
+    for name, text in results.failures.items():
+        lines += ["", f"Failed: {name}: {text.splitlines()[-1]}"]
+    for name, each in results.parts.items():
         # The document has sections named like some parts, to which it links.
-        lines += ["", f"### Part: {name}", "", *table(rows)]
-        if shape := linkedin.in_its_shape(rows, TITLES):
-            lines += ["", "LinkedIn's table of 2014, where each broker and client had a machine of its own:", ""]
-            lines += [f"| {' | '.join(cells)} |" for cells in (shape[0], ["---"] * len(shape[0]), *shape[1:])]
+        lines += ["", f"### Results: {name}", "", *table(each)]
     return "\n".join(lines) + "\n"
 
 
-def table(rows: Iterable[Row]) -> Iterator[str]:
-    """Its lines: a column a target, and the ratio where there are both."""
-    rows = list(rows)
-    targets = list(dict.fromkeys(name for row in rows for name in row.values))
+def table(rows: Sequence[Row]) -> Iterator[str]:
+    """Its lines: a column for each target except the sink, and the ratio if Kafka was measured."""
+    targets = list(dict.fromkeys(name for row in rows for name in row.values if name != "sink"))
     has_ratio = any(row.of_kafka is not None for row in rows)
-    head = ["", "unit", *(TITLES.get(name, name) for name in targets), *(["of Kafka's"] if has_ratio else [])]
-    yield f"| {' | '.join(head)} |"
-    yield "|" + "---|" * len(head)
+    figures = [*(TITLES.get(name, name) for name in targets), *(["Ratio"] if has_ratio else [])]
+    yield f"| {' | '.join(['Workload', 'Unit', *figures, 'Better'])} |"
+    yield f"|---|---|{'--:|' * len(figures)}---|"
+    previous = ""
     for row in rows:
-        cells = [row.name, row.unit, *(cell(row, target) for target in targets)]
+        cells = ["" if row.name == previous else row.name, row.unit, *(cell(row, target) for target in targets)]
         if has_ratio:
-            cells.append("" if row.of_kafka is None else f"{row.of_kafka:.2f}")
-        yield f"| {' | '.join(cells)} |"
+            cells.append("" if row.of_kafka is None else f"{'~' if row.may_be_chance else ''}{row.of_kafka:.2f}")
+        yield f"| {' | '.join([*cells, 'higher' if row.more_is_better else 'lower'])} |"
+        previous = row.name
 
 
 def cell(row: Row, target: str) -> str:
     value = row.values.get(target)
-    if value is None:
-        return ""
-    least, greatest = row.spread.get(target, (value, value))
-    around = "" if least == greatest else f" ({figure(least)} to {figure(greatest)})"
-    return f"{figure(value)}{around}"
+    return "" if value is None else flagged(figure(value), row.flags.get(target, ()))

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from html import escape
 
 from benchmarks import linkedin
 from benchmarks.charts import bar_chart, figure, ratio_chart
-from benchmarks.suite_results import CHANGED, Results, Row, changes, shortcomings
+from benchmarks.suite_results import CHANGED, FLAGS, Results, Row, changes, shortcomings
 
 _STYLE = (
     "body{font:15px sans-serif;max-width:70em;margin:2em auto;padding:0 1em}"
@@ -22,8 +22,9 @@ def page(results: Results, before: Results | None) -> str:
     parts = [
         f"<!doctype html><meta charset=utf-8><title>Benchmarks</title><style>{_STYLE}</style><h1>Benchmarks</h1>",
         f"<p>{escape(results.time)}{', in short form: the figures say nothing' if results.quick else ''}. "
-        f"{machine.cores} cores, {escape(machine.system)}, Python {escape(machine.python)}, "
+        f"{escape(machine.processor)}, {escape(machine.system)}, Python {escape(machine.python)}, "
         f"load average {machine.load} at the start. Ratios are taken within this run.</p>",
+        *_flags(results),
         "<h2>Short of Kafka</h2>",
         _short(results),
         "<h2>Since the last run</h2>",
@@ -32,11 +33,18 @@ def page(results: Results, before: Results | None) -> str:
     for name, text in results.failures.items():
         parts.append(f"<h2>{escape(name)}</h2><p class=short>Failed: {escape(text)}</p>")
     for name, rows in results.parts.items():
-        compared = {f"{row.name}, {row.unit}": row.of_kafka for row in rows}
+        compared = {f"{row.name}, {row.unit}": row.of_kafka for row in rows if not row.has("invalid")}
         chart = ratio_chart({text: ratio for text, ratio in compared.items() if ratio is not None})
         took = f" <small>{results.seconds[name]} s</small>" if name in results.seconds else ""
         parts.append(f"<h2>{escape(name)}{took}</h2>{chart}{_linkedin(rows)}{_rates(rows)}{_table(rows)}")
     return "\n".join(parts) + "\n"
+
+
+def _flags(results: Results) -> Iterator[str]:
+    rows = [row for each in results.parts.values() for row in each]
+    for flag, text in FLAGS.items():
+        if count := sum(row.has(flag) for row in rows):
+            yield f"<p class=short>{count} of {len(rows)} figures are {flag}: {text}.</p>"
 
 
 def _short(results: Results) -> str:
@@ -73,7 +81,7 @@ def _rates(rows: Iterable[Row]) -> str:
     """A chart a unit of which more is better."""
     by_unit: dict[str, dict[str, dict[str, float]]] = {}
     for row in rows:
-        if row.more_is_better:
+        if row.more_is_better and not row.has("invalid"):
             by_unit.setdefault(row.unit, {})[row.name] = row.values
     return "".join(bar_chart(groups, unit) for unit, groups in by_unit.items())
 
@@ -91,6 +99,8 @@ def _table(rows: Iterable[Row]) -> str:
             if target in row.spread:
                 least, greatest = row.spread[target]
                 cell += f" <small>{figure(least)} to {figure(greatest)}</small>"
+            if flags := row.flags.get(target):
+                cell += f" <b class=short>{escape(', '.join(flags))}</b>"
             cells.append(f"<td>{cell}")
         ratio = "" if row.of_kafka is None else f"{row.of_kafka:.2f}"
         mark = " class=short" if row.is_short else ""

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from benchmarks import linkedin
+from benchmarks.rounds import Conditions
 from benchmarks.scaling import WORKS
 from benchmarks.suite_results import Row
 
@@ -19,7 +20,8 @@ RATES = ("MB/s", "per s", "records/s", "requests/s")
 class Part:
     """One module: its arguments, those of `--quick` (None: it is left out there), and how its JSON is read.
 
-    `seconds` is how long it takes on two quiet cores; several times as much are allowed.
+    `seconds` is how long it takes on two quiet cores, with all its spare time; several times as much are allowed.
+    A part that is not `default` runs only when `--parts` names it.
     """
 
     name: str
@@ -28,6 +30,7 @@ class Part:
     quick: tuple[str, ...] | None
     read: Callable[[dict[str, Any]], Iterator[Row]]
     seconds: int = 60
+    default: bool = True
 
     @property
     def limit_s(self) -> int:
@@ -35,24 +38,9 @@ class Part:
         return 180 + 5 * self.seconds
 
 
-def of_data_path(found: dict[str, Any]) -> Iterator[Row]:
-    targets = found["targets"]
-    for workload, row in found["workloads"].items():
-        values = {name: row[name] for name in targets if name in row}
-        yield Row(
-            workload,
-            row["unit"],
-            {name: each["rate"] for name, each in values.items()},
-            more_is_better=True,
-            spread={name: (each["least"], each["greatest"]) for name, each in values.items()},
-        )
-        yield Row(f"{workload}, CPU", row["cpu_unit"], {name: each["cpu"] for name, each in values.items()})
-    for key, label, unit in (
-        ("start_s", "start to serving", "s"),
-        ("idle_mb", "memory, idle", "MB"),
-        ("busy_mb", "memory after the runs", "MB"),
-    ):
-        yield Row(label, unit, {name: each[key] for name, each in targets.items() if name != "sink"})
+def flags_of(conditions: dict[str, Any]) -> dict[str, list[str]]:
+    """From the JSON of `rounds.Conditions` by target."""
+    return {target: Conditions(**each).flags for target, each in conditions.items()}
 
 
 def of_rounds(found: dict[str, Any]) -> Iterator[Row]:
@@ -65,6 +53,7 @@ def of_rounds(found: dict[str, Any]) -> Iterator[Row]:
                 {name: each["median"] for name, each in by_target.items()},
                 more_is_better=unit in RATES,
                 spread={name: (each["least"], each["greatest"]) for name, each in by_target.items()},
+                flags=flags_of(found.get("conditions", {}).get(workload, {})),
             )
 
 
@@ -90,7 +79,8 @@ def of_failover(found: dict[str, Any]) -> Iterator[Row]:
     for metric, (text, unit) in texts.items():
         kinds = [kind for kind in ("odradek", "kafka") if metric in found.get(kind, {})]
         if kinds:
-            yield Row(f"{text}, {found['partitions']} partitions", unit, {kind: found[kind][metric] for kind in kinds})
+            values = {kind: found[kind][metric] for kind in kinds}
+            yield Row(text, unit, values, flags=flags_of(found.get("conditions", {})))
 
 
 def of_idle_partitions(found: dict[str, Any]) -> Iterator[Row]:
@@ -98,7 +88,7 @@ def of_idle_partitions(found: dict[str, Any]) -> Iterator[Row]:
     for count in counts:
         for key, unit in (("resident_bytes", "bytes"), ("descriptors", "descriptors")):
             values = {kind: held[count][key] for kind, held in found["brokers"].items() if count in held}
-            yield Row(f"one of {count} idle partitions", unit, values)
+            yield Row(f"one of {count} idle partitions", unit, values, flags=flags_of(found.get("conditions", {})))
     if found["objects"]:
         yield Row("objects of an idle partition", "bytes", {"odradek": sum(found["objects"].values())})
 
@@ -118,21 +108,40 @@ def of_scaling(found: dict[str, Any]) -> Iterator[Row]:
     for work, units in WORKS.items():
         for key, unit in zip(("rate", "cpu"), units, strict=True):
             for count, kinds in sorted(by_count.items()):
-                values = {kind: works[work][key] for kind, works in kinds.items()}
+                measured = {kind: works[work] for kind, works in kinds.items() if work in works}
+                values = {kind: each[key] for kind, each in measured.items()}
+                flags = {kind: each.get("flags", []) for kind, each in measured.items()}
                 name = f"{work}, {count} broker{'s' if count > 1 else ''}"
-                yield Row(name, unit, values, more_is_better=unit in RATES)
+                yield Row(name, unit, values, more_is_better=unit in RATES, flags=flags)
 
 
-DATA_PATH = ("--rounds", "3", "--warm-up", "20", "--share", "0.4")
+BUDGET_S = 25 * 60
+"""For the default parts together."""
+
+_QUICK = ("--quick", "--targets", "odradek")
+_THREE = ("--brokers", "3", "--spare", "20")
+_SHORT = ("--spare", "15")
+_ONCE = ("--rounds", "1")
 PARTS = (
-    Part("data path", "benchmarks.data_path", DATA_PATH, ("--quick", "--share", "0.4"), of_data_path, 180),
-    Part("clients", "benchmarks.client_load", (), ("--quick", "--targets", "sink,odradek"), of_rounds, 310),
-    Part("connections", "benchmarks.connections", (), ("--quick", "--targets", "sink,odradek"), of_rounds, 75),
-    Part("groups", "benchmarks.group_load", (), ("--quick", "--targets", "odradek"), of_rounds, 75),
-    Part("three brokers", "benchmarks.replicas", (), ("--quick",), of_replicas, 440),
-    Part("1,000 partitions", "benchmarks.failover", ("--rounds", "1"), None, of_failover, 215),
-    Part("5,000 partitions", "benchmarks.failover", ("--rounds", "1", "--partitions", "5000"), None, of_failover, 700),
+    Part("small requests", "benchmarks.small_requests", (), _QUICK, of_rounds, 530),
+    Part("data path", "benchmarks.batches", (), ("--quick",), of_rounds, 270),
+    Part("three brokers", "benchmarks.batches", _THREE, (*_THREE, *_QUICK), of_rounds, 150),
+    Part("connections", "benchmarks.connections", _SHORT, _QUICK, of_rounds, 75),
+    Part("groups", "benchmarks.group_load", _SHORT, _QUICK, of_rounds, 80),
+    Part("1,000 partitions", "benchmarks.failover", _ONCE, None, of_failover, 215),
     Part("idle partitions", "benchmarks.idle_partitions", ("--partitions", "5000"), None, of_idle_partitions, 90),
-    Part("brokers of one machine", "benchmarks.scaling", ("--rounds", "3"), None, of_scaling, 100),
     Part("one request", "benchmarks.request_path", (), ("--quick",), of_request_path, 20),
+    Part("clients", "benchmarks.client_load", (), ("--quick", "--targets", "sink,odradek"), of_rounds, 550, False),
+    Part("LinkedIn", "benchmarks.replicas", (), ("--quick",), of_replicas, 700, False),
+    Part("5,000 partitions", "benchmarks.failover", (*_ONCE, "--partitions", "5000"), None, of_failover, 700, False),
+    # One broker is measured in "small requests" and "data path".
+    Part(
+        "brokers of one machine",
+        "benchmarks.scaling",
+        ("--rounds", "3", "--brokers", "2,4"),
+        None,
+        of_scaling,
+        700,
+        False,
+    ),
 )

@@ -5,12 +5,20 @@ from __future__ import annotations
 import json
 import os
 import platform
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
+from pathlib import Path
 
 CHANGED = 0.1
 """A ratio that moved by more is named."""
+
+FLAGS = {
+    "invalid": "other processes and steal used more than 5% of the cores during the measurement",
+    "unsettled": "the warm-up ended before three successive windows agreed within 10%",
+}
+"""What a figure can be flagged with, and what that means."""
 
 
 @dataclass(frozen=True)
@@ -22,6 +30,12 @@ class Row:
     values: dict[str, float]
     more_is_better: bool = False
     spread: dict[str, tuple[float, float]] = field(default_factory=dict)
+    flags: dict[str, list[str]] = field(default_factory=dict)
+    """Of `FLAGS`, by target."""
+
+    def has(self, flag: str) -> bool:
+        """Whether the figure of any target has this flag."""
+        return any(flag in flags for flags in self.flags.values())
 
     @property
     def of_kafka(self) -> float | None:
@@ -45,7 +59,8 @@ class Row:
     def beside_kafka(self) -> str:
         """In words: the ratio, and whether it says something."""
         chance = ", within the spread" if self.may_be_chance else ""
-        return f"{self.name}, {self.unit}: {self.of_kafka:.2f} of Kafka's{chance}"
+        flags = "".join(f", {flag}" for flag in FLAGS if self.has(flag))
+        return f"{self.name}, {self.unit}: {self.of_kafka:.2f} of Kafka's{chance}{flags}"
 
 
 @dataclass(frozen=True)
@@ -57,10 +72,19 @@ class Machine:
     python: str
     load: float
     """One minute's load average before the first part."""
+    cpu: str = ""
+    """The CPU model."""
 
     @classmethod
     def here(cls) -> Machine:
-        return cls(os.cpu_count() or 0, platform.platform(), platform.python_version(), round(os.getloadavg()[0], 1))
+        model = re.search(r"^model name\s*: (.+)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+        cpu, load = model[1] if model else platform.machine(), round(os.getloadavg()[0], 1)
+        return cls(os.cpu_count() or 0, platform.platform(), platform.python_version(), load, cpu)
+
+    @property
+    def processor(self) -> str:
+        """The number of cores and their model."""
+        return f"{self.cores} cores of {self.cpu}" if self.cpu else f"{self.cores} cores"
 
 
 @dataclass(frozen=True)
@@ -116,13 +140,18 @@ def shortcomings(results: Results) -> list[tuple[str, Row]]:
     return sorted(found, key=severity, reverse=True)
 
 
+def invalid_parts(results: Results) -> list[str]:
+    """The parts that have a figure from a busy machine."""
+    return [part for part, rows in results.parts.items() if any(row.has("invalid") for row in rows)]
+
+
 def changes(results: Results, before: Results) -> Iterator[tuple[str, Row, float, float]]:
     """What moved since: part, row, and both ratios to Kafka (or both values of what Kafka does not have)."""
     known = {(part, row.name, row.unit): row for part, rows in before.parts.items() for row in rows}
     for part, rows in results.parts.items():
         for row in rows:
             old = known.get((part, row.name, row.unit))
-            if old is None:
+            if old is None or old.has("invalid") or row.has("invalid"):
                 continue
             was, now = old.of_kafka, row.of_kafka
             if was is None or now is None:

@@ -7,6 +7,7 @@ import importlib
 import json
 import re
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -114,31 +115,10 @@ def test_a_part_that_fails_is_named_and_the_others_are_kept(
     assert "bad failed" in capsys.readouterr().err
     text = (tmp_path / "results.md").read_text()
     assert "Failed: bad: no <broker>" in text
-    assert "| produce | bytecodes | 3,000 |" in text
+    assert "|  | bytecodes | 3,000 | lower |" in text
 
 
 def test_what_the_parts_print_is_read() -> None:
-    rows = list(
-        suite_parts.of_data_path(
-            {
-                "targets": {
-                    name: {"start_s": 1.0, "idle_mb": 2.0, "busy_mb": 3.0} for name in ("sink", "odradek", "kafka")
-                },
-                "workloads": {
-                    "consume": {
-                        "unit": "MB/s",
-                        "cpu_unit": "s/GB",
-                        **{
-                            name: {"rate": 5.0, "least": 4.0, "greatest": 6.0, "cpu": 1.0}
-                            for name in ("sink", "odradek", "kafka")
-                        },
-                    }
-                },
-            }
-        )
-    )
-    assert [(row.name, row.more_is_better) for row in rows[:2]] == [("consume", True), ("consume, CPU", False)]
-    assert [set(row.values) for row in rows[1:3]] == [{"sink", "odradek", "kafka"}, {"odradek", "kafka"}]
     each = {"median": 2.0, "least": 1.0, "greatest": 3.0}
     (row,) = suite_parts.of_rounds({"workloads": {"latency": {"ms, p99": {"odradek": each, "kafka": each}}}})
     assert (row.of_kafka, row.is_short, row.spread["odradek"]) == (1.0, False, (1.0, 3.0))
@@ -163,9 +143,8 @@ def test_linkedins_figures_stand_beside_ours_in_their_table() -> None:
     assert [row.values.get(linkedin.NAME) for row in rows] == [421_823, None]
     assert [row.more_is_better for row in rows] == [True, False]
     text = markdown(results(*rows))
-    assert "|  | unit | Odradek | Kafka | LinkedIn 2014 | of Kafka's |" in text
-    assert "| single producer, 3x sync | records/s | 500,000 (1.00 to 3.00) |" in text
-    assert "| single producer, 3x sync | 500,000 (47.7) | 500,000 (47.7) | 421,823 (40.2) |" in text
+    assert "| Workload | Unit | Odradek | Kafka | LinkedIn 2014 | Ratio | Better |" in text
+    assert "| single producer, 3x sync | records/s | 500,000 | 500,000 | 421,823 | ~1.00 | higher |" in text
     assert "<td>single producer, 3x sync<td>500,000 (47.7)" in page(results(*rows), None)
     assert "LinkedIn" not in page(results(FAST), None)
 
@@ -179,10 +158,73 @@ def test_brokers_of_one_machine_are_rows_by_their_number() -> None:
     assert len(rows) == 4 * len(scaling.WORKS)
 
 
-def test_markdown_begins_with_what_falls_short() -> None:
-    text = markdown(results(FAST, GOOD, SLOW))
-    assert text.index("Short of Kafka in 2 of 3") < text.index("start, s: 3.00") < text.index("| produce |")
-    assert "| start | s | 3.00 (2.50 to 3.50) | 1.00 | 3.00 |" in text
+def test_markdown_has_the_machine_and_each_figure_once() -> None:
+    run = replace(results(FAST, GOOD, SLOW), machine=Machine(2, "Linux", "3.11", 1.5, "AMD EPYC"))
+    run.parts["other"] = [replace(FAST, name="consume", values={"sink": 7.0, "odradek": 2.0, "kafka": 1.0})]
+    text = markdown(run)
+    assert text.count("2026-01-01: 2 cores of AMD EPYC, Python 3.11") == text.count("0.80") == 1
+    assert "| start | s | 3.00 | 1.00 | 3.00 | lower |" in text
+    assert "| consume | MB/s | 2.00 | 1.00 | 2.00 | higher |" in text
+    assert "invalid" not in text
+
+
+def test_flags_of_the_parts_reach_json_page_and_markdown() -> None:
+    each = {"median": 2.0, "least": 2.0, "greatest": 2.0}
+    conditions = {
+        "odradek": {"other_load": 0.2, "invalid": True},
+        "kafka": {"other_load": 0.0, "invalid": False, "unsettled": True},
+    }
+    workloads = {"produce": {"MB/s": {"odradek": each, "kafka": each}}}
+    held = {"500": {"resident_bytes": 6000.0, "descriptors": 3.0}}
+    rows = [
+        *suite_parts.of_rounds({"workloads": workloads, "conditions": {"produce": conditions}}),
+        *suite_parts.of_failover({"odradek": {"stop": 1.0}, "conditions": conditions}),
+        *suite_parts.of_idle_partitions({"brokers": {"odradek": held}, "objects": {}, "conditions": conditions}),
+    ]
+    run = Results.of_json(results(*rows).to_json())
+    assert [row.flags for row in run.parts["part"]] == [{"odradek": ["invalid"], "kafka": ["unsettled"]}] * 4
+    assert "| produce | MB/s | 2.00 [invalid] | 2.00 [unsettled] |" in markdown(run)
+    assert "`[unsettled]`: the warm-up ended" in markdown(run)
+    assert "4 of 4 figures are invalid" in page(run, None)
+    assert "<b class=short>unsettled</b>" in page(run, None)
+    assert list(changes(run, results(FAST))) == []
+
+
+def test_a_part_without_a_busy_check_gets_that_of_the_suite() -> None:
+    assert suite.checked(OWN, was_busy=True).flags == {"odradek": ["invalid"]}
+    assert suite.checked(OWN, was_busy=False) == OWN
+    valid = replace(OWN, flags={"odradek": []})
+    assert suite.checked(valid, was_busy=True) == valid
+
+
+def test_docs_take_unsettled_figures_and_refuse_invalid_ones(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    document, stored = tmp_path / "performance.md", tmp_path / "stored.json"
+    monkeypatch.setattr(suite, "DOCUMENT", document)
+    monkeypatch.setattr(sys, "argv", ["suite", "--docs", "--stored", str(stored), "--directory", str(tmp_path)])
+    stored.write_text(results(GOOD, replace(FAST, flags={"kafka": ["invalid"]})).to_json())
+    with pytest.raises(SystemExit, match="1"):
+        suite.main()
+    assert not document.exists()
+    assert '--parts "part"' in capsys.readouterr().err
+    stored.write_text(results(replace(FAST, flags={"kafka": ["unsettled"]})).to_json())
+    suite.main()
+    assert "## Results\n" in document.read_text()
+    assert "100 [unsettled]" in document.read_text()
+
+
+def test_slow_parts_run_only_when_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    ran: list[str] = []
+    monkeypatch.setattr(suite, "run", lambda parts, *_: ran.extend(part.name for part in parts))
+    monkeypatch.setattr(sys, "argv", ["suite", "--directory", str(tmp_path)])
+    suite.main()
+    assert ran[0] == "small requests"
+    assert "5,000 partitions" not in ran
+    ran.clear()
+    monkeypatch.setattr(sys, "argv", [*sys.argv, "--parts", "5,000 partitions"])
+    suite.main()
+    assert ran == ["5,000 partitions"]
 
 
 def test_no_heading_of_the_tables_is_one_of_the_document(tmp_path: Path) -> None:
@@ -202,8 +244,8 @@ def test_what_may_be_chance_is_said_to_be() -> None:
     assert (near.may_be_chance, FAST.may_be_chance, SLOW.may_be_chance) == (True, False, False)
     apart = Row("produce", "MB/s", FAST.values, spread={**spread, "odradek": (70.0, 85.0)})
     assert not apart.may_be_chance
-    for text in (markdown(results(near)), page(results(near), None)):
-        assert "0.80 of Kafka's, within the spread" in text
+    assert "0.80 of Kafka's, within the spread" in page(results(near), None)
+    assert "| ~0.80 |" in markdown(results(near))
 
 
 def test_bars_of_rates_are_as_long_as_they_are() -> None:
@@ -214,7 +256,7 @@ def test_bars_of_rates_are_as_long_as_they_are() -> None:
 
 
 def test_the_full_form_fits_into_its_time() -> None:
-    assert sum(part.seconds for part in suite_parts.PARTS) < 40 * 60
+    assert sum(part.seconds for part in suite_parts.PARTS if part.default) <= suite_parts.BUDGET_S
     assert all(part.limit_s > 2 * part.seconds for part in suite_parts.PARTS)
 
 
@@ -250,7 +292,9 @@ def test_clusters_compare_with_kafka_as_its_own_script_starts_it(
 
 
 @pytest.mark.parametrize(
-    "settings", [targets.BROKER_SETTINGS, beside.SETTINGS, group_load.DELAY, replicas.SETTINGS], ids=str
+    "settings",
+    [targets.BROKER_SETTINGS, beside.SETTINGS, group_load.DELAY, replicas.SETTINGS, scaling.SETTINGS],
+    ids=str,
 )
 def test_brokers_heed_all_that_benchmarks_set(settings: dict[str, str]) -> None:
     assert list(warnings(settings)) == []
