@@ -69,6 +69,7 @@ from odradek.network.server.transport import PlaintextTransport
 
 TOPIC = "t"
 _WARM_UP, _COUNTED = 20, 3
+_RESPONSE_POLLS = 1000
 PRODUCE, FETCH = (0, 7), (1, 11)
 GROUP = "g"
 COMMIT = commit_frame(GROUP, TopicPartition(TOPIC, 0), 1)
@@ -138,6 +139,13 @@ class DrivenConnection:
         """One turn of the event loop, which has found these connections readable."""
         self._reader.on_turn(ready)
         self._loop.run()
+
+    def await_response(self, client: socket.socket) -> None:
+        """Another thread of the broker may have run the purgatory check; then its response waits in the queue."""
+        for _ in range(_RESPONSE_POLLS):
+            self.writer.deliver_queued()
+            if select.select([client], [], [], 0.01)[0]:
+                return
 
     def flush_metrics(self) -> None:
         self._metrics.flush()

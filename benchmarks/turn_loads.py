@@ -33,6 +33,8 @@ class DrivenReader(Protocol):
 
     def turn(self, ready: list[ServerConnection]) -> None: ...
 
+    def await_response(self, client: socket.socket) -> None: ...
+
     def flush_metrics(self) -> None: ...
 
 
@@ -92,8 +94,8 @@ def _tailing(
     def receive() -> None:
         producer.receive()
         for fetcher in fetchers:
-            if fetcher.receive() != 1:
-                raise RuntimeError("a waiting fetch did not get the one record")
+            reader.await_response(fetcher.socket)
+            fetcher.receive()
         reader.flush_metrics()
 
     return Steps(send, serve, receive, len(fetchers))
