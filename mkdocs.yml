@@ -116,13 +116,16 @@ nav:
       - Requests: apis.md
       - Python: python.md
       - Moving from testcontainers: testcontainers.md
-  - Performance: performance.md
+  - Performance:
+      - Results: performance.md
+      - Tuning: tuning.md
   - Contribute:
       - Contributing: contributing.md
       - Running the tests: testing.md
       - Simulation: simulation.md
       - Fault campaign: campaign.md
       - Fuzzing: fuzzing.md
+      - Microbenchmarks: microbenchmarks.md
       - Soak and connection tests: soak.md
       - Changelog: changelog.md
       - Reporting a vulnerability: reporting.md

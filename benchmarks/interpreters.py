@@ -18,7 +18,7 @@ from itertools import product
 from pathlib import Path
 
 from benchmarks.connections import BUSY, ROUNDS, SECONDS, busy
-from benchmarks.rounds import Found, Workloads, parser_of, report, run_rounds
+from benchmarks.rounds import Found, Workloads, limits_of, parser_of, report, run_rounds
 from benchmarks.targets import OdradekTarget, resident_mb, start_zookeeper
 
 NETWORK_THREADS = (1, 2)
@@ -56,7 +56,7 @@ def main() -> None:
             target.start()
             targets.setdefault(version_of(python), {})[threads] = target
         made = {version: partial(workloads, each, seconds) for version, each in targets.items()}
-        outcome = run_rounds(made, options.rounds or rounds, options.only)
+        outcome = run_rounds(made, options.rounds or rounds, options.only, limits_of(options))
     report(outcome, options.json)
 
 

@@ -5,7 +5,7 @@ and its replacement; add and expire. Beside the timing wheel run, in the same pr
 (heapq) and asyncio's call_later with cancel, whose loop is a heap that is rebuilt when half of it is cancelled. And
 `check_and_complete` of a purgatory with 100 to 100,000 watched keys. Times are CPU time of the thread. `flatness`
 is the cost at the largest size over the cost at the smallest, from medians. `--plot` draws the curves into
-docs/timer.svg and the table into docs/performance.md.
+docs/timer.svg and the table into docs/microbenchmarks.md.
 """
 
 import argparse
@@ -344,7 +344,7 @@ def table(result: dict[str, Any]) -> str:
 
 
 def plot(result: dict[str, Any]) -> None:
-    """Write docs/timer.svg and the section of docs/performance.md."""
+    """Write docs/timer.svg and the section of docs/microbenchmarks.md."""
     series = {
         f"{subject}: {name.replace('_', ' ')}": [(size, costs[name][size]) for size in result["sizes"]]
         for subject, costs in result["ns"].items()
@@ -358,14 +358,14 @@ def plot(result: dict[str, Any]) -> None:
         "several runs in turn; expiry costs are per timer with a thousand at a time.\n\n"
         "![cost of a timer by the number of live timers](timer.svg)\n\n" + table(result)
     )
-    replace_section(DOCS / "performance.md", "Timers and purgatories", text)
+    replace_section(DOCS / "microbenchmarks.md", "Timers and purgatories", text)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--quick", action="store_true", help="under a minute: up to 10^5 timers")
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of tables")
-    parser.add_argument("--plot", action="store_true", help="write docs/timer.svg and docs/performance.md")
+    parser.add_argument("--plot", action="store_true", help="write docs/timer.svg and docs/microbenchmarks.md")
     arguments = parser.parse_args()
     result = run(arguments.quick)
     if arguments.plot:
