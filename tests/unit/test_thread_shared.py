@@ -227,7 +227,8 @@ def test_fetcher_state() -> None:
         epoch_end_offsets=lambda asked: {},
         close=lambda: None,
     )
-    traffic: Any = SimpleNamespace(rests=lambda tp, state: False)
+    throttles = SimpleNamespace(follower=SimpleNamespace(is_exceeded=lambda: False))
+    traffic: Any = SimpleNamespace(rests=lambda tp, state: False, throttles=throttles)
     version: Any = SimpleNamespace(truncates_on_fetch=True, uses_offset_for_leader_epoch=True)
     side = FollowerSide(here, traffic, version, lambda tp: None)
     fetcher = ReplicaFetcher("fetcher", leader, side, FailedPartitions(), CLOCK, 1000, 1 << 20)

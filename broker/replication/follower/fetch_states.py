@@ -1,8 +1,9 @@
 """The partitions of a fetcher, which of them have changed, and what is asked of the leader for each.
 
 With thousands of partitions nearly all are as they were at the last fetch, so a round looks only at those that changed
-or are not settled: that wait, are to be truncated, are held back, or lag, so that they may be. Every few seconds it
-looks at all: retention may have raised a log start without anybody here being told.
+or are not settled: that wait, are to be truncated, or are held back. Those that lag are looked at only while the
+follower throttle is exceeded. Every few seconds it looks at all: retention may have raised a log start without anybody
+here being told.
 """
 
 from __future__ import annotations
@@ -46,12 +47,17 @@ class FetchStates(dict[TopicPartition, PartitionFetchState]):
 class Wanted:
     """What is asked of the leader, kept up to date. Used by the fetcher's rounds, under its lock."""
 
-    def __init__(self, states: FetchStates, item: Item) -> None:
+    def __init__(self, states: FetchStates, item: Item, is_throttling: Callable[[], bool] = lambda: True) -> None:
+        """`is_throttling` tells whether `item` may now hold back a partition that is not in sync."""
+        self._is_throttling = is_throttling
         self._states = states
         self._item = item
         self.partitions: dict[TopicPartition, FetchPartitionData] = {}
         # Sets that keep an order, so that one seed of a simulation is one sequence of requests.
         self._unsettled: dict[TopicPartition, None] = {}
+        # Fetched, but not known to be in sync. After a new leader epoch the lag of an idle partition can stay unknown,
+        # because an incremental fetch response leaves it out, so these may be all partitions.
+        self._lagging: dict[TopicPartition, None] = {}
         self._changes: dict[TopicPartition, None] = {}
         self._all_again_ms = 0
 
@@ -63,7 +69,8 @@ class Wanted:
     def update(self, now_ms: int) -> None:
         """Bring `partitions` up to date."""
         states, wanted = self._states, self.partitions
-        looked_at: Collection[TopicPartition] = self._unsettled | states.changed
+        lagging = self._lagging if self._lagging and self._is_throttling() else {}
+        looked_at: Collection[TopicPartition] = self._unsettled | lagging | states.changed
         if now_ms >= self._all_again_ms:
             self._all_again_ms = now_ms + LOOK_AT_ALL_MS
             looked_at = [*states, *(tp for tp in looked_at if tp not in states)]
@@ -72,8 +79,11 @@ class Wanted:
             state = states.get(tp)
             item = None if state is None else self._item(tp, state, now_ms)
             self._unsettled.pop(tp, None)
-            if state is not None and (item is None or not state.is_replica_in_sync):
-                self._unsettled[tp] = None  # one that lags may be held back by a throttle at any time
+            self._lagging.pop(tp, None)
+            if state is not None and item is None:
+                self._unsettled[tp] = None
+            elif state is not None and not state.is_replica_in_sync:
+                self._lagging[tp] = None
             if wanted.get(tp) != item:
                 wanted.pop(tp, None)
                 if item is not None:

@@ -106,7 +106,7 @@ class ReplicaFetcher:
         self._truncates_on_fetch = side.version.truncates_on_fetch
         self._lock = threading.RLock()
         self._states = FetchStates()
-        self._wanted = Wanted(self._states, self._item)
+        self._wanted = Wanted(self._states, self._item, lambda: self._traffic.throttles.follower.is_exceeded())
         self._lags = FetcherLagMetrics(metrics, name, self._states)
         self._moved_high_watermarks: list[TopicPartition] = []
         self._worker = Worker(name, self.step, clock, interrupt=leader.close, backoff_ms=backoff_ms, workers=workers)

@@ -26,7 +26,7 @@ class Fetcher:
 
     def __init__(self) -> None:
         self.states = FetchStates()
-        self.wanted = Wanted(self.states, self.item)
+        self.wanted = Wanted(self.states, self.item, lambda: self.is_throttled)
         self.log_starts = dict.fromkeys(PLACES, 0)
         self.now = 0
         self.is_throttled = False
@@ -111,6 +111,31 @@ def test_what_nobody_tells_of_is_seen_after_a_while() -> None:
     fetcher.wanted.update(LOOK_AT_ALL_MS)
     assert fetcher.wanted.take_changes() == [PLACES[0]]
     assert fetcher.wanted.partitions[PLACES[0]].log_start_offset == 3
+
+
+@pytest.mark.parametrize("partitions", [100, 400])
+@pytest.mark.parametrize("lag", [None, 1])
+def test_a_round_costs_the_same_however_many_partitions_are_not_known_to_be_in_sync(
+    partitions: int, lag: int | None
+) -> None:
+    """Every partition gets one record, each in a round of its own."""
+    looked_at: list[TopicPartition] = []
+
+    def item(tp: TopicPartition, state: PartitionFetchState, now_ms: int) -> FetchPartitionData:
+        looked_at.append(tp)
+        return FetchPartitionData(state.topic_id, state.fetch_offset, 0, 1, 1)
+
+    states = FetchStates()
+    wanted = Wanted(states, item, lambda: False)
+    for number in range(partitions):
+        states[TopicPartition("t", number)] = PartitionFetchState(ZERO_UUID, 0, lag, 1, 0, ReplicaState.FETCHING)
+    wanted.update(0)
+    looked_at.clear()
+    for tp in list(states):
+        states.put_last(tp, states[tp].with_(fetch_offset=1, lag=0))
+        assert [each for each, _ in wanted.unsettled()] == [tp]
+        wanted.update(0)
+    assert len(looked_at) == partitions
 
 
 def _key(tp: TopicPartition, item: FetchPartitionData, with_ids: bool) -> PartitionKey:
