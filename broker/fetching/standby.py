@@ -22,6 +22,8 @@ from odradek.timer.purgatory import DelayedOperation
 
 SWEEP_MS = 1_000
 """How often a fetch looks at what rests."""
+SWEEP_PARTITIONS = 1_000
+"""A session of more partitions is swept less often in proportion, so sweeps take a bounded share of the time."""
 
 Watch = Callable[[DelayedOperation, TopicPartition], None]
 
@@ -50,7 +52,7 @@ class Standby(Generic[M]):
     away, each a single step; and a fetch that begins to wait looks once more.
     """
 
-    __slots__ = ("active", "fetched_ms", "reads", "replica_epoch", "swept_ms", "waiting", "watch")
+    __slots__ = ("active", "fetched_ms", "reads", "replica_epoch", "swept", "swept_ms", "waiting", "watch")
 
     def __init__(self, partitions: Iterable[M], now_ms: int) -> None:
         self.active: dict[M, None] = dict.fromkeys(partitions)
@@ -59,6 +61,8 @@ class Standby(Generic[M]):
         """When the follower last fetched."""
         self.replica_epoch = -1
         self.swept_ms = now_ms
+        self.swept = len(self.active)
+        """How many partitions the last sweep looked at."""
         self.reads = 0
         """How often all partitions would have been read since the last sweep."""
         self.waiting: DelayedOperation | None = None
@@ -113,7 +117,8 @@ class Standby(Generic[M]):
 
     def is_due_at(self, now_ms: int) -> bool:
         """Whether the last sweep is long ago then."""
-        return not 0 <= now_ms - self.swept_ms < SWEEP_MS  # the clock may be set back
+        interval_ms = SWEEP_MS * max(self.swept, SWEEP_PARTITIONS) // SWEEP_PARTITIONS
+        return not 0 <= now_ms - self.swept_ms < interval_ms  # the clock may be set back
 
     def sweep(
         self,
@@ -137,6 +142,7 @@ class Standby(Generic[M]):
                     if replica is not None and replica.rest is each and may_rest(partition, replica, each):
                         continue
             self.active[each] = None
+        self.swept = resting.total()
         reads, self.reads = self.reads, 0
         for topic, count in resting.items():
             note(topic, count * reads)

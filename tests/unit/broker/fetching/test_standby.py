@@ -12,7 +12,7 @@ import pytest
 from odradek.broker.api.fetch import handle
 from odradek.broker.fetching import standby
 from odradek.broker.fetching.fetch_contexts import FetchManager
-from odradek.broker.fetching.fetch_session import FetchSession, FetchSessionCache, PartitionKey
+from odradek.broker.fetching.fetch_session import CachedPartition, FetchSession, FetchSessionCache, PartitionKey
 from odradek.broker.fetching.standby import SWEEP_MS, Standby
 from odradek.broker.metrics import Meter
 from odradek.broker.replication import partition_reads
@@ -362,3 +362,18 @@ def test_who_stops_fetching_counts_as_caught_up_until_then(leader: Leader, follo
     assert replica.caught_up_ms == last
     leader.write()
     assert (replica.caught_up_ms, replica.last_fetch_ms) == (last, last)
+
+
+@pytest.mark.parametrize("partitions", [1_000, 4_000, 20_000])
+def test_sweeps_cost_each_fetch_the_same_however_many_partitions_rest(partitions: int) -> None:
+    """One fetch for each partition, 2 ms apart, as when every partition gets one record with acks=all."""
+    members: list[Any] = [CachedPartition(PartitionKey("t", TOPIC_ID, n), None) for n in range(partitions)]  # type: ignore[arg-type]
+    state = Standby(members, 0)
+    looked_at = 0
+    for now_ms in range(2, 2 * partitions + 1, 2):
+        state.begin(now_ms, -1)
+        if state.is_due_at(now_ms):
+            state.active.clear()
+            state.sweep(members, {}, 2, lambda *_: None)
+            looked_at += len(members)
+    assert looked_at == 2 * partitions
