@@ -14,11 +14,15 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from odradek.timer.executor import run_logged
+
 if TYPE_CHECKING:
     from odradek.timer.scheduler import Scheduler
 
 # More would take the threads that the broker's periodic tasks need.
 WORKERS = 4
+DELAY_MS = 200
+"""How long `BackgroundWrites.later` collects writes."""
 
 
 class BackgroundWrites:
@@ -32,6 +36,8 @@ class BackgroundWrites:
         self._lock = threading.Lock()
         self._holders = 0
         self._waiting: deque[Callable[[], None]] = deque()
+        self._delayed: list[Callable[[], None]] = []
+        self._has_delayed_task = False
 
     def soon(self, name: str, write: Callable[[], None]) -> None:
         """Have `write` done; what it raises is logged under `name` or, after it was held, under that of all."""
@@ -40,6 +46,33 @@ class BackgroundWrites:
                 self._waiting.append(write)
                 return
         self._scheduler.schedule_once(name, write)
+
+    def later(self, write: Callable[[], None]) -> None:
+        """Have `write` done after about `DELAY_MS`, by one task for all such writes.
+
+        For a write that takes a lock which the caller is about to need again. A burst of them occupies one of the
+        scheduler's threads, however slow the disk is.
+        """
+        with self._lock:
+            self._delayed.append(write)
+            if self._has_delayed_task:
+                return
+            self._has_delayed_task = True
+        self._scheduler.schedule_once("delayed-writes", self._write_delayed, DELAY_MS)
+
+    def _write_delayed(self) -> None:
+        with self._lock:
+            writes, self._delayed = self._delayed, []
+        for write in writes:
+            with self._lock:
+                if self._holders:
+                    self._waiting.append(write)
+                    continue
+            run_logged(write, "delayed-writes")
+        with self._lock:
+            self._has_delayed_task = more = bool(self._delayed)
+        if more:
+            self._scheduler.schedule_once("delayed-writes", self._write_delayed, DELAY_MS)
 
     @contextmanager
     def held(self) -> Iterator[None]:

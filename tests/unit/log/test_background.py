@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from functools import partial
 
 import pytest
 
-from odradek.log.background import WORKERS, BackgroundWrites
+from odradek.log.background import DELAY_MS, WORKERS, BackgroundWrites
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 
@@ -73,3 +74,44 @@ def test_one_that_fails_is_logged_and_keeps_none_from_being_written(caplog: pyte
             scheduler.tick()
     assert done == list(range(0, 20, 2))
     assert "write 1 fails" in caplog.text
+
+
+def test_delayed_writes_share_one_task_and_survive_a_failure(caplog: pytest.LogCaptureFixture) -> None:
+    scheduler = Noted()
+    clock = scheduler.clock
+    assert isinstance(clock, ManualClock)
+    writes = BackgroundWrites(scheduler)
+    done: list[int] = []
+
+    def write(number: int) -> None:
+        if number == 3:
+            writes.later(lambda: done.append(-1))
+            raise OSError(28, "write 3 fails")
+        done.append(number)
+
+    for number in range(100):
+        writes.later(partial(write, number))
+    scheduler.tick()
+    assert (done, len(scheduler.names)) == ([], 1)
+    clock.advance(DELAY_MS)
+    scheduler.tick()
+    assert done == [number for number in range(100) if number != 3]
+    assert "write 3 fails" in caplog.text
+    clock.advance(DELAY_MS)
+    scheduler.tick()
+    assert (done[99:], len(scheduler.names), scheduler.size) == ([-1], 2, 0)
+
+
+def test_a_delayed_write_that_is_due_waits_for_holders() -> None:
+    scheduler = Noted()
+    clock = scheduler.clock
+    assert isinstance(clock, ManualClock)
+    writes = BackgroundWrites(scheduler)
+    done: list[int] = []
+    writes.later(lambda: done.append(1))
+    with writes.held():
+        clock.advance(DELAY_MS)
+        scheduler.tick()
+        assert not done
+    scheduler.tick()
+    assert done == [1]
