@@ -60,7 +60,7 @@ class LeaderEpochCache:
     many syncs, one after the other. Raises StorageError from every call that writes.
     """
 
-    __slots__ = ("_checkpoint", "_epochs", "_lock", "_starts", "defer", "is_dirty", "is_durable")
+    __slots__ = ("_checkpoint", "_epochs", "_lock", "_starts", "defer", "is_dirty", "is_durable", "is_urgent")
 
     def __init__(self, checkpoint: CheckpointFile[EpochEntry] | None) -> None:
         self._checkpoint = checkpoint
@@ -68,6 +68,8 @@ class LeaderEpochCache:
         self.is_dirty = False
         self.is_durable = True
         """Whether the file, as far as it is written, would outlive the machine."""
+        self.is_urgent = True
+        """For `defer`: False if the last change is a new epoch of an appended batch, which recovery finds again."""
         self._lock = threading.RLock()
         # Two parallel lists, so that bisect works on plain integers.
         self._epochs: list[int] = []
@@ -98,18 +100,18 @@ class LeaderEpochCache:
         with self._lock:
             return EpochEntry(self._epochs[0], self._starts[0]) if self._epochs else None
 
-    def assign(self, epoch: int, start_offset: int) -> bool:
+    def assign(self, epoch: int, start_offset: int, *, has_batch: bool = True) -> bool:
         """Notes that `epoch` begins at `start_offset`; True when the map changed.
 
         Later epochs, and those that start at or after the offset, were written by leaders that lost them and go away.
-        Raises ValueError on a negative argument.
+        `has_batch` is False where no batch of the epoch is being appended. Raises ValueError on a negative argument.
         """
         if self._epochs and epoch == self._epochs[-1] and start_offset >= self._starts[-1]:
             return False
         with self._lock:
             if not self._put(epoch, start_offset):
                 return False
-            self._write_later()
+            self._write_later(is_urgent=not has_batch)
             return True
 
     def confirm(self, epoch: int, offset: int) -> bool:
@@ -224,7 +226,8 @@ class LeaderEpochCache:
                 self._checkpoint.write(self.entries, sync=keep_old and bool(self._epochs), sync_name=False)
             self.is_dirty = False
 
-    def _write_later(self) -> None:
+    def _write_later(self, *, is_urgent: bool = True) -> None:
+        self.is_urgent = is_urgent
         self.is_dirty = True
         self.is_durable = False
         if self.defer is None:

@@ -29,10 +29,14 @@ class LogDurability(LogBase):
 
     def maybe_assign_epoch_start_offset(self, epoch: int, offset: int) -> None:
         """Note that `epoch` starts at `offset`; the file has it soon, and before anything else is flushed."""
-        self.leader_epoch_cache.assign(epoch, offset)
+        self.leader_epoch_cache.assign(epoch, offset, has_batch=False)
 
     def _flush_leader_epochs_later(self) -> None:
-        self.env.writes.soon("leader-epoch-cache-flush", self.store_leader_epochs)
+        if self.leader_epoch_cache.is_urgent:
+            self.env.writes.soon("leader-epoch-cache-flush", self.store_leader_epochs)
+        else:
+            # The write holds the log's lock, which a follower needs for the high watermark in its next fetch response.
+            self.env.writes.later(self.store_leader_epochs)
 
     def store_leader_epochs(self) -> None:
         """Have the file say what the leader epochs are, until something that rests on them makes it durable."""

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from odradek.log import local_log
+from odradek.log.background import DELAY_MS
 from odradek.log.errors import StorageError
 from odradek.log.files import checkpoint
 from odradek.log.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
@@ -40,6 +41,36 @@ def test_a_new_epoch_is_written_soon(harness: Harness) -> None:
     log = harness.open()
     log.maybe_assign_epoch_start_offset(4, 0)
     assert log.latest_epoch == 4
+    assert stored(harness) == [(4, 0)]
+
+
+def test_the_first_batch_of_an_epoch_touches_only_its_segment(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The checkpoint follows after a delay, so that replication of the batch does not wait for it."""
+    log = harness.open()
+    opened_files: list[str] = []
+    really = os.open
+
+    def noted(path: str, *args: int) -> int:
+        opened_files.append(os.path.basename(path))
+        return really(path, *args)
+
+    monkeypatch.setattr(os, "open", noted)
+    synced = syncs(monkeypatch)
+    append(log, b"a", epoch=4)
+    harness.tick()
+    assert opened_files == [f"{0:020}.log"]
+    harness.tick(DELAY_MS)
+    assert stored(harness) == [(4, 0)]
+    assert not synced
+
+
+def test_a_truncation_of_epochs_is_not_delayed(harness: Harness) -> None:
+    log = harness.open()
+    append(log, b"a", epoch=4)
+    append(log, b"b", epoch=5)
+    truncate_to(log, 1)
     assert stored(harness) == [(4, 0)]
 
 

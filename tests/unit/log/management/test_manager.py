@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from odradek.log.appends import append_as_follower, append_as_leader
+from odradek.log.background import DELAY_MS
 from odradek.log.errors import (
     InconsistentMetadataError,
     InconsistentTopicIdError,
@@ -200,6 +201,7 @@ def test_move_between_directories(tmp_path: Path) -> None:
     assert (moved.directory, moved.is_future, moved.high_watermark) == (str(y / "a-0"), False, 30)
     assert manager.get_log(A0, is_future=True) is None
     append(moved, b"more", epoch=5)
+    broker.tick(DELAY_MS)
     assert (y / "a-0" / "leader-epoch-checkpoint").read_text() == "0\n2\n4 0\n5 30\n"
     assert len(list(x.glob("a-0.*-delete"))) == 1
     manager.shutdown()
