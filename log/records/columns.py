@@ -8,84 +8,104 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Collection, Sequence
-from typing import Literal
-
-from odradek.log.records.varint import decode_varlong
+from itertools import compress
 
 Columns = Sequence[bytes | bytearray]
 
 CONTINUED = bytes(range(0x80, 0x100))
 """The bytes of a varint behind which another one follows."""
 
-_FEW = 8
+SINGLE_BYTES = tuple(bytes((number,)) for number in range(256))
+"""Each byte value as `bytes`, to build a constant column by multiplication."""
+OFFSET_PERIOD = 8192
+"""The first two bytes of consecutive offset deltas repeat after this many records."""
+
+_MAX_WIDTH = 8
+_ALL = bytes(range(256))
 _ODD = bytes(range(1, 256, 2))
-_CASTS: dict[int, tuple[Literal["B", "H", "I", "Q"], int]] = {
-    1: ("B", 1),
-    2: ("H", 2),
-    3: ("I", 4),
-    4: ("I", 4),
-    5: ("Q", 8),
-    6: ("Q", 8),
-    7: ("Q", 8),
-    8: ("Q", 8),
-}
-"""For a width in bytes: the integer type that holds it, and its size."""
+_IS_ODD = b"\0\1" * 128
+_IS_EVEN = b"\1\0" * 128
+_LARGEST, _SMALLEST = -1, 0
 
 
 def extremes(columns: Columns) -> tuple[int, int] | None:
     """The largest and the smallest of the zig-zag numbers whose bytes stand in `columns`; None if they are too long."""
     first = columns[0]
-    width = len(columns)
-    if width not in _CASTS:
-        return None
-    if all(column == column[:1] * len(column) for column in columns):
-        only = decode_varlong(bytes(column[0] for column in columns), 0)[0]
+    if len(columns) == 1 and first == SINGLE_BYTES[first[0]] * len(first):
+        only = (first[0] >> 1) ^ -(first[0] & 1)
         return only, only
-    kind, step = _CASTS[width]
-    if width == 1:
-        seen = _distinct(first)
-    else:
-        rows = bytearray(step * len(first))
-        for place, column in enumerate(columns):
-            rows[place::step] = column
-        seen = set(memoryview(rows).cast(kind))
-    # All rows have the same continuation bits, so as little-endian integers the even ones, which stand for numbers that
-    # are not negative, are in the order of these; the odd ones in the opposite order.
-    if len(first.translate(None, _ODD)) == len(first):
-        if width == 1:
-            return max(seen) >> 1, min(seen) >> 1
-        ends = [max(seen), min(seen)]
-    else:
-        parts = ([number for number in seen if number & 1 == sign] for sign in (0, 1))
-        ends = [end(part) for part in parts if part for end in (min, max)]
-    found = [decode_varlong(each.to_bytes(step, "little"), 0)[0] for each in ends]
+    if len(columns) > _MAX_WIDTH:
+        return None
+    seen = _distinct(first)
+    if len(seen.translate(None, _ODD)) == len(seen):
+        if len(columns) == 1:
+            return seen[-1] >> 1, seen[0] >> 1
+        return _extreme(columns, _LARGEST) >> 1, _extreme(columns, _SMALLEST) >> 1
+    # Even encodings ascend with their numbers and odd ones descend, so each sign is searched separately.
+    if len(columns) == 1:
+        columns, first = (seen,), seen
+    parts = (_rows(columns, first.translate(sign)) for sign in (_IS_EVEN, _IS_ODD))
+    ends = [_extreme(part, end) for part in parts if part[0] for end in (_LARGEST, _SMALLEST)]
+    found = [(each >> 1) ^ -(each & 1) for each in ends]
     return max(found), min(found)
 
 
-def _distinct(column: bytes | bytearray) -> set[int]:
-    """The bytes that there are in a column."""
-    seen: set[int] = set()
-    # Times of records that were sent together: few are different, and one by one they cost more than all at once.
-    for _ in range(_FEW):
-        if not column:
-            return seen
-        seen.add(column[0])
-        column = column.translate(None, bytes(column[:1]))
-    return seen | set(column)
+def _extreme(columns: Columns, end: int) -> int:
+    """The largest or smallest varint, not zig-zag decoded. Each column, from the most significant, narrows the rows."""
+    value = 0
+    while True:
+        *columns, top = columns
+        byte = _distinct(top)[end]
+        value = value << 7 | byte & 0x7F
+        if not columns:
+            return value
+        start, stop = top.find(byte), top.rfind(byte) + 1
+        if top.count(byte, start, stop) == stop - start:  # always so when timestamps ascend
+            columns = [column[start:stop] for column in columns]
+        else:
+            columns = _rows(columns, top.translate(bytes(byte) + b"\1" + bytes(255 - byte)))
+
+
+def _rows(columns: Columns, chosen: bytes | bytearray) -> Columns:
+    """The rows where `chosen` is not 0."""
+    return [bytes(compress(column, chosen)) for column in columns]
+
+
+def _distinct(column: bytes | bytearray) -> bytes:
+    """The byte values that occur in a column, ascending."""
+    return _ALL.translate(None, _ALL.translate(None, column))
 
 
 # The bytes of the offset deltas 0, 1, 2 and so on, by place and width.
-_ONE_BYTE = (bytes(range(0, 0x80, 2)),)
-_TWO_BYTES = (bytes((n << 1) & 0x7F | 0x80 for n in range(8192)), bytes(n >> 6 for n in range(8192)))
+_ONE_BYTE = bytes(range(0, 0x80, 2))
+_FIRST = bytes((n << 1) & 0x7F | 0x80 for n in range(OFFSET_PERIOD))
+_SECOND_AND_LAST = bytes(n >> 6 for n in range(OFFSET_PERIOD))
+_SECOND = bytes(byte | 0x80 for byte in _SECOND_AND_LAST)
 
 
 def count_up(columns: Columns, first: int) -> bool:
-    """Whether the numbers whose bytes stand in `columns`, at most four, are `first`, the next one and so on."""
-    count = len(columns[0])
-    if len(columns) > 2:
-        return in_lanes(columns) == lanes(range(first, first + count)) << 1
-    tables = _ONE_BYTE if len(columns) == 1 else _TWO_BYTES
-    return all(column == table[first : first + count] for column, table in zip(columns, tables, strict=True))
+    """Whether `columns`, at most four, hold the varints `first`, `first + 1` and so on, each as wide as `columns`."""
+    count, width = len(columns[0]), len(columns)
+    if width == 1:
+        return columns[0] == _ONE_BYTE[first : first + count]
+    if width == 2:
+        return columns[0] == _FIRST[first : first + count] and columns[1] == _SECOND_AND_LAST[first : first + count]
+    done = 0
+    while done < count:
+        period, start = divmod(first + done, OFFSET_PERIOD)
+        rows = min(count - done, OFFSET_PERIOD - start)
+        if period >> 7 * (width - 2):
+            return False
+        high = (period,) if width == 3 else (period & 0x7F | 0x80, period >> 7)
+        expected = [
+            _FIRST[start : start + rows],
+            _SECOND[start : start + rows],
+            *(SINGLE_BYTES[b] * rows for b in high),
+        ]
+        if [column[done : done + rows] for column in columns] != expected:
+            return False
+        done += rows
+    return True
 
 
 # Lanes: one large integer with 32 bits for each record. Sums, differences and comparisons of such integers are those of

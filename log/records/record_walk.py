@@ -1,10 +1,10 @@
 """Checks that the records of a batch keep to the format, without building them.
 
 The leader must look at every record of a batch from a client, and in plain Python that costs about a microsecond a
-record. Producers mostly send records of equal shape, so after a few records of the same size the walk tries a *run*: it
-takes the positions of all length bytes of one record and compares that column of bytes for all following records at
-once, by strided slices. If the length prefix is the same in every stride then the strides are the records, by
-induction; if the inner lengths are the same too then the records are well-formed like the first. A run ends where a
+record. Producers mostly send records of equal shape, so where records seem to have the same size the walk tries a
+*run*: it takes the positions of all length bytes of one record and compares that column of bytes for all following
+records at once, by strided slices. If the length prefix is the same in every stride then the strides are the records,
+by induction; if the inner lengths are the same too then the records are well-formed like the first. A run ends where a
 column differs, and the plain walk goes on from there, so both ways accept exactly the same bytes. Records of differing
 sizes are looked at by columns in another way, in `log.records.uneven_walk`.
 """
@@ -16,12 +16,14 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from odradek.log.errors import InvalidRecordError
-from odradek.log.records.columns import CONTINUED, count_up, extremes
+from odradek.log.records.columns import CONTINUED, OFFSET_PERIOD, SINGLE_BYTES, count_up, extremes
 from odradek.log.records.uneven_walk import MIN_RECORDS, walk_uneven
 from odradek.log.records.varint import decode_varint, decode_varlong
 
 _MIN_RUN = 8
 """A run shorter than this costs more than walking."""
+_ONE_BYTE_OFFSETS = 64
+"""Offset deltas below this take one byte."""
 _BACKOFF = 64
 """How many records are walked after a run that was too short before the next is tried."""
 _BACKOFF_UNEVEN = 1024
@@ -110,7 +112,7 @@ def _walk(data: bytes | bytearray, count: int, position: int, end: int) -> WalkR
     largest, smallest = -(2**63), 2**63
     in_sequence, null_keys = True, False
     previous_size = same_size = changes = 0
-    next_try, next_uneven = 3, 0
+    next_try = next_uneven = 0
     while index < count:
         start = position
         # The two-byte forms cover nearly all fields, so they are spelled out.
@@ -180,7 +182,10 @@ def _walk(data: bytes | bytearray, count: int, position: int, end: int) -> WalkR
             raise InvalidRecordError(f"the fields of record {index} do not take the bytes that it announces")
         index += 1
         size = record_end - start
-        if size != previous_size:
+        if not previous_size and record_end < end and data[record_end] == data[start]:
+            # At the start and after a run, one more record that begins with the same byte is reason enough to try.
+            previous_size, same_size = size, 1
+        elif size != previous_size:
             previous_size, same_size = size, 0
             changes += 1
             if changes >= 4 and index >= next_uneven and count - index >= MIN_RECORDS:
@@ -236,29 +241,40 @@ def _run(data: bytes | bytearray, start: int, size: int, index: int, limit: int)
     is too short or holds something that only the plain walk handles.
     """
     fixed, timestamps, offsets = _layout(data, start)
+    if len(offsets) > 4:
+        return None  # a fifth byte has bits that do not count
+    # A run ends where the offset delta takes another byte, so nothing behind that is sliced.
+    period = _ONE_BYTE_OFFSETS if index < _ONE_BYTE_OFFSETS else OFFSET_PERIOD
+    limit = min(limit, period - index % period)
+    stop = start + limit * size
     for position in fixed:
-        column = data[start + position : start + limit * size : size]
-        if column != column[:1] * limit:
-            limit = len(column) - len(column.lstrip(column[:1]))
+        column = data[position:stop:size]
+        byte = SINGLE_BYTES[column[0]]
+        if column != byte * limit:
+            limit = len(column) - len(column.lstrip(byte))
             if limit < _MIN_RUN:
                 return None
-    if len(offsets) > 4:
-        return None  # not a lane's worth: the bits that do not fit would be taken for the next record's
-    columns = []
-    for field in (timestamps, offsets):
-        found = [data[start + position : start + limit * size : size] for position in field]
-        # Each number must take as many bytes as the first record's.
-        if not found[-1].isascii() or any(column.translate(None, CONTINUED) for column in found[:-1]):
-            return _shorter_run(data, start, size, index, field, found)
-        columns.append(found)
-    high_low = extremes(columns[0])
+            stop = start + limit * size
+    times = [data[position:stop:size] for position in timestamps]
+    if not _same_width(times):
+        return _shorter_run(data, start, size, index, times)
+    deltas = [data[position:stop:size] for position in offsets]
+    in_sequence = count_up(deltas, index)
+    if not in_sequence and not _same_width(deltas):
+        return _shorter_run(data, start, size, index, deltas)
+    high_low = extremes(times)
     if high_low is None:
         return None
-    return limit, *high_low, count_up(columns[1], index)
+    return limit, high_low[0], high_low[1], in_sequence
+
+
+def _same_width(columns: Sequence[bytes | bytearray]) -> bool:
+    """Whether every row is one varint of as many bytes as there are columns."""
+    return columns[-1].isascii() and (len(columns) == 1 or not b"".join(columns[:-1]).translate(None, CONTINUED))
 
 
 def _shorter_run(
-    data: bytes | bytearray, start: int, size: int, index: int, field: range, columns: Sequence[bytes | bytearray]
+    data: bytes | bytearray, start: int, size: int, index: int, columns: Sequence[bytes | bytearray]
 ) -> tuple[int, int, int, bool] | None:
     limit = 0
     for row in zip(*columns, strict=True):
@@ -269,11 +285,12 @@ def _shorter_run(
 
 
 def _layout(data: bytes | bytearray, start: int) -> tuple[list[int], range, range]:
-    """Positions, relative to `start`, of all bytes of lengths and counts; of the timestamp and of the offset delta."""
+    """Positions in `data` of all bytes of lengths and counts; of the timestamp and of the offset delta."""
     position = start
+    fixed = [start]
     while data[position] >= 0x80:
         position += 1
-    fixed = list(range(position - start + 1))
+        fixed.append(position)
     position = timestamp = position + 2  # behind the attributes
     while data[position] >= 0x80:
         position += 1
@@ -281,29 +298,27 @@ def _layout(data: bytes | bytearray, start: int) -> tuple[list[int], range, rang
     while data[position] >= 0x80:
         position += 1
     position += 1
-    timestamps, offsets = range(timestamp - start, offset - start), range(offset - start, position - start)
-    for _ in range(2):  # key and value
-        position = _skip(data, start, position, fixed)
+    timestamps, offsets = range(timestamp, offset), range(offset, position)
+    position = _skip(data, _skip(data, position, fixed), fixed)  # key and value
     if data[position] == 0:  # headers
-        fixed.append(position - start)
+        fixed.append(position)
         return fixed, timestamps, offsets
     count, behind = decode_varint(data, position)
-    fixed.extend(range(position - start, behind - start))
+    fixed.extend(range(position, behind))
     for _ in range(2 * count):
-        behind = _skip(data, start, behind, fixed)
+        behind = _skip(data, behind, fixed)
     return fixed, timestamps, offsets
 
 
-def _skip(data: bytes | bytearray, start: int, position: int, fixed: list[int]) -> int:
-    """The position behind a length and as many bytes; `fixed` gets the length's, relative to `start`."""
+def _skip(data: bytes | bytearray, position: int, fixed: list[int]) -> int:
+    """The position behind a length and as many bytes; `fixed` gets the positions of the length's bytes."""
     byte = data[position]
     if byte < 0x80:
-        fixed.append(position - start)
+        fixed.append(position)
         return position + 1 + (byte >> 1) if not byte & 1 else position + 1
-    at = position - start
     if data[position + 1] < 0x80 and not byte & 1:
-        fixed += at, at + 1
+        fixed += position, position + 1
         return position + 2 + ((byte & 0x7F) >> 1 | data[position + 1] << 6)
     length, behind = decode_varint(data, position)
-    fixed.extend(range(position - start, behind - start))
+    fixed.extend(range(position, behind))
     return behind + length if length > 0 else behind

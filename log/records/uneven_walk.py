@@ -1,39 +1,32 @@
 """Checks records whose sizes differ by columns, where `log.records.record_walk` would look at one after the other.
 
-Only the way from a record to the next has to be gone record by record, and needs nothing but the length in front of
-each. All else is in the few bytes behind that length: they are gathered, sorted by how many bytes each number
-takes, and then compared by columns. The fields of a record fill it exactly if the lengths of key and value and the
-bytes of the numbers add up to the length of the record, and a 0, for no headers, is its last byte.
+Only the step from a record to the next is made record by record, and it needs nothing but the length in front of each.
+The fields are then parsed for all records of a block in lockstep. The next bytes of all records form one large
+integer, so masks and sums on that integer act on all records at once. The records are well-formed if parsing ends
+exactly where each record's length says that it ends: positions only grow, so no field lay outside.
 
-What is not like that (headers, negative lengths, numbers of more bytes than expected here) is left to the plain walk,
-so both ways accept exactly the same bytes.
+Anything else (records of 8 KB or more, numbers of more bytes than expected here, faults) is left to the plain walk, so
+both ways accept exactly the same bytes.
 """
 
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterator, Sequence
 from functools import cache
-from itertools import accumulate, compress
+from itertools import repeat
+from operator import itemgetter
 from typing import NamedTuple
 
-from odradek.log.records.columns import Columns, extremes, in_lanes, lanes, same_in_lanes
+from odradek.log.records.columns import Columns, count_up, extremes, lanes, same_in_lanes
 
-MIN_RECORDS = 16
+MIN_RECORDS = 40
 """Fewer cost less by the plain walk."""
 _BLOCK = 2048
-_HEAD_BYTES = 12  # attributes, five bytes of a timestamp, three of an offset, one of a key's length, two of a value's
-# Last byte of the record before, the two bytes that a length mostly is, and what is behind them.
-_STEP = struct.Struct(f"<BH{_HEAD_BYTES}s").unpack_from
-_LENGTH = struct.Struct("2s").unpack_from
+_TIMESTAMP_BYTES, _OFFSET_BYTES, _LENGTH_BYTES = 5, 3, 2
+# The last byte of the previous record, then length, attributes, both deltas, and the lengths of a null key and a value.
+_HEAD_BYTES = 1 + _LENGTH_BYTES + 1 + _TIMESTAMP_BYTES + _OFFSET_BYTES + 2 * _LENGTH_BYTES
+_FEW_HEADERS = 4
 _NOT_A_SIZE = 1 << 62  # a step of so many leads behind the end of any data
-_WIDE = bytes(0x80) + b"\1" * 0x80
-_NARROW = b"\1" * 0x80 + bytes(0x80)
-_MASK = bytes(0x80) + b"\xff" * 0x80
-_NULL = 1  # the length -1
-_IS_NULL = bytes(number == _NULL for number in range(256))
-_IS_NO_NULL = bytes(number != _NULL for number in range(256))
-_SHORT_LENGTHS = bytes(range(0, 0x80, 2))
 
 
 class Uneven(NamedTuple):
@@ -52,40 +45,107 @@ class _Unlike(Exception):
     """Something that only the plain walk handles."""
 
 
-class _Group:
-    """Some records of a block: their places in it, their first two bytes, and the bytes behind these."""
+class _Cursor:
+    """A read position in each record of a block.
 
-    __slots__ = ("_joined", "beginnings", "heads", "places")
+    A *column* is an integer with one byte for each record, and a *mask* is a column of 0xFF for the records that it
+    selects. A varint is a list of columns with seven bits each, the low bits first.
+    """
 
-    def __init__(self, places: Sequence[int], beginnings: Sequence[int], heads: Sequence[bytes]) -> None:
-        self.places, self.beginnings, self.heads = places, beginnings, heads
-        self._joined = b"".join(heads)
+    __slots__ = ("_bases", "_columns", "_count", "_data", "_gather", "_heads", "_offsets", "_taken", "every", "ones")
 
-    def column(self, at: int) -> bytes:
-        return self._joined[at::_HEAD_BYTES]
+    def __init__(self, data: bytes | bytearray, starts: int, heads: bytes) -> None:
+        """`starts` are lanes with the position of each record; `heads` has `_HEAD_BYTES` of each."""
+        self._data = data
+        self._count = len(heads) // _HEAD_BYTES
+        self.ones = int.from_bytes(b"\1" * self._count, "little")
+        self.every = self.ones * 0xFF
+        self._move_to(starts, heads)
 
-    def split(self, column: bytes, these: bytes, others: bytes) -> tuple[_Group | None, _Group | None]:
-        """Those whose byte in `column` `these` translates to 1, and those where `others` does; None for nobody."""
-        chosen = column.translate(these)
-        if 0 not in chosen:
-            return self, None
-        if 1 not in chosen:
-            return None, self
-        ones = chosen.count(1)
-        if chosen.rfind(1) == ones - 1:
-            # As with offsets, which grow: no need to pick one by one.
-            return self._part(0, ones), self._part(ones, len(chosen))
-        return self._only(chosen), self._only(column.translate(others))
+    def _move_to(self, bases: int, heads: bytes | None) -> None:
+        self._bases = bases
+        self._heads = heads
+        self._gather: itemgetter[tuple[int, ...]] | None = None
+        self._columns: dict[int, int] = {}
+        # Bytes read since the base: as a mask for each distance, and as a column.
+        self._offsets = {0: self.every}
+        self._taken = 0
 
-    def _part(self, start: int, stop: int) -> _Group:
-        return _Group(self.places[start:stop], self.beginnings[start:stop], self.heads[start:stop])
+    def _column(self, offset: int) -> int:
+        """The byte at `offset` from each record's base. Raises IndexError if one lies outside the data."""
+        column = self._columns.get(offset)
+        if column is None:
+            found: bytes | bytearray
+            if self._heads is not None:
+                if offset + 1 >= _HEAD_BYTES:
+                    raise _Unlike
+                found = self._heads[offset + 1 :: _HEAD_BYTES]
+            else:
+                if self._gather is None:
+                    bases = self._bases.to_bytes(4 * self._count, "little")
+                    self._gather = itemgetter(*struct.unpack(f"<{self._count}I", bases))
+                found = bytearray(self._gather(memoryview(self._data)[offset:] if offset else self._data))
+            column = self._columns[offset] = int.from_bytes(found, "little")
+        return column
 
-    def _only(self, chosen: bytes) -> _Group:
-        return _Group(
-            list(compress(self.places, chosen)),
-            list(compress(self.beginnings, chosen)),
-            list(compress(self.heads, chosen)),
-        )
+    def skip_byte(self) -> None:
+        """Pass over one byte in every record."""
+        self._offsets = {offset + 1: mask for offset, mask in self._offsets.items()}
+        self._taken += self.ones
+
+    def varint(self, most: int, rows: int) -> list[int]:
+        """Read a varint of up to `most` bytes in the records of the mask `rows`; it is 0 in the others."""
+        digits: list[int] = []
+        ones = self.ones
+        while len(digits) < most:
+            byte = 0
+            moved: dict[int, int] = {}
+            for offset, mask in self._offsets.items():
+                reading = mask & rows
+                if reading:
+                    byte |= self._column(offset) & reading
+                    moved[offset + 1] = moved.get(offset + 1, 0) | reading
+                if reading != mask:
+                    moved[offset] = moved.get(offset, 0) | mask ^ reading
+            self._offsets = moved
+            self._taken += rows & ones
+            continued = byte >> 7 & ones
+            if not continued:
+                digits.append(byte)
+                return digits
+            digits.append(byte ^ continued << 7)
+            rows = continued * 0xFF
+        raise _Unlike
+
+    def skip_field(self, rows: int) -> bool:
+        """Pass over a length and as many bytes in the records of `rows`. Returns whether any of these is null."""
+        digits = self.varint(_LENGTH_BYTES, rows)
+        nulls = digits[0] & self.ones  # zig-zag: odd is negative
+        if nulls:
+            present = self.every ^ nulls * 0xFF
+            digits = [digit & present for digit in digits]
+        if any(digits):
+            # At most 63 and a few dozen, so the sum stays within each record's byte.
+            bases = self._bases + self._lanes((digits[0] >> 1) + self._taken)
+            if len(digits) > 1:
+                bases += self._lanes(digits[1]) << 6
+            self._move_to(bases, None)
+        elif self._taken & self.ones << 6:
+            raise _Unlike  # dozens of empty headers: the next sum might not fit
+        return bool(nulls)
+
+    def positions(self) -> int:
+        """Lanes with the position in each record."""
+        return self._bases + self._lanes(self._taken) if self._taken else self._bases
+
+    def _lanes(self, column: int) -> int:
+        return int.from_bytes(column.to_bytes(self._count, "little").decode("latin-1").encode("utf-32-le"), "little")
+
+    def encoded(self, digits: list[int]) -> Columns:
+        """A varint as columns of bytes, padded to the same width in all records."""
+        continued = self.ones << 7
+        padded = [*(digit | continued for digit in digits[:-1]), digits[-1]]
+        return [column.to_bytes(self._count, "little") for column in padded]
 
 
 def walk_uneven(data: bytes | bytearray, start: int, end: int, index: int, limit: int) -> Uneven | None:
@@ -93,114 +153,78 @@ def walk_uneven(data: bytes | bytearray, start: int, end: int, index: int, limit
 
     A record must stand before them. None if too few are of the kind that can be looked at here.
     """
-    block, stop = _block(data, start, min(limit, _BLOCK))
-    count = len(block.places)
-    if count < MIN_RECORDS or stop > end:
+    bounds = _bounds(data, start, min(limit, _BLOCK))
+    count, stop = len(bounds) - 1, bounds[-1]
+    if count < min(limit - 1, MIN_RECORDS) or count < 2 or stop > end or stop >> 31:
         return None
-    largest, smallest, in_sequence, null_keys = -(2**63), 2**63, True, False
-    # Behind a length of one byte the attributes were the second of the two bytes.
-    short, long = block.split(struct.pack(f"<{count}H", *block.beginnings)[::2], _NARROW, _WIDE)
+    heads = b"".join([data[at - 1 : at + (_HEAD_BYTES - 1)] for at in bounds])
+    edges = lanes(bounds)
+    ends = edges >> 32
+    cursor = _Cursor(data, edges ^ stop << 32 * count, heads[:-_HEAD_BYTES])
+    every = cursor.every
     try:
-        for some, at in ((short, 0), (long, 1)):
-            for timed, timestamps in _by_width(some, at, 5):
-                found = extremes(timestamps)
-                assert found is not None, "five bytes are not too long"
-                largest, smallest = max(largest, found[0]), min(smallest, found[1])
-                for group, offsets in _by_width(timed, at + len(timestamps), 3):
-                    expected = lanes(group.places) + same_in_lanes(index, len(group.places))
-                    in_sequence = in_sequence and in_lanes(offsets) == expected << 1
-                    null_keys |= _check_lengths(data, start, block, group, at + len(timestamps) + len(offsets))
-    except (_Unlike, struct.error):
+        cursor.varint(_LENGTH_BYTES, every)
+        cursor.skip_byte()  # attributes
+        timestamps = cursor.varint(_TIMESTAMP_BYTES, every)
+        offsets = cursor.varint(_OFFSET_BYTES, every)
+        null_keys = cursor.skip_field(every)
+        cursor.skip_field(every)
+        # Without headers one byte is left, their count of 0, and the head of the next record begins with it.
+        if heads[_HEAD_BYTES::_HEAD_BYTES] != bytes(count) or cursor.positions() + same_in_lanes(1, count) != ends:
+            _skip_headers(cursor, count)
+            if cursor.positions() != ends:
+                return None
+    except (_Unlike, IndexError):
         return None
-    return Uneven(count, stop, largest, smallest, in_sequence, null_keys)
+    found = extremes(cursor.encoded(timestamps))
+    assert found is not None, "five bytes are not too long"
+    return Uneven(count, stop, found[0], found[1], count_up(cursor.encoded(offsets), index), null_keys)
 
 
-def _block(data: bytes | bytearray, start: int, limit: int) -> tuple[_Group, int]:
-    """Records without headers, as far as they go, and the end of the last."""
-    beginnings: list[int] = []
-    heads: list[bytes] = []
-    add, add_head, sizes = beginnings.append, heads.append, _sizes()
-    before = start - 1
-    try:
-        _, beginning, head = _STEP(data, before)
-        for _ in range(limit):
-            behind = before + sizes[beginning]
-            last, following, next_head = _STEP(data, behind)
-            if last:
-                break
-            add(beginning)
-            add_head(head)
-            before, beginning, head = behind, following, next_head
-    except struct.error:
-        pass
-    return _Group(range(len(heads)), beginnings, heads), before + 1
-
-
-def _by_width(group: _Group | None, at: int, most: int) -> Iterator[tuple[_Group, Columns]]:
-    """The group in parts by how many bytes the number at `at` takes, up to `most`, and these bytes."""
-    if group is None:
-        return
-    if not most:
+def _skip_headers(cursor: _Cursor, records: int) -> None:
+    """Pass over the header count and the headers: the first of every record that has one, then the second and so on."""
+    ones = cursor.ones
+    (doubled,) = cursor.varint(1, cursor.every)
+    if doubled & ones:
         raise _Unlike
-    narrow, wide = group.split(group.column(at), _NARROW, _WIDE)
-    if narrow is not None:
-        yield narrow, (narrow.column(at),)
-    for some, columns in _by_width(wide, at + 1, most - 1):
-        yield some, (some.column(at), *columns)
-
-
-def _check_lengths(data: bytes | bytearray, start: int, block: _Group, group: _Group, at: int) -> bool:
-    """Whether there are null keys. Raises `_Unlike` unless each record's lengths add up; those of keys are at `at`."""
-    unkeyed, keyed = group.split(group.column(at), _IS_NULL, _IS_NO_NULL)
-    fixed = at + 4  # what a head begins with, the length of the key, and the 0 at the end
-    if unkeyed is not None:
-        _check_sums(unkeyed, fixed, unkeyed.column(at + 1), unkeyed.column(at + 2), 0)
-    if keyed is not None:
-        keys = keyed.column(at)
-        if keys.translate(None, _SHORT_LENGTHS):
+    counts = doubled >> 1
+    for done in range(64):
+        more = (counts + ones * (0x7F - done)) >> 7 & ones
+        if not more:
+            return
+        # Each round costs as much as if every record took part.
+        if done >= _FEW_HEADERS and more.bit_count() * 8 < records:
             raise _Unlike
-        starts = list(accumulate(map(_sizes().__getitem__, block.beginnings), initial=start + fixed - 1))
-        values = b"".join(
-            [_LENGTH(data, starts[place] + (key >> 1))[0] for place, key in zip(keyed.places, keys, strict=True)]
-        )
-        _check_sums(keyed, fixed, values[::2], values[1::2], in_lanes((keys,)))
-    return unkeyed is not None
+        rows = more * 0xFF
+        if cursor.skip_field(rows):
+            raise _Unlike  # a header without a key
+        cursor.skip_field(rows)
 
 
-def _check_sums(group: _Group, fixed: int, low: bytes, high: bytes, keys: int) -> None:
-    """`low` and `high` are the first two bytes of the values' lengths, `keys` lanes with twice the lengths of keys."""
-    count = len(low)
-    beginnings = struct.pack(f"<{count}H", *group.beginnings)
-    lengths, values = beginnings[::2], high
-    # The second byte belongs to the length only if the first one says so.
-    lengths_high, values_high = _second(lengths, beginnings[1::2]), _second(low, values)
-    if not values_high.isascii():
-        raise _Unlike
-    sizes = in_lanes((lengths, lengths_high)) + (in_lanes((lengths.translate(_WIDE),)) << 1)
-    parts = in_lanes((low, values_high)) + (in_lanes((low.translate(_WIDE),)) << 1) + keys
-    if sizes - parts != same_in_lanes(2 * fixed, count):
-        raise _Unlike
-
-
-def _second(first: bytes, second: bytes) -> bytes:
-    """The second bytes of lengths, 0 where the first byte is the only one."""
-    if first.isascii():
-        return bytes(len(first))
-    mask = int.from_bytes(first.translate(_MASK), "little")
-    return (mask & int.from_bytes(second, "little")).to_bytes(len(first), "little")
+def _bounds(data: bytes | bytearray, position: int, limit: int) -> list[int]:
+    """Where up to `limit` records begin, and where the last ends. A whole head can be read at each but the first."""
+    bounds = [position]
+    sizes = _sizes()
+    try:
+        for _ in repeat(None, limit):
+            position += sizes[data[position]][data[position + 1]]
+            bounds.append(position)
+    except IndexError:
+        pass
+    while len(bounds) > 1 and bounds[-1] + _HEAD_BYTES > len(data):
+        bounds.pop()
+    return bounds
 
 
 @cache
-def _sizes() -> list[int]:
-    """For the first two bytes of a record, as one number: how many bytes it has, its length counted.
-
-    The same for a value, since its length stands in front of it likewise.
-    """
+def _sizes() -> list[list[int]]:
+    """By the first and the second byte of a record: how many bytes it has, its length counted."""
     sizes = []
-    for number in range(1 << 16):
-        low, high = number & 0xFF, number >> 8
-        if low & 1 or (low & 0x80 and high & 0x80):
-            sizes.append(_NOT_A_SIZE)
+    for low in range(256):
+        if low & 1:
+            sizes.append([_NOT_A_SIZE] * 256)
+        elif low < 0x80:
+            sizes.append([1 + low // 2] * 256)
         else:
-            sizes.append(2 + (low & 0x7F | high << 7) // 2 if low & 0x80 else 1 + low // 2)
+            sizes.append([2 + (low & 0x7F | high << 7) // 2 for high in range(0x80)] + [_NOT_A_SIZE] * 0x80)
     return sizes

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import itertools
 import random
 from typing import Any
 
@@ -10,10 +11,11 @@ from hypothesis import strategies as st
 from odradek.log.errors import InvalidRecordError
 from odradek.log.records import record_walk
 from odradek.log.records.batch import RecordBatch
+from odradek.log.records.columns import count_up, extremes
 from odradek.log.records.record import BatchBuilder, Record, iter_records
 from odradek.log.records.record_walk import WalkResult, _walk, walk_records
 from odradek.log.records.uneven_walk import walk_uneven
-from odradek.log.records.varint import decode_varint
+from odradek.log.records.varint import decode_varint, encode_varlong
 
 
 def _batch(records: list[tuple[Any, ...]]) -> RecordBatch:
@@ -240,7 +242,7 @@ def _uneven(
     )
 
 
-@pytest.mark.parametrize("count", [40, 4000])
+@pytest.mark.parametrize("count", [40, 60, 4000])
 @pytest.mark.parametrize("sizes", [(0, 130), (50, 80), (500, 1500), (8000, 8300)], ids=str)
 @pytest.mark.parametrize("keys", [0.0, 0.5, 1.0])
 @pytest.mark.parametrize(("times", "gaps"), [(0, 0.0), (50, 0.01), (10**5, 0.0), (10**9, 0.001), (10**11, 0.0)])
@@ -297,3 +299,134 @@ def test_offsets_of_five_bytes_do_not_lend_each_other_bits(monkeypatch: pytest.M
     found = walk_records(data, 40)
     assert found == _by_record(data, 40, monkeypatch)
     assert not found.offsets_in_sequence
+
+
+def _varint(number: int, padding: int = 0) -> bytes:
+    """Zig-zag encoded, with `padding` more bytes than it needs."""
+    encoded = bytearray(encode_varlong(number))
+    for _ in range(padding):
+        encoded[-1] |= 0x80
+        encoded.append(0)
+    return bytes(encoded)
+
+
+def _raw_records(rng: random.Random, count: int, headers: tuple[int, int], padded: float) -> list[bytes]:
+    """Records with every kind of field: null, empty, short and long, and numbers that are longer than necessary."""
+
+    def number(value: int, most: int) -> bytes:
+        return _varint(value, int(rng.random() < padded and len(_varint(value)) < most))
+
+    def field(may_be_null: bool = True) -> bytes:
+        size = rng.choice([-1, -70, 0, 1, 20, 63, 64, 130] if may_be_null else [0, 1, 5, 64])
+        return number(size, 2) + bytes(rng.choices(b"\0\1\2\x80", k=max(size, 0)))
+
+    records = []
+    for index in range(count):
+        body = b"\0" + number(rng.randint(-9000, 9000), 5) + number(index, 3) + field() + field()
+        header_count = rng.randint(*headers)
+        body += _varint(header_count) + b"".join(field(False) + field() for _ in range(header_count))
+        records.append(number(len(body), 2) + body)
+    return records
+
+
+@pytest.mark.parametrize("headers", [(0, 0), (1, 1), (0, 3), (6, 9)], ids=str)
+@pytest.mark.parametrize("padded", [0.0, 0.3])
+def test_columns_handle_headers_nulls_and_long_keys(
+    headers: tuple[int, int], padded: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rng = random.Random(3)
+    records = _raw_records(rng, 100, headers, padded)
+    data = b"".join(records)
+    looked_at = walk_uneven(data, len(records[0]), len(data), 1, 90)
+    assert looked_at is not None
+    assert (looked_at.records, looked_at.end) == (90, len(b"".join(records[:91])))
+    assert _outcome(data, 100) == _by_record(data, 100, monkeypatch) is not None
+    refused = 0
+    for _ in range(400):
+        damaged = bytearray(data)
+        damaged[rng.randrange(len(data))] = rng.choice([0, 1, 2, 3, 4, 0x7E, 0x80, 0x81, rng.randrange(256)])
+        found = _outcome(bytes(damaged), 100)
+        assert found == _by_record(bytes(damaged), 100, monkeypatch)
+        refused += found is None
+    assert 0 < refused < 400
+
+
+@pytest.mark.parametrize(
+    "tail",
+    [
+        b"\2\1\1",  # a header without a key
+        b"\1",  # a negative count
+        b"\3\0\0",  # one that is 1 without its sign
+        b"\4\0\0",  # a header is missing
+        b"\0\0",  # a byte is left over
+        b"\2\0\2",  # a value reaches into the next record
+        b"\x80\0",  # valid: a count of two bytes
+        b"\x7e" + b"\0\1" * 63,  # valid: many empty headers
+    ],
+    ids=lambda tail: tail[:4].hex(),
+)
+@pytest.mark.parametrize("every", [1, 50])
+def test_unusual_headers_are_judged_like_by_the_plain_walk(
+    tail: bytes, every: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    records = []
+    for index in range(100):
+        is_unusual = index >= 10 and index % every == 0 and index < 95
+        body = b"\0\0" + _varint(index) + b"\1" + _varint(index) + bytes(index) + (tail if is_unusual else b"\0")
+        records.append(_varint(len(body)) + body)
+    data = b"".join(records)
+    assert _outcome(data, 100) == _by_record(data, 100, monkeypatch)
+    assert _verdict(data, 100) == _plain_verdict(data, 100) == (tail[0] >= 0x7E)
+
+
+@pytest.mark.parametrize("sizes", [(10, 10), (5, 15)], ids=["equal", "varied"])
+@pytest.mark.parametrize("gap_at", [None, 1, 63, 64, 65, 8191, 8192, 8193, 16_383, 16_384, 16_390])
+def test_a_gap_is_seen_where_offset_deltas_grow(sizes: tuple[int, int], gap_at: int | None) -> None:
+    rng = random.Random(4)
+    batch = _batch([(1000, None, bytes(rng.randint(*sizes)), (), int(i == gap_at)) for i in range(16_500)])
+    assert walk_records(bytes(batch.payload), 16_500) == WalkResult(0, 0, gap_at is None, True)
+
+
+@pytest.mark.parametrize(("count", "runs"), [(16, 1), (150, 2), (10_000, 3)])
+def test_equal_records_take_one_run_for_each_width_of_the_offset_delta(
+    count: int, runs: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lengths: list[int] = []
+    run = record_walk._run
+
+    def counted(*args: Any) -> tuple[int, int, int, bool] | None:
+        found = run(*args)
+        lengths.append(found[0] if found else 0)
+        return found
+
+    monkeypatch.setattr(record_walk, "_run", counted)
+    walk_records(bytes(_batch([(1000, None, bytes(100), (), 0)] * count).payload), count)
+    assert (len(lengths), sum(lengths)) == (runs, count)
+
+
+def _columns(numbers: list[int], width: int) -> list[bytes]:
+    rows = [_varint(number, width - len(_varint(number))) for number in numbers]
+    return [bytes(column) for column in zip(*rows, strict=True)]
+
+
+@given(st.integers(1, 8), st.booleans(), st.booleans(), st.data())
+@settings(max_examples=200, deadline=None)
+def test_extremes_of_columns(width: int, signed: bool, ascending: bool, data: st.DataObject) -> None:
+    bound = 1 << data.draw(st.integers(1, 7 * width - 1))
+    numbers = data.draw(st.lists(st.integers(-bound if signed else 0, bound - 1), min_size=1, max_size=40))
+    assert extremes(_columns(sorted(numbers) if ascending else numbers, width)) == (max(numbers), min(numbers))
+
+
+@pytest.mark.parametrize(
+    ("width", "first"), [(1, 0), (1, 44), (2, 0), (2, 8172), (3, 0), (3, 8180), (3, 2**20 - 20), (4, 2**20 - 9)]
+)
+def test_columns_that_count_up(width: int, first: int) -> None:
+    numbers = list(range(first, first + 20))
+    columns = _columns(numbers, width)
+    assert count_up(columns, first)
+    assert not count_up(columns, first + 1)
+    assert not count_up(columns, first + (1 << 7 * width - 1))
+    for place, row, bit in itertools.product(range(width), range(20), (1, 2, 0x80)):
+        damaged = [bytearray(column) for column in columns]
+        damaged[place][row] ^= bit
+        assert not count_up(damaged, first)
