@@ -18,6 +18,7 @@ from typing import Any, Protocol
 
 import cramjam
 import lz4.block
+import lz4.frame
 
 from odradek.log.errors import DecompressionError, RecordTooLargeError, UnknownCompressionError
 from odradek.log.records.batch import Buffer
@@ -93,6 +94,8 @@ def decompress(codec: int, data: Buffer, limit: int = DECOMPRESSION_LIMIT, *, ch
     bytes (the work stops there), UnknownCompressionError for a number without a codec. `check_lz4_header` is off for
     magic 0, whose writers computed the lz4 header checksum over the wrong bytes.
     """
+    if codec == Codec.LZ4 and (plain := _decompress_usual_lz4(data, limit)) is not None:
+        return plain
     return b"".join(_chunks(codec, data, limit, check_lz4_header))
 
 
@@ -166,23 +169,37 @@ def _decompress_gzip(data: Buffer, limit: int) -> Iterator[bytes]:
 
 def _decompress_zstd(data: Buffer, limit: int) -> Iterator[bytes]:
     try:
-        yield from _frames("zstd", zstd.ZstdDecompressor, data, limit, lambda head: head != b"")
+        first_slice = len(data) if len(data) > _INPUT_SLICE and _is_large_zstd_frame(data) else _INPUT_SLICE
+        yield from _frames("zstd", zstd.ZstdDecompressor, data, limit, lambda head: head != b"", first_slice)
     except zstd.ZstdError as e:
         raise DecompressionError(f"zstd: {e}") from None
 
 
+def _is_large_zstd_frame(data: Buffer) -> bool:
+    """Whether libzstd streams the first frame even when given all of it. Otherwise it skips the check of the window."""
+    size = zstd.get_frame_info(data).decompressed_size
+    return size is None or size > _INPUT_SLICE
+
+
 def _frames(
-    name: str, new_decompressor: Callable[[], Any], data: Buffer, limit: int, has_next: Callable[[bytes], bool]
+    name: str,
+    new_decompressor: Callable[[], Any],
+    data: Buffer,
+    limit: int,
+    has_next: Callable[[bytes], bool],
+    first_slice: int = _INPUT_SLICE,
 ) -> Iterator[bytes]:
     """The content of consecutive frames, each read by a decompressor with the standard library's interface.
 
-    `has_next` decides from the two bytes after a frame whether another follows.
+    `has_next` decides from the two bytes after a frame whether another follows. A frame within `first_slice` bytes
+    comes as one chunk, which need not be copied again.
     """
     rest = memoryview(data)
     total = 0
     decompressor = new_decompressor()
+    size = first_slice
     while rest:
-        piece = rest[:_INPUT_SLICE]
+        piece, size = rest[:size], _INPUT_SLICE
         # Output below the maximum length means that the piece was consumed, up to the end of the frame.
         chunk = decompressor.decompress(piece, limit - total + 1)
         total += len(chunk)
@@ -264,6 +281,7 @@ _LZ4_MAGIC = b"\x04\x22\x4d\x18"
 _LZ4_BLOCK = 64 * 1024
 _LZ4_HEADER = _LZ4_MAGIC + b"\x60\x40\x82"
 _LZ4_STORED = 0x80000000
+_LZ4_MAX_BUFFER = 16 * 1024 * 1024  # allocated before it is known how much the blocks hold
 _LZ4_FAST = 9  # Kafka's default level
 _LZ4_HIGHEST = 12  # liblz4's highest level; Kafka accepts up to 17
 _LZ4_BLOCK_SIZES = {4: 64 * 1024, 5: 256 * 1024, 6: 1024 * 1024, 7: 4 * 1024 * 1024}
@@ -289,6 +307,33 @@ def _lz4_block(raw: memoryview, level: int) -> bytes:
     mode = "default" if level == _LZ4_FAST else "high_compression"
     block: bytes = lz4.block.compress(raw, mode=mode, compression=min(level, _LZ4_HIGHEST), store_size=False)
     return block
+
+
+def _decompress_usual_lz4(data: Buffer, limit: int) -> bytes | None:
+    """A frame with the header that Kafka's clients write, in one call and with one copy less than block by block.
+
+    None for any other frame, one that might exceed `limit`, and a damaged one: `_decompress_lz4` decides on those.
+    """
+    view = memoryview(data)
+    first = position = len(_LZ4_HEADER)
+    if view[:first] != _LZ4_HEADER:
+        return None
+    capacity, most = 0, min(limit, _LZ4_MAX_BUFFER)
+    try:
+        while word := _UINT32_LE.unpack_from(view, position)[0]:
+            position += 4 + (word & ~_LZ4_STORED)
+            capacity += _LZ4_BLOCK
+            if capacity > most:
+                return None
+        plain: bytes
+        if capacity == _LZ4_BLOCK and position - first - 4 <= _LZ4_BLOCK and view[first + 3] < 0x80:
+            plain = lz4.block.decompress(view[first + 4 : position], uncompressed_size=_LZ4_BLOCK)
+            return plain
+        context = lz4.frame.create_decompression_context()
+        plain, read, is_complete = lz4.frame.decompress_chunk(context, view[: position + 4], max_length=capacity)
+    except (struct.error, RuntimeError, lz4.block.LZ4BlockError):
+        return None
+    return plain if is_complete and read == position + 4 else None
 
 
 def _decompress_lz4(data: Buffer, limit: int, check_header: bool) -> Iterator[Buffer]:

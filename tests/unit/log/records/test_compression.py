@@ -2,17 +2,20 @@ from __future__ import annotations
 
 import contextlib
 import gzip
+import itertools
 import random
 import struct
 import tracemalloc
 from concurrent.futures import ThreadPoolExecutor
 
 import cramjam
+import lz4.block
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from odradek.log.errors import DecompressionError, RecordTooLargeError, UnknownCompressionError
+from odradek.log.records import compression
 from odradek.log.records.compression import Codec, codec_for, codec_named, compress, decompress, decompress_into
 from odradek.log.records.xxhash32 import xxh32
 
@@ -205,3 +208,66 @@ def test_trailing_bytes_are_ignored_by_gzip_and_rejected_by_zstd() -> None:
     assert decompress(Codec.GZIP, compress(Codec.GZIP, b"abc") + b"trailing") == b"abc"
     with pytest.raises(DecompressionError):
         decompress(Codec.ZSTD, compress(Codec.ZSTD, b"abc") + b"trailing")
+
+
+def _outcome(codec: Codec, packed: bytes, limit: int) -> bytes | type[Exception]:
+    try:
+        return decompress(codec, packed, limit)
+    except (DecompressionError, RecordTooLargeError) as error:
+        return type(error)
+
+
+def _lz4_frame(*blocks: tuple[bytes, bool]) -> bytes:
+    """A frame of (content, is stored) blocks."""
+    body = b"".join(struct.pack("<I", len(block) | stored << 31) + block for block, stored in blocks)
+    return bytes.fromhex("04224d18604082") + body + bytes(4)
+
+
+def test_lz4_in_one_call_decides_as_block_by_block(monkeypatch: pytest.MonkeyPatch) -> None:
+    rng = random.Random(5)
+    small, full, oversized = (lz4.block.compress(b"ab" * n, store_size=False) for n in (50, 32_768, 32_769))
+    refers_back = b"\x04\x08\x00\x50hello"  # a match that begins before its block
+    kinds = [(small, False), (full, False), (oversized, False), (refers_back, False), (b"\0", False)]
+    kinds += [(b"", True), (b"stored", True), (bytes(65_536), True), (bytes(65_537), True)]
+    kinds += [
+        (lz4.block.compress(rng.randbytes(65_536), store_size=False), False),
+        (lz4.block.compress(b"sized"), False),
+    ]
+    frames = [_lz4_frame(*blocks) for count in (0, 1, 2) for blocks in itertools.product(kinds, repeat=count)]
+    for good in (_lz4_frame((small, False)), _lz4_frame((full, False), (b"stored", True), (small, False))):
+        assert compression._decompress_usual_lz4(good, 1 << 20) is not None
+        frames += [good + b"trailing", *(good[:cut] for cut in range(len(good)))]
+        frames += [good[:at] + bytes([good[at] ^ bit]) + good[at + 1 :] for at in range(len(good)) for bit in (1, 0x80)]
+    cases = list(itertools.product(frames, (99, 65_536, 131_072, 1 << 20)))
+    found = [hash(_outcome(Codec.LZ4, *case)) for case in cases]
+    monkeypatch.setattr(compression, "_decompress_usual_lz4", lambda *_: None)
+    assert found == [hash(_outcome(Codec.LZ4, *case)) for case in cases]
+
+
+def test_many_small_lz4_blocks_do_not_reserve_a_full_block_each() -> None:
+    packed = _lz4_frame(*[(b"x", True)] * 1500)
+    tracemalloc.start()
+    try:
+        assert decompress(Codec.LZ4, packed) == b"x" * 1500
+        assert tracemalloc.get_traced_memory()[1] < 1 << 20
+    finally:
+        tracemalloc.stop()
+
+
+@pytest.mark.parametrize("size", [100, 32_760, 32_768, 32_769, 100_000])
+@pytest.mark.parametrize("window_log", [17, 27, 28])
+@pytest.mark.parametrize("declared", [None, -1, 0, 1])
+def test_zstd_in_one_call_decides_as_slice_by_slice(
+    size: int, window_log: int, declared: int | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Frames of one raw block, with a content size that is absent, wrong or right."""
+    content_size = b"" if declared is None else struct.pack("<I", size + declared)
+    header = b"\x28\xb5\x2f\xfd" + bytes([0x80 if content_size else 0, window_log - 10 << 3]) + content_size
+    frame = header + (size << 3 | 1).to_bytes(3, "little") + bytes(size)
+    skippable = struct.pack("<II", 0x184D2A50, 40_000) + bytes(40_000)
+    frames = [frame, frame[:-1], frame + b"x", frame + frame, skippable + frame, b"x" + frame]
+    frames += [compress(Codec.ZSTD, bytes(40_000)) + frame]
+    cases = list(itertools.product(frames, (size - 1, size, 1 << 20)))
+    found = [_outcome(Codec.ZSTD, *case) for case in cases]
+    monkeypatch.setattr(compression, "_is_large_zstd_frame", lambda _: False)
+    assert found == [_outcome(Codec.ZSTD, *case) for case in cases]
