@@ -27,6 +27,7 @@ from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression import Codec
 from odradek.log.records.record import Record, iter_records
 from odradek.log.records.validation import AppendOrigin, validate_for_leader
+from odradek.network.allocator import keep_freed_memory
 from odradek.timer.chance import SeededChance
 from odradek.timer.clock import SystemClock
 from odradek.timer.scheduler import ManualScheduler
@@ -41,9 +42,9 @@ CRC-32C, and every record (its structure, its key on a compacted topic, its time
 batch's own maximum, its offset delta when the batch is compressed); then base offset and leader epoch are written in
 place. Plain Python needs one to two microseconds a record for that. Records of equal shape, which is what most
 producers send, are checked in runs instead: the columns of their length bytes are compared by strided slices, so a run
-costs some 0.1 microseconds a record and accepts exactly the same bytes. Where sizes differ, only the step from a record
-to the next is made one by one; all other bytes are gathered and compared by columns. The last column compares with
-building all records, which the broker never does on this path.
+costs some 0.02 microseconds a record and accepts exactly the same bytes. Where sizes differ, only the step from a
+record to the next is made one by one; the fields of all records, headers included, are parsed in lockstep. The last
+column compares with building all records, which the broker never does on this path.
 
 Compaction walks every record twice in Python. Every key occurs ten times in the log that is compacted.
 
@@ -59,15 +60,32 @@ def _varied(count: int, size: int) -> list[Record]:
     return [Record(i, NOW + i // 20, b"key-%d" % i, b"v" * rng.randint(size // 2, size * 3 // 2)) for i in range(count)]
 
 
+def _with_header(records: list[Record]) -> list[Record]:
+    return [Record(each.offset, each.timestamp, each.key, each.value, (("trace", bytes(16)),)) for each in records]
+
+
+def _text(count: int, size: int) -> list[Record]:
+    """Values of random words, which compress to between a third and a half."""
+    rng = random.Random(3)
+    words = [bytes(rng.choices(b"abcdefghijklmnopqrstuvwxyz", k=rng.randint(3, 9))) for _ in range(500)]
+    return [Record(i, NOW + i // 20, None, b" ".join(rng.choices(words, k=size // 3))[:size]) for i in range(count)]
+
+
 BATCHES: list[tuple[str, list[Record], Codec]] = [
     ("1 record of 100 B", _fixed(1, 100), Codec.NONE),
     ("100 records of 100 B", _fixed(100, 100), Codec.NONE),
+    ("140 records of 50 to 150 B", _varied(140, 100), Codec.NONE),
+    ("16 records of 1 KB of text, lz4", _text(16, 1000), Codec.LZ4),
+    ("16 records of 1 KB of text, zstd", _text(16, 1000), Codec.ZSTD),
     ("1,000 records of 1 KB", _fixed(1000, 1000), Codec.NONE),
     ("1,000 records of 0.5 to 1.5 KB", _varied(1000, 1000), Codec.NONE),
     ("9,000 records of 100 B", _fixed(9000, 100), Codec.NONE),
     ("9,000 records of 50 to 150 B", _varied(9000, 100), Codec.NONE),
+    ("7,000 records of 50 to 150 B with a header", _with_header(_varied(7000, 100)), Codec.NONE),
     ("1,000 records of 1 KB, lz4", _fixed(1000, 1000), Codec.LZ4),
     ("1,000 records of 1 KB, zstd", _fixed(1000, 1000), Codec.ZSTD),
+    ("1,000 records of 1 KB of text, lz4", _text(1000, 1000), Codec.LZ4),
+    ("1,000 records of 1 KB of text, zstd", _text(1000, 1000), Codec.ZSTD),
 ]
 
 
@@ -178,6 +196,7 @@ def main() -> None:
     parser.add_argument("--json", action="store_true")
     parser.add_argument("--docs", action="store_true")
     options = parser.parse_args()
+    keep_freed_memory()  # as a broker does: otherwise page faults dominate large compressed batches
     size = 50_000 if options.quick else 300_000
     result = {
         "validation": validation(0.1 if options.quick else 0.6),
