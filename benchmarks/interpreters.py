@@ -1,10 +1,10 @@
-"""One broker on several Pythons, with one network thread and with two: what a free-threaded build is worth.
+"""Small requests on several Pythons and builds of Odradek, in one run.
 
-    python -m benchmarks.interpreters [--quick] [--json] [--rounds N] [--python PROGRAM]...
+    python -m benchmarks.interpreters [--quick] [--json] [--rounds N] [--only TEXT] [--python PROGRAM]... [--tree DIR]...
 
-Each PROGRAM needs the broker's dependencies; without one it is the Python of this command. A hundred connections send
-one record a request, each to a partition of its own, so that threads share as little as they can. The client
-always runs on this command's Python, and shares the cores with the broker.
+Each PROGRAM needs the broker's dependencies; without one it is the Python of this command. A free-threaded one is also
+measured with two network threads. Each DIR is another copy of the source, such as one compiled with mypyc, and runs on
+this command's Python. So does the client, which shares the cores with the broker.
 """
 
 from __future__ import annotations
@@ -12,16 +12,33 @@ from __future__ import annotations
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
-from functools import partial
-from itertools import product
 from pathlib import Path
+from typing import NamedTuple
 
-from benchmarks.connections import BUSY, ROUNDS, SECONDS, busy
-from benchmarks.rounds import Found, Workloads, limits_of, parser_of, report, run_rounds
-from benchmarks.targets import OdradekTarget, resident_mb, start_zookeeper
+from benchmarks.clusters import comparable_cluster
+from benchmarks.raw_comparison import compare
+from benchmarks.raw_topic import Brokers
+from benchmarks.rounds import Comparison, limits_of, parser_of, report
+from benchmarks.small_requests import QUICK_SECONDS, SECONDS, WORKLOADS
+from benchmarks.targets import BROKER_SETTINGS, ROOT, start_zookeeper
 
-NETWORK_THREADS = (1, 2)
+ROUNDS = 7
+"""More than elsewhere: the differences are small."""
+MEASURED = (
+    "classic produce, 1 connection",
+    "modern produce, 100 connections, 20 partitions",
+    "modern offset commits, 8 groups",
+    "modern produce, 100 tailing consumers",
+)
+
+
+class Build(NamedTuple):
+    name: str
+    python: str
+    tree: Path
+    network_threads: int = 1
 
 
 def version_of(python: str) -> str:
@@ -30,34 +47,46 @@ def version_of(python: str) -> str:
     return subprocess.check_output([python, "-c", program], text=True).strip()
 
 
-def workloads(targets: dict[int, OdradekTarget], seconds: float, number: int) -> Workloads:
-    def measure(target: OdradekTarget) -> Found:
-        return busy(target, f"busy-{number}", BUSY, seconds, partitions=BUSY) | {"MB": resident_mb(target.pid)}
+def builds(pythons: Sequence[str], trees: Sequence[Path]) -> Iterator[Build]:
+    for python in pythons:
+        version = version_of(python)
+        yield Build(version, python, ROOT)
+        if version.endswith("t"):
+            yield Build(f"{version}, 2 threads", python, ROOT, 2)
+    for tree in trees:
+        yield Build(tree.name, sys.executable, tree.resolve())
 
-    return {f"num.network.threads={threads}": partial(measure, target) for threads, target in targets.items()}
+
+def start(build: Build, directory: Path, zookeeper: str, stack: ExitStack) -> Brokers:
+    settings = {**BROKER_SETTINGS, "num.network.threads": str(build.network_threads)}
+    cluster = comparable_cluster(["odradek"], directory, zookeeper, settings)
+    (broker,) = cluster.brokers
+    broker.python, broker.tree = build.python, build.tree
+    stack.callback(cluster.kill)
+    cluster.start()
+    assert broker.process is not None
+    return Brokers(cluster.bootstrap, [broker.process.pid], [broker.data])
 
 
 def main() -> None:
     """Run it from the command line."""
     parser = parser_of(__doc__)
     parser.add_argument("--python", action="append", help="an interpreter for the broker; may be repeated")
+    parser.add_argument("--tree", action="append", type=Path, default=[], help="another copy; may be repeated")
     options = parser.parse_args()
-    rounds, seconds = (1, 0.5) if options.quick else (ROUNDS, SECONDS)
-    targets: dict[str, dict[int, OdradekTarget]] = {}
+    comparison = Comparison(options.rounds or (1 if options.quick else ROUNDS), limits_of(options))
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="odradek-interpreters-")))
         zookeeper = start_zookeeper(directory)
         stack.callback(zookeeper.stop)
-        for number, (python, threads) in enumerate(product(options.python or [sys.executable], NETWORK_THREADS)):
-            settings = {"num.network.threads": str(threads)}
-            target = OdradekTarget(directory / str(number), f"{zookeeper.connect}/{number}", settings)
-            target.python = python
-            stack.callback(target.stop)
-            target.start()
-            targets.setdefault(version_of(python), {})[threads] = target
-        made = {version: partial(workloads, each, seconds) for version, each in targets.items()}
-        outcome = run_rounds(made, options.rounds or rounds, options.only, limits_of(options))
-    report(outcome, options.json)
+        targets = {
+            build.name: start(build, directory / str(number), f"{zookeeper.connect}/{number}", stack)
+            for number, build in enumerate(builds(options.python or [sys.executable], options.tree))
+        }
+        for workload in WORKLOADS:
+            if workload.name in MEASURED and options.only in workload.name:
+                compare(comparison, workload, targets, QUICK_SECONDS if options.quick else SECONDS)
+    report(comparison.outcome, options.json)
 
 
 if __name__ == "__main__":

@@ -204,7 +204,9 @@ def main() -> None:
     }
     print(json.dumps(result) if options.json else _tables(result))
     if options.docs:
-        replace_section(DOCS / "microbenchmarks.md", "Checking produced batches, and compaction", TEXT + _tables(result))
+        replace_section(
+            DOCS / "microbenchmarks.md", "Checking produced batches, and compaction", TEXT + _tables(result)
+        )
 
 
 if __name__ == "__main__":

@@ -23,7 +23,7 @@ from odradek.log.records.checksum import crc32c
 from odradek.log.records.record_walk import walk_records
 from odradek.log.records.validation import AppendOrigin
 
-MAX_SHARED_BATCH_BYTES: Final = 16 << 10
+_MAX_BYTES: Final = 16 << 10
 """A larger batch is written alone, from the buffer it was received in: a copy would cost more than the write."""
 MAX_BATCHES_PER_WRITE: Final = 128
 """Bounds the batch headers that a read scans from an index entry."""
@@ -72,9 +72,11 @@ def append_group(log: PartitionLog, appends: Sequence[Append], leader_epoch: int
 
     Returns the bytes of all batches if each was stored as sent, otherwise -1.
     """
-    at, size = 0, 0
-    while at < len(appends):
+    at, size, total = 0, 0, len(appends)
+    while at < total:
         count, written = _append_together(log, appends[at : at + MAX_BATCHES_PER_WRITE], leader_epoch, origin)
+        if written and count == total:
+            return written
         if not written:
             count = count or 1
             for append in appends[at : at + count]:
@@ -107,9 +109,9 @@ def _append_together(
         as_sent = config.stores_as_sent if is_client else config.keeps_own_batches
         if not as_sent or config.flush_messages != MAX_INT64 or log.offline or log.metadata_dirty:
             return len(appends), 0
-        if leader_epoch != log.latest_epoch and leader_epoch >= 0:
+        if leader_epoch != log.leader_epoch_cache.latest_epoch and leader_epoch >= 0:
             return 1, 0  # the epoch begins with the first batch
-        largest = min(config.max_message_bytes, MAX_SHARED_BATCH_BYTES)
+        largest = config.max_message_bytes if config.max_message_bytes < _MAX_BYTES else _MAX_BYTES
         first_offset = offset = local.end.message_offset
         max_timestamp, offset_of_max = -1, -1
         parts: list[Any] = []

@@ -49,8 +49,7 @@ class SystemClock:
     def monotonic_ms(self) -> int:
         return time.monotonic_ns() // 1_000_000
 
-    def monotonic_ns(self) -> int:
-        return time.monotonic_ns()
+    monotonic_ns = staticmethod(time.monotonic_ns)  # read several times for each turn of the event loop
 
     def wall_ms(self) -> int:
         return time.time_ns() // 1_000_000

@@ -25,6 +25,8 @@ def call_of(request: Request, broker: BrokerContext) -> Call[Any]:
 
 def share_time(requests: list[Request], began_ns: int) -> None:
     """Give each request an equal share of the time since `began_ns` as its own, which its request quota is charged."""
+    if not requests:
+        return
     now = requests[0].responder.now_ns()
     dequeued = now - max(1, (now - began_ns) // len(requests))
     for request in requests:

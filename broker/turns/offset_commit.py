@@ -67,7 +67,7 @@ class OffsetCommitGroups:
                 group.append((shape.committer, offsets, partial(self._respond, request, shape, refused, charges)))
             else:
                 self._respond(request, shape, refused, charges, {})
-        if charges and taken:
+        if charges:
             share_time(taken, began)
         for group in groups.values():
             broker.group_coordinator.offsets.commit_group(group)

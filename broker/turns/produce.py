@@ -66,10 +66,13 @@ class ProduceGroups:
         groups: Groups = {}
         others, denied = self._group_routed(requests, groups)
         decoded, declined = self._group_decoded(others, groups) if others else ([], others)
-        append = broker.replica_manager.appender.append
-        outcomes = {tp: append(tp, group, _CLIENT) for tp, group in groups.items() if group}
+        outcomes = {}
+        for tp, group in groups.items():
+            if group:
+                outcomes[tp] = broker.replica_manager.appender.append(tp, group, _CLIENT)
         if began:
-            share_time([request for request in requests if request not in declined] or requests, began)
+            left_out = set(declined)
+            share_time([request for request in requests if request not in left_out], began)
         stored: Stored = []
         for tp, (all_stored, log_start) in outcomes.items():
             group = groups[tp]

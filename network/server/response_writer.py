@@ -108,7 +108,8 @@ class ResponseWriter:
                 if sent == len(frame):
                     sent_requests.append(request)
                     connection.request = None
-                    if connection.reading and connection.ahead is None and not connection.buffers_input:
+                    has_input = connection.buffers_input and connection.transport.pending()
+                    if connection.reading and connection.ahead is None and not has_input:
                         connection.mute_state = NOT_MUTED
                     else:
                         self.answered(connection)

@@ -128,6 +128,8 @@ class TlsTransport:
             raise ConnectionError("the connection is closed")
         incoming, size = self._incoming, len(buffer)
         got = 0
+        if not (incoming.pending or session.pending() or incoming.eof):
+            self._fill()  # OpenSSL would ask for it with an exception, which costs more than decrypting a small request
         try:
             while got < size:
                 try:
@@ -173,16 +175,20 @@ class TlsTransport:
         session = self._session
         if session is None:
             raise ConnectionError("the connection is closed")
-        self._flush()
-        view = memoryview(data)
+        if self._unsent:
+            self._flush()
         at, self._owed = self._owed, 0
-        end = min(len(view), _ENCRYPT)
+        end = len(data)
         try:
-            while at < end:
-                at += session.write(view[at : min(end, at + _RECORD)])
+            if not at and 0 < end <= _RECORD:
+                at = session.write(data)
+            if at < end:
+                view, end = memoryview(data), min(end, _ENCRYPT)
+                while at < end:
+                    at += session.write(view[at : min(end, at + _RECORD)])
         except ssl.SSLError as error:
             raise ConnectionError(f"TLS failed: {error.reason or error}") from None
-        self._take_out()
+        self._unsent = self._outgoing.read()
         try:
             self._flush()
         except BlockingIOError:

@@ -72,6 +72,8 @@ class Broker:
             **settings,
         }
         self.environment: dict[str, str] = {}
+        self.python, self.tree = sys.executable, ROOT
+        """What Odradek runs on, and the copy of the source that it runs from."""
         self.prefix: list[str] = []
         """A command that becomes the broker's: one that enters a network of its own, for example."""
         self.kafka_command: Callable[[Path], list[str]] = small_kafka
@@ -105,11 +107,11 @@ class Broker:
         if self.kind == "kafka":
             command = self.kafka_command(properties)
         else:
-            command = [sys.executable, "-m", "odradek", "server", "--config", str(properties)]
+            command = [self.python, "-m", "odradek", "server", "--config", str(properties)]
         name = f"{self.kind} broker {self.broker_id}"
         environment = {**python_environment(), **self.environment}
         self.process = ManagedProcess(
-            name, [*self.prefix, *command], self.log_file, environment=environment, directory=ROOT
+            name, [*self.prefix, *command], self.log_file, environment=environment, directory=self.tree
         )
 
     def wait_forgotten(self) -> None:
