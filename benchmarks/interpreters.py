@@ -1,6 +1,7 @@
 """Small requests on several Pythons and builds of Odradek, in one run.
 
-    python -m benchmarks.interpreters [--quick] [--json] [--rounds N] [--only TEXT] [--python PROGRAM]... [--tree DIR]...
+    python -m benchmarks.interpreters [--quick] [--json] [--rounds N] [--only TEXT]
+                                      [--python PROGRAM]... [--tree DIR]...
 
 Each PROGRAM needs the broker's dependencies; without one it is the Python of this command. A free-threaded one is also
 measured with two network threads. Each DIR is another copy of the source, such as one compiled with mypyc, and runs on
@@ -21,11 +22,11 @@ from benchmarks.clusters import comparable_cluster
 from benchmarks.raw_comparison import compare
 from benchmarks.raw_topic import Brokers
 from benchmarks.rounds import Comparison, limits_of, parser_of, report
-from benchmarks.small_requests import QUICK_SECONDS, SECONDS, WORKLOADS
+from benchmarks.small_requests import WORKLOADS
 from benchmarks.targets import BROKER_SETTINGS, ROOT, start_zookeeper
 
-ROUNDS = 7
-"""More than elsewhere: the differences are small."""
+ROUNDS, SECONDS = 21, 0.25
+"""Many short rounds: the differences are smaller than a shared machine's drift within seconds."""
 MEASURED = (
     "classic produce, 1 connection",
     "modern produce, 100 connections, 20 partitions",
@@ -85,7 +86,7 @@ def main() -> None:
         }
         for workload in WORKLOADS:
             if workload.name in MEASURED and options.only in workload.name:
-                compare(comparison, workload, targets, QUICK_SECONDS if options.quick else SECONDS)
+                compare(comparison, workload, targets, SECONDS)
     report(comparison.outcome, options.json)
 
 

@@ -28,7 +28,7 @@ from benchmarks.raw_topic import Brokers, RawTopic, raw_topic
 from benchmarks.rounds import Comparison, Found, limits_of, parser_of, percentile, report
 from tests.support.wire import batch
 
-ROUNDS = 3
+ROUNDS = 5
 SECONDS, QUICK_SECONDS = 1.0, 0.3
 SPARE_S = 50.0
 BATCH = bytes(batch([bytes(50)]))
