@@ -11,7 +11,7 @@ from odradek.network.server.request import Request
 
 
 def has_quotas(broker: BrokerContext) -> bool:
-    """Whether a quota may apply to a Produce or OffsetCommit request."""
+    """Whether a quota may apply to a Produce request."""
     quotas = broker.quotas
     return quotas.produce.is_active or quotas.request.is_active
 

@@ -30,6 +30,8 @@ from odradek.network.server.request import Request
 
 MAX_COPIED_BYTES: Final = 64 << 10
 """Records up to this size are read once and copied into each response; more are sent from the file."""
+MAX_COPIES_BYTES: Final = 8 << 20
+"""The same for all copies of one read together."""
 
 _FETCH: Final = int(ApiKey.FETCH)
 _SUCCESS: Final = (0, 0)  # of the response and of its partition
@@ -140,7 +142,7 @@ class FetchGroups:
             spared = (len(read.members) - 1) * (2 if read.has_waited else 1)
             self._broker.replica_manager.metrics.fetch_requested(read.tp.topic, spared)
         records, data = result.records, None
-        if records is not None and 0 < result.size <= MAX_COPIED_BYTES:
+        if records is not None and 0 < result.size <= min(MAX_COPIED_BYTES, MAX_COPIES_BYTES // len(read.members)):
             data = read_cached(records.fd, records.position, result.size)
         if data is None:
             for request, context in read.members:

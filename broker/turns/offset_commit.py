@@ -1,7 +1,7 @@
 """A turn's OffsetCommit requests: those for one partition of the offsets topic share an append.
 
 Every request keeps its own batch, checks and error. A connection's requests are recognized by their shape; those
-without one are declined and go to `broker.api.offset_commit`.
+without one, and all on a broker with a request quota, are declined and go to `broker.api.offset_commit`.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.turns.calls import call_of, has_quotas, note_waiting, share_time
+from odradek.broker.turns.calls import call_of, note_waiting
 from odradek.broker.turns.commit_shapes import CommitShape
 from odradek.log.config import MAX_INT64
 from odradek.network.protocol.api import ApiKey
@@ -37,9 +37,10 @@ class OffsetCommitGroups:
 
     def handle(self, requests: list[Request]) -> list[Request]:
         broker = self._broker
-        now_ms, began = broker.clock.wall_ms(), requests[0].responder.now_ns()
+        if broker.quotas.request.is_active:
+            return requests
+        now_ms, partition_of = broker.clock.wall_ms(), broker.group_coordinator.owned.partition_of
         known, checks = broker.metadata_cache.snapshot.topics, not broker.authorizer.allows_everything
-        partition_of, charges = broker.group_coordinator.owned.partition_of, has_quotas(broker)
         groups: dict[int, list[Commit]] = {}
         declined, taken = [], []
         for request in requests:
@@ -64,11 +65,9 @@ class OffsetCommitGroups:
                 elif not refused or tp not in refused:
                     offsets[tp] = _new(OffsetAndMetadata, (offset, leader_epoch, metadata, now_ms, None))
             if offsets:
-                group.append((shape.committer, offsets, partial(self._respond, request, shape, refused, charges)))
+                group.append((shape.committer, offsets, partial(self._respond, request, shape, refused)))
             else:
-                self._respond(request, shape, refused, charges, {})
-        if charges:
-            share_time(taken, began)
+                self._respond(request, shape, refused, {})
         for group in groups.values():
             broker.group_coordinator.offsets.commit_group(group)
         if taken:
@@ -104,8 +103,8 @@ class OffsetCommitGroups:
         denied = {topic for topic in topics if not authorize(connection, Operation.READ, ResourceType.TOPIC, topic)}
         return {tp: ErrorCode.TOPIC_AUTHORIZATION_FAILED for tp in partitions if tp.topic in denied}
 
-    def _respond(self, request: Request, shape: CommitShape, refused: Results, charges: bool, results: Results) -> None:
-        if refused or charges or any(results.values()):
+    def _respond(self, request: Request, shape: CommitShape, refused: Results, results: Results) -> None:
+        if refused or any(results.values()):
             call_of(request, self._broker).respond(response_of({**refused, **results}))
             return
         frame = shape.response_size + request.header.correlation_id.to_bytes(4, signed=True) + shape.response_body

@@ -5,13 +5,13 @@ from __future__ import annotations
 import logging
 import struct
 from collections import OrderedDict
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.header import RequestHeader, decode_request_header
 from odradek.network.server import mute
-from odradek.network.server.authenticator import SessionExpired
+from odradek.network.server.admission import Admission
 from odradek.network.server.body_buffers import BodyBuffers
 from odradek.network.server.handler_pool import Handler, run_request
 from odradek.network.server.inline import InlineRule
@@ -21,7 +21,6 @@ from odradek.network.server.request import Request
 from odradek.network.server.request_channel import RequestChannel
 from odradek.network.server.response_writer import ANSWERED
 from odradek.network.server.server_connection import (
-    HOLD_CLOSING,
     HOLD_MEMORY,
     HOLD_OUTPUT,
     KnownHeader,
@@ -49,7 +48,7 @@ _START: Final = struct.Struct(">iii").unpack_from  # size, API key and version, 
 _CORRELATION_END: Final = 8
 
 
-class RequestReader:
+class RequestReader(Admission):
     """Reads one processor's connections; used from its thread only.
 
     Small requests are read with whatever came with them, in one call; a body that has not come in full gets a buffer
@@ -69,18 +68,11 @@ class RequestReader:
         clock: Clock,
         max_request_bytes: int,
     ) -> None:
-        self.expired_sessions = 0
-        self.authentications = 0
-        self.failed_authentications = 0
-        self.reauthentications = 0
-        self.failed_reauthentications = 0
-        self._table = table
-        self._writer = writer
+        super().__init__(table, writer, memory_pool)
         self._channel = channel
         self._handler = handler
         self._inline = inline
         self._inline_apis = inline.apis
-        self._memory_pool = memory_pool
         self._now = clock.monotonic_ns
         self._unserved = News(clock)
         self._max_request_bytes = max_request_bytes
@@ -219,24 +211,6 @@ class RequestReader:
         pooled, connection.body_pooled = connection.body_pooled, 0
         self._give_back(pooled)
         self._hungry.pop(connection, None)
-
-    def _handshake(self, connection: ServerConnection) -> None:
-        transport = connection.transport
-        try:
-            transport.handshake()
-        except BlockingIOError:
-            if transport.wants_write:
-                self._table.start_writing(connection)
-            return
-        except OSError as error:
-            self.failed_authentications += 1
-            self._table.close(connection, f"failed authentication: {error}")
-            return
-        if transport.handshake_done:
-            self._table.handshake_done(connection)
-            self.authentications += connection.authenticator is None
-            if transport.principal is not None:
-                connection.info.principal = transport.principal
 
     def _has_more(self, connection: ServerConnection) -> bool:
         """Whether the transport has bytes that the socket no longer announces, and they may be read now."""
@@ -458,64 +432,3 @@ class RequestReader:
         elif not channel.put(request):
             request.release_buffer()
             self._table.close(request.link, "the server shuts down", logging.DEBUG)
-
-    def _refuse(self, connection: ServerConnection, pooled: int, reason: str, level: int = logging.WARNING) -> None:
-        self._give_back(pooled)
-        if connection.unsent:
-            self._writer.flush(connection)  # answers that were held back to go out with the next one
-        self._table.close(connection, reason, level)
-
-    def _give_back(self, pooled: int) -> None:
-        if pooled and self._memory_pool is not None:
-            self._memory_pool.release(pooled)
-
-    # -- authentication ------------------------------------------------------------------------------------------
-
-    def _admit(
-        self, connection: ServerConnection, header: RequestHeader, frame: memoryview, pooled: int, now: int
-    ) -> bool:
-        """Whether an authenticated connection's request may be served; False when it has been dealt with."""
-        authenticator = connection.authenticator
-        assert authenticator is not None
-        try:
-            if authenticator.admits(header, now):
-                return True
-        except SessionExpired:
-            self.expired_sessions += 1
-            self._refuse(connection, pooled, "session expired")
-            return False
-        self._authenticate(connection, frame, pooled)
-        return False
-
-    def _authenticate(self, connection: ServerConnection, frame: memoryview, pooled: int) -> None:
-        self._give_back(pooled)
-        authenticator = connection.authenticator
-        assert authenticator is not None
-        if not authenticator.complete and len(frame) > authenticator.max_frame_bytes:
-            self._table.close(connection, f"sent {len(frame)} bytes before authentication", logging.WARNING)
-            return
-        try:
-            step = authenticator.receive(frame)
-        except ProtocolError as error:
-            self._table.close(connection, f"failed authentication: {error}", logging.WARNING)
-            return
-        again = authenticator.reauthenticating
-        if step.failed:
-            self.failed_reauthentications += again
-            self.failed_authentications += not again
-            connection.hold |= HOLD_CLOSING
-            self._table.stop_reading(connection)
-        elif authenticator.complete:
-            self.reauthentications += again
-            self.authentications += not again
-            self._table.login_done(connection)
-            connection.info.principal = authenticator.principal
-        if step.delay_ms:
-            self._table.loop.call_later(step.delay_ms / 1000, self._send_step, connection, step.answer)
-        else:
-            self._send_step(connection, step.answer)
-
-    def _send_step(self, connection: ServerConnection, answer: list[Any]) -> None:
-        if not connection.closed:
-            connection.outbox.extend(answer)
-            self._writer.flush(connection)

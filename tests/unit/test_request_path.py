@@ -12,6 +12,13 @@ from tests.support.paths import ROOT
 from tests.support.prerequisites import unavailable
 
 BOUND = {"produce": {"a.py f": 900.0, "b.py g": 100.0}}
+ONE_CONNECTION = {"produce 1 record", "produce 100 records", "fetch 1 record", "commit 1 offset"}
+TURNS = {
+    "turn of 100 produces",
+    "turn of 100 idempotent produces, 20 partitions",
+    "turn of 100 commits",
+    "turn of 100 fetches woken by a produce",
+}
 
 
 def test_no_path_has_grown() -> None:
@@ -27,8 +34,9 @@ def test_no_path_has_grown() -> None:
 
 def test_the_stored_paths_are_whole() -> None:
     for workloads in load().values():
-        assert set(workloads) == {"produce 1 record", "produce 100 records", "fetch 1 record", "commit 1 offset"}
-        assert all(sum(functions.values()) > 1000 for functions in workloads.values())
+        assert set(workloads) == ONE_CONNECTION | TURNS
+        assert all(sum(workloads[name].values()) > 1000 for name in ONE_CONNECTION)
+        assert all(500 < sum(workloads[name].values()) < 1500 for name in TURNS)
 
 
 def test_what_grew_is_named_and_by_how_much() -> None:
