@@ -13,7 +13,7 @@ from rich.filesize import decimal
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.health import Finding, Limits, Picture, Severity, findings, look
 from odradek.broker.cli.output import document
-from odradek.broker.cli.table import print_table
+from odradek.broker.cli.table import escaped, print_table
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
@@ -256,7 +256,7 @@ def _print_health(picture: Picture, found: list[Finding], worst: Severity) -> No
     if found:
         click.echo()
     for each in found:
-        click.echo(f"{each.severity.name}: {each.text}")
+        click.echo(escaped(f"{each.severity.name}: {each.text}"))
 
 
 def _named(what: str, brokers: list[int]) -> str:

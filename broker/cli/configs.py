@@ -21,6 +21,7 @@ from odradek.broker.cli.config_changes import HIDDEN, Value, change, configs_of,
 from odradek.broker.cli.config_entities import Entity, chosen, entity_options
 from odradek.broker.cli.config_texts import add_config, key_value, properties
 from odradek.broker.cli.output import line, listing, say
+from odradek.broker.cli.table import escaped
 from odradek.broker.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.messages.list_client_metrics_resources import ListClientMetricsResourcesRequest
@@ -95,13 +96,13 @@ def _facts(entity: str, value: Value) -> dict[str, object]:
 def _print(found: Mapping[str, list[Value]]) -> None:
     for name, values in found.items():
         if not values:
-            click.echo(f"Nothing is set for {name}.")
+            click.echo(escaped(f"Nothing is set for {name}."))
             continue
-        click.echo(f"{name}:")
+        click.echo(escaped(f"{name}:"))
         for value in values:
             below = f", {value.below} without it" if value.own and value.below is not None else ""
             read_only = ", read-only" if value.read_only else ""
-            click.echo(f"  {value.key}={value.shown}  ({value.source}{below}{read_only})")
+            click.echo(escaped(f"  {value.key}={value.shown}  ({value.source}{below}{read_only})"))
     if not found:
         click.echo("Nothing is set.")
 

@@ -18,6 +18,7 @@ from odradek.broker.admin.group_offsets import (
 from odradek.broker.admin.group_view import GroupView, view
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.output import note, rows, say
+from odradek.broker.cli.table import escaped
 from odradek.broker.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
@@ -50,7 +51,7 @@ def list_(bootstrap_server: str, show_state: bool, in_state: tuple[str, ...]) ->
         rows(["GROUP", "TYPE", "STATE"], [[g.group_id, g.group_type, g.group_state] for g in groups])
     else:
         for group in groups:
-            say(group.group_id, group=group.group_id, type=group.group_type, state=group.group_state)
+            say(escaped(group.group_id), group=group.group_id, type=group.group_type, state=group.group_state)
 
 
 @command.command("describe")
@@ -91,7 +92,7 @@ def delete(groups: tuple[str, ...], bootstrap_server: str) -> None:
             if result.error_code:
                 failed.append(f"{group_id}: {describe(result.error_code, None)}")
             else:
-                say(f"Deleted group {group_id}.", group=group_id, deleted=True)
+                say(f"Deleted group {escaped(group_id)}.", group=group_id, deleted=True)
     if failed:
         raise CommandError("; ".join(failed))
 
@@ -205,7 +206,7 @@ def _print_offsets(client: ClusterClient, group: GroupView) -> None:
         who = [None, None, None] if owner is None else [owner.member_id, owner.client_host, owner.client_id]
         found.append([group.group_id, *partition, offset, end, lag, *who])
     if not group.members:
-        note(f"Group {group.group_id} has no active members.")
+        note(f"Group {escaped(group.group_id)} has no active members.")
     heads = "GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG CONSUMER-ID HOST CLIENT-ID"
     rows(heads.split(), found)
 

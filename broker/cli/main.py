@@ -8,6 +8,7 @@ import sys
 
 import click
 
+from odradek.broker.cli.table import escaped
 from odradek.network.version import VERSION
 
 # name -> (module, one line for --help); the module's `command` is the click command.
@@ -27,7 +28,7 @@ COMMANDS = {
     "groups": ("odradek.broker.cli.groups", "Look at consumer groups and change their offsets."),
     "log": ("odradek.broker.cli.log", "Dump and verify files of a data directory."),
     "log-dirs": ("odradek.broker.cli.log_dirs", "Show log directories, their replicas and their disks."),
-    "produce": ("odradek.broker.cli.produce", "Send lines of standard input to a topic."),
+    "produce": ("odradek.broker.cli.produce", "Send lines of standard input or of files to a topic."),
     "profile": ("odradek.broker.cli.profile", "Keep clusters by name: addresses, login, form of the output."),
     "reassign": ("odradek.broker.cli.reassign", "Move replicas between brokers."),
     "server": ("odradek.broker.cli.server", "Run one broker."),
@@ -87,7 +88,7 @@ def main() -> None:
     try:
         odradek.main(prog_name="odradek", standalone_mode=False)
     except CommandError as error:
-        click.echo(f"odradek: {error}", err=True)
+        click.echo(escaped(f"odradek: {error}", keep="\n\t"), err=True)
         sys.exit(error.exit_code)
     except click.exceptions.Abort:
         sys.exit(130)

@@ -16,12 +16,14 @@ from typing import Any, TypeVar
 
 import click
 
-from odradek.broker.cli.table import print_table
+from odradek.broker.cli.table import escaped, escaped_json, print_table
 from odradek.broker.cli.yaml_text import to_yaml
 
 F = TypeVar("F", bound=Callable[..., Any])
 
 FORMS = ("table", "json", "yaml")
+_LAYOUT = "\n\t"
+"""The control characters that a command's own lines contain. A name that may have them is `escaped` first."""
 _FORM = "odradek.output.form"
 _SAID = "odradek.output.said"
 _LIST = "odradek.output.list"
@@ -101,7 +103,7 @@ def _key(head: str) -> str:
 def say(text: str, **facts: object) -> None:
     """A line, or an object with the facts."""
     if is_for_people():
-        click.echo(text)
+        click.echo(escaped(text, _LAYOUT))
     else:
         _collected().append(facts)
 
@@ -125,9 +127,9 @@ def listing(values: Sequence[Mapping[str, object]], as_text: Callable[[], object
 def item(text: str, facts: Mapping[str, object]) -> None:
     """One of many, written at once: a line of text, a line of JSON, or a document of YAML."""
     if is_for_people():
-        click.echo(text)
+        click.echo(escaped(text, _LAYOUT))
     elif _own_form() == "json":
-        click.echo(json.dumps(facts, ensure_ascii=False, default=str))
+        click.echo(escaped_json(json.dumps(facts, ensure_ascii=False, default=str)))
     else:
         click.echo(f"---\n{to_yaml(facts)}", nl=False)
 
@@ -135,13 +137,13 @@ def item(text: str, facts: Mapping[str, object]) -> None:
 def line(text: str) -> None:
     """For a person only, on standard output."""
     if is_for_people():
-        click.echo(text)
+        click.echo(escaped(text, _LAYOUT))
 
 
 def note(text: str) -> None:
     """For a person only, on standard error."""
     if is_for_people():
-        click.echo(text, err=True)
+        click.echo(escaped(text, _LAYOUT), err=True)
 
 
 def _own_form() -> str:
@@ -161,4 +163,4 @@ def _collected() -> list[Any]:
 def _written(value: object, form: str) -> str:
     if form == "yaml":
         return to_yaml(value)
-    return json.dumps(value, indent=2, ensure_ascii=False, default=str) + "\n"
+    return escaped_json(json.dumps(value, indent=2, ensure_ascii=False, default=str)) + "\n"

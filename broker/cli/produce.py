@@ -1,32 +1,43 @@
-"""``odradek produce TOPIC``: lines of standard input become records."""
+"""``odradek produce TOPIC``: lines of standard input or of files become records."""
 
 from __future__ import annotations
 
-import codecs
+import contextlib
+import os
+import signal
 import sys
-from collections.abc import Iterator
-from typing import BinaryIO
+import threading
+from collections.abc import Callable, Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, BinaryIO
 
 import click
 
-from odradek.broker.admin.cures import describe
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.output import is_for_people, say
-from odradek.broker.dev.polling import wait_until
+from odradek.broker.cli.produce_input import (
+    MAX_LINE_BYTES,
+    BadLine,
+    Headers,
+    LineReader,
+    Parsed,
+    TextFormat,
+    parse_json,
+)
+from odradek.broker.cli.sender import CREATION_TIMEOUT_MS, MAX_BATCH_BYTES, Sender, murmur2, partitions_of
 from odradek.broker.errors import CommandError
 from odradek.log.records.compression import codec_named
-from odradek.log.records.record import BatchBuilder
-from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
-from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from odradek.network.text_files import marked_encoding
 from odradek.timer.clock import SystemClock
 
-MAX_BATCH_BYTES = 512 * 1024
-MAX_LINE_BYTES = 64 * 1024 * 1024
-CREATION_TIMEOUT_MS = 10_000
+__all__ = [
+    "CODECS", "CREATION_TIMEOUT_MS", "MAX_BATCH_BYTES", "MAX_LINE_BYTES", "Sender", "command", "lines", "murmur2",
+    "partitions_of",
+]  # fmt: skip
+
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
+_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+_SIGNAL_CHECK_MS = 100
 
 Line = tuple[bytes | None, bytes | None]
 
@@ -34,11 +45,29 @@ Line = tuple[bytes | None, bytes | None]
 @click.command("produce")
 @click.argument("topic")
 @bootstrap_option
+@click.option(
+    "--file", "-f", "files", multiple=True, type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Read this file instead of standard input. Repeatable.",
+)  # fmt: skip
+@click.option(
+    "--input", "input_format", default="lines", type=click.Choice(["lines", "json"]), show_default=True,
+    help="With json, each line is an object with key, value, headers and timestamp, as `consume --json` prints it.",
+)  # fmt: skip
 @click.option("--key-separator", help="Each line is KEY, this separator, VALUE. Empty lines are skipped.")
+@click.option("--key", "-k", help="The key of every record that has none.")
+@click.option("--header", "-H", "headers", multiple=True, metavar="KEY=VALUE", help="Add to every record. Repeatable.")
+@click.option(
+    "--timestamp", metavar="MS|ISO8601",
+    help="The timestamp of every record that has none; UTC without a zone. Default: when the line is read.",
+)  # fmt: skip
 @click.option("--null-marker", help="A key or value that is exactly this text is sent as null.")
-@click.option("--partition", type=click.IntRange(0), help="Send everything there.")
+@click.option("--partition", "-p", type=click.IntRange(0), help="Send every record to this partition.")
 @click.option("--compression", default="none", type=click.Choice(CODECS), show_default=True)
 @click.option("--acks", default="all", type=click.Choice(["all", "1", "0"]), show_default=True)
+@click.option(
+    "--linger-ms", default=20, type=click.IntRange(0), show_default=True,
+    help="How long a line from a pipe or terminal waits for others to share its batch.",
+)  # fmt: skip
 def command(
     topic: str,
     bootstrap_server: str,
@@ -47,159 +76,218 @@ def command(
     partition: int | None,
     compression: str,
     acks: str,
+    files: tuple[Path, ...] = (),
+    input_format: str = "lines",
+    key: str | None = None,
+    headers: tuple[str, ...] = (),
+    timestamp: str | None = None,
+    linger_ms: int = 20,
 ) -> None:
-    """Send each line of standard input to TOPIC as a record.
+    """Send each line of standard input, or of files, to TOPIC as a record.
 
-    Records with a key go to the partition that the Java client would choose; those without go round by batches.
+    Records with a key go to the partition that the Java client would choose. Those without one go to a different
+    partition with each batch. With --acks all, a retry stores no record twice.
+
+    The lines before a bad line or a signal are still sent. After any failure, the message says how many records were
+    stored and at which line the command stopped.
     """
-    separator = None if key_separator is None else key_separator.encode()
-    marker = None if null_marker is None else null_marker.encode()
-    with cluster(bootstrap_server) as client:
-        sender = Sender(client, topic, partition, codec_named(compression), -1 if acks == "all" else int(acks))
-        for key, value in lines(sys.stdin.buffer, separator, marker):
-            sender.add(key, value)
-        sender.flush()
+    parse = _parser(input_format, key_separator, null_marker)
+    if key is not None and key_separator is not None:
+        raise CommandError("--key cannot be combined with --key-separator", exit_code=2)
+    feed = _Feed(parse, _bytes(key), tuple(map(_header, headers)), _milliseconds(timestamp), linger_ms)
+    sender = None
+    try:
+        with cluster(bootstrap_server) as client:
+            sender = Sender(client, topic, partition, codec_named(compression), -1 if acks == "all" else int(acks))
+            feed.run(sender, files)
+    except CommandError as error:
+        if sender is None:
+            raise
+        raise feed.stopped(error, topic, sender, is_acknowledged=acks != "0") from None
     if is_for_people():
         click.echo(f"Produced {sender.sent} records to {topic}.", err=True)
     else:
         say("", topic=topic, records=sender.sent)
 
 
+def _parser(input_format: str, separator: str | None, null_marker: str | None) -> Callable[[bytes], Parsed | None]:
+    if separator == "":
+        raise CommandError("--key-separator cannot be empty", exit_code=2)
+    if input_format != "json":
+        return TextFormat(_bytes(separator), _bytes(null_marker)).parse
+    if separator is not None or null_marker is not None:
+        raise CommandError("--input json cannot be combined with --key-separator or --null-marker", exit_code=2)
+    return parse_json
+
+
+def _bytes(argument: str | None) -> bytes | None:
+    return None if argument is None else os.fsencode(argument)
+
+
+def _header(text: str) -> tuple[str, bytes]:
+    name, found, value = text.partition("=")
+    if not found or not name or not name.isprintable():
+        raise CommandError(f"--header {text!r} is not KEY=VALUE", exit_code=2)
+    return name, os.fsencode(value)
+
+
+def _milliseconds(text: str | None) -> int | None:
+    if text is None:
+        return None
+    with contextlib.suppress(ValueError, OverflowError):
+        if text.isdecimal():
+            milliseconds = int(text)
+        else:
+            moment = datetime.fromisoformat(text)
+            milliseconds = round((moment if moment.tzinfo else moment.replace(tzinfo=UTC)).timestamp() * 1000)
+        if 0 <= milliseconds < 2**63:
+            return milliseconds
+    raise CommandError(f"--timestamp {text!r} is not milliseconds or a time since 1970, such as 2026-01-31T12:00:00", 2)
+
+
+class _Feed:
+    """Passes the input to a sender. Lines are numbered through all files."""
+
+    def __init__(
+        self,
+        parse: Callable[[bytes], Parsed | None],
+        key: bytes | None,
+        headers: Headers,
+        timestamp: int | None,
+        linger_ms: int,
+    ) -> None:
+        self._parse = parse
+        self._defaults = key, headers, timestamp
+        self._linger_ms = linger_ms
+        self._clock = SystemClock()
+        self._number = 0
+        """Of the last line that was passed on or skipped."""
+        self._files: list[tuple[int, Path]] = []
+        """Each with the number of the line before its first."""
+        self._signal: int | None = None
+
+    def run(self, sender: Sender, files: tuple[Path, ...]) -> None:
+        """Send all of the input. Raises CommandError after sending what came before a bad line or a signal."""
+        with self._catching_signals():
+            try:
+                try:
+                    self._read_all(sender, files)
+                except BadLine as error:
+                    sender.flush()
+                    raise CommandError(f"{self._place(self._number + 1)} {error}") from None
+                sender.flush()
+            except KeyboardInterrupt:
+                self._signal = self._signal or signal.SIGINT
+        if self._signal is not None:
+            raise CommandError(f"received {signal.Signals(self._signal).name}", exit_code=128 + self._signal)
+
+    def stopped(self, error: CommandError, topic: str, sender: Sender, *, is_acknowledged: bool) -> CommandError:
+        """The error, with what was stored before it."""
+        number = sender.first_unsent or self._number + 1
+        text = f"{error}; {sender.sent} records were {'stored' if is_acknowledged else 'sent'}"
+        text += f" and {sender.uncertain} more may have been" if sender.uncertain else ""
+        text += f"; stopped at {self._place(number)}"
+        text += ", but some later lines were stored too" if sender.last_sent > number else ""
+        if not is_for_people():
+            say("", topic=topic, records=sender.sent, uncertain=sender.uncertain, stopped_at=self._place(number))
+        return CommandError(text, error.exit_code)
+
+    def _place(self, number: int) -> str:
+        for before, path in reversed(self._files):
+            if before < number:
+                return f"line {number - before} of {path}"
+        return f"line {number}"
+
+    def _read_all(self, sender: Sender, files: tuple[Path, ...]) -> None:
+        if not files:
+            self._read(sender, LineReader(sys.stdin.buffer), lambda done: None)
+        for path in files:
+            if self._signal is not None:
+                return
+            self._files.append((self._number, path))
+            with contextlib.ExitStack() as stack:
+                try:
+                    reader = LineReader(stack.enter_context(path.open("rb")))
+                    size = path.stat().st_size
+                except OSError as error:
+                    raise BadLine(f"cannot be read: {error.strerror}") from None
+                self._read(sender, reader, stack.enter_context(_progress(path, size)))
+
+    def _read(self, sender: Sender, reader: LineReader, show: Callable[[int], None]) -> None:
+        due_ms = None
+        while not reader.is_finished and self._signal is None:
+            wait_ms = _SIGNAL_CHECK_MS if due_ms is None else max(0, due_ms - self._clock.monotonic_ms())
+            found = self._next_lines(sender, reader, min(wait_ms, _SIGNAL_CHECK_MS))
+            self._add(sender, found)
+            show(reader.bytes_read)
+            if found and reader.is_live and due_ms is None:
+                due_ms = self._clock.monotonic_ms() + self._linger_ms
+            if due_ms is not None and due_ms <= self._clock.monotonic_ms():
+                sender.flush()
+                due_ms = None
+
+    def _next_lines(self, sender: Sender, reader: LineReader, wait_ms: int) -> list[bytes]:
+        try:
+            return reader.read(wait_ms / 1000)
+        except OSError as error:
+            raise BadLine(f"cannot be read: {error.strerror}") from None
+        except CommandError:  # the encoding of a later file
+            sender.flush()
+            raise
+
+    def _add(self, sender: Sender, found: list[bytes]) -> None:
+        parse, add, now = self._parse, sender.add, self._clock.wall_ms()
+        default_key, more_headers, default_timestamp = self._defaults
+        now = now if default_timestamp is None else default_timestamp
+        for number, line in enumerate(found, self._number + 1):
+            record = parse(line)
+            if record is not None:
+                key, value, headers, timestamp = record
+                key = default_key if key is None else key
+                add(key, value, headers + more_headers, now if timestamp is None else timestamp, number)
+            self._number = number
+
+    @contextlib.contextmanager
+    def _catching_signals(self) -> Iterator[None]:
+        """The first signal ends the input. A second one gives up on what is not acknowledged yet."""
+
+        def on_signal(number: int, _: Any) -> None:
+            if self._signal is not None:
+                raise KeyboardInterrupt
+            self._signal = number
+
+        is_main = threading.current_thread() is threading.main_thread()
+        caught = [each for each in _SIGNALS if is_main and signal.getsignal(each) is not signal.SIG_IGN]
+        before = {each: signal.signal(each, on_signal) for each in caught}
+        try:
+            yield
+        finally:
+            for each, handler in before.items():
+                signal.signal(each, handler)
+
+
+@contextlib.contextmanager
+def _progress(path: Path, size: int) -> Iterator[Callable[[int], None]]:
+    """A bar, if standard error is a terminal."""
+    if not (size and sys.stderr.isatty()):
+        yield lambda done: None
+        return
+    from rich.markup import escape  # rich takes longer to import than a short run of this command
+
+    from odradek.broker.cli.progress import ByteProgress
+
+    with ByteProgress(escape(ascii(path.name)[1:-1]), size) as bar:
+        yield bar.show
+
+
 def lines(source: BinaryIO, separator: bytes | None, null_marker: bytes | None) -> Iterator[Line]:
     """Keys and values of the lines. Raises CommandError naming the line that has no separator or is too long."""
-    number = 0
-    while True:
-        line = source.readline(MAX_LINE_BYTES + 1)
-        if not line:
-            return
-        number += 1
-        if len(line) > MAX_LINE_BYTES:
-            raise CommandError(f"line {number} is longer than {MAX_LINE_BYTES} bytes")
-        if number == 1:
-            line = _without_mark(line)
-        line = line.removesuffix(b"\n").removesuffix(b"\r")
-        if separator is not None and not line:
-            continue
-        key: bytes | None = None
-        value: bytes | None = line
-        if separator is not None:
-            key, found, value = line.partition(separator)
-            if not found:
-                raise CommandError(f"line {number} has no key separator {separator.decode()!r}")
-        yield (None if key == null_marker else key), (None if value == null_marker else value)
-
-
-def _without_mark(line: bytes) -> bytes:
-    """The first line without a UTF-8 byte order mark. Binary input that begins like a mark is left alone."""
-    mark, encoding = marked_encoding(line)
-    if encoding is None:
-        return line
+    reader, parse, number = LineReader(source), TextFormat(separator, null_marker).parse, 1
     try:
-        text = codecs.getincrementaldecoder(encoding)().decode(line[len(mark) :])
-    except UnicodeDecodeError:
-        return line
-    if encoding == "UTF-8":
-        return line[len(mark) :]
-    if b"\0" in line and "".join(text.split()).isprintable():
-        raise CommandError(f"the input is {encoding} text; convert it to UTF-8, for example with iconv", exit_code=2)
-    return line
-
-
-def partitions_of(client: ClusterClient, topic: str) -> int:
-    """How many partitions the topic has; a missing one is made, where the brokers allow that.
-
-    Raises ApiError with the reason when there is none and none can be made.
-    """
-    try:
-        return len(client.topic(topic).partitions)
-    except ApiError as error:
-        if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            raise
-    request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=True)
-    passing = (ErrorCode.LEADER_NOT_AVAILABLE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    code = 0
-
-    def settled() -> bool:
-        nonlocal code
-        (answer,) = client.call_any(request).topics
-        code = answer.error_code
-        return code not in passing and all(partition.leader_id >= 0 for partition in answer.partitions)
-
-    wait_until(settled, SystemClock(), CREATION_TIMEOUT_MS, interval_ms=100)
-    if code:
-        raise ApiError(ErrorCode.of(code), topic)
-    return len(client.topic(topic, refresh=True).partitions)
-
-
-class Sender:
-    """Batches by partition, one request at a time, so the order of a partition is kept."""
-
-    def __init__(self, client: ClusterClient, topic: str, partition: int | None, codec: int, acks: int) -> None:
-        self._client = client
-        self._topic = topic
-        self._codec = codec
-        self._acks = acks
-        self._clock = SystemClock()
-        count = partitions_of(client, topic)
-        if partition is not None and partition >= count:
-            raise CommandError(f"{topic} has no partition {partition}; it has {count}")
-        self._fixed = partition
-        self._count = count
-        self._turn = 0
-        self._open: dict[int, tuple[BatchBuilder, int, int]] = {}
-        self.sent = 0
-
-    def add(self, key: bytes | None, value: bytes | None) -> None:
-        """Append a record; sends the partition's batch when it is full."""
-        partition = self._choose(key)
-        builder, size, count = self._open.get(partition) or (BatchBuilder(base_offset=0, codec=self._codec), 0, 0)
-        builder.append(self._clock.wall_ms(), key, value)
-        size += len(key or b"") + len(value or b"") + 16
-        self._open[partition] = builder, size, count + 1
-        if size >= MAX_BATCH_BYTES:
-            self._send(partition)
-            self._turn += 1
-
-    def flush(self) -> None:
-        """Send what is left."""
-        for partition in list(self._open):
-            self._send(partition)
-
-    def _choose(self, key: bytes | None) -> int:
-        if self._fixed is not None:
-            return self._fixed
-        if key is None:
-            return self._turn % self._count
-        return (murmur2(key) & 0x7FFFFFFF) % self._count
-
-    def _send(self, partition: int) -> None:
-        builder, _, count = self._open.pop(partition)
-        data = PartitionProduceData(index=partition, records=builder.build())
-        request = ProduceRequest(
-            acks=self._acks,
-            timeout_ms=30_000,
-            topic_data=[TopicProduceData(name=self._topic, partition_data=[data])],
-        )
-        response = self._client.call_leader(self._topic, partition, request)
-        if response is not None:
-            answer = response.responses[0].partition_responses[0]
-            if answer.error_code:
-                text = describe(answer.error_code, answer.error_message)
-                raise CommandError(f"{self._topic}-{partition}: {text}; {self.sent} records were sent before")
-        self.sent += count
-
-
-def murmur2(data: bytes) -> int:
-    """The hash by which Kafka's clients place keys (MurmurHash2, seed 0x9747b28c), as an unsigned int32."""
-    m = 0x5BD1E995
-    h = (0x9747B28C ^ len(data)) & 0xFFFFFFFF
-    whole = len(data) & ~3
-    for i in range(0, whole, 4):
-        k = int.from_bytes(data[i : i + 4], "little") * m & 0xFFFFFFFF
-        k = (k ^ k >> 24) * m & 0xFFFFFFFF
-        h = (h * m & 0xFFFFFFFF) ^ k
-    rest = data[whole:]
-    if rest:
-        h = (h ^ int.from_bytes(rest, "little")) * m & 0xFFFFFFFF
-    h = (h ^ h >> 13) * m & 0xFFFFFFFF
-    return h ^ h >> 15
+        while not reader.is_finished:
+            for line in reader.read():
+                if (record := parse(line)) is not None:
+                    yield record[0], record[1]
+                number += 1
+    except BadLine as error:
+        raise CommandError(f"line {number} {error}") from None

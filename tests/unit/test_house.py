@@ -81,6 +81,7 @@ CHANCE = {
 SOURCES = {
     # Where processes begin: from here on it is handed in.
     "broker/server.py": 1,
+    "broker/cli/sender.py": 1,  # the first partition for records without a key
     "broker/dev/processes.py": 1,  # free ports
     "controller/zk/embedded/service.py": 1,
     "spark_jobs/sink.py": 1,  # an executor's task

@@ -1,0 +1,139 @@
+"""The input of ``odradek produce``: lines as they arrive, and the records that they stand for."""
+
+from __future__ import annotations
+
+import base64
+import codecs
+import json
+import os
+import select
+import stat
+from typing import Any, BinaryIO, NamedTuple
+
+from odradek.broker.errors import CommandError
+from odradek.network.text_files import marked_encoding
+
+MAX_LINE_BYTES = 64 * 1024 * 1024
+_READ_BYTES = 256 * 1024
+_JSON_FIELDS = frozenset({"key", "value", "headers", "timestamp", "topic", "partition", "offset"})
+
+Headers = tuple[tuple[str, bytes | None], ...]
+Parsed = tuple[bytes | None, bytes | None, Headers, int | None]
+"""Key, value, headers, and the timestamp if the input has one."""
+
+
+class BadLine(Exception):
+    """A line that is not a record. The text completes "line N ..."."""
+
+
+class LineReader:
+    """Complete lines of a stream, without their ends and without a UTF-8 byte order mark."""
+
+    def __init__(self, source: BinaryIO) -> None:
+        self._source: Any = source
+        self._partial = bytearray()
+        self._is_first = True
+        self.bytes_read = 0
+        self.is_finished = False
+        try:
+            self.is_live = not stat.S_ISREG(os.fstat(source.fileno()).st_mode)
+            """Whether a read may have to wait, as on a pipe or a terminal."""
+        except (OSError, ValueError):  # a stream in memory
+            self.is_live = False
+
+    def read(self, wait_s: float | None = None) -> list[bytes]:
+        """The lines that one read completes; none if nothing arrives within `wait_s`. Raises `BadLine`."""
+        if self.is_live and not select.select([self._source], [], [], wait_s)[0]:
+            return []
+        data = self._source.read1(_READ_BYTES)
+        self.bytes_read += len(data)
+        self.is_finished = not data
+        lines: list[bytes] = data.split(b"\n")
+        if len(self._partial) + len(lines[0]) >= MAX_LINE_BYTES:
+            raise BadLine(f"is longer than {MAX_LINE_BYTES} bytes")
+        rest = lines.pop() if data else b""
+        if lines:
+            lines[0] = bytes(self._partial) + lines[0]
+            self._partial.clear()
+        self._partial += rest
+        if not lines or (self.is_finished and not lines[0]):
+            return []
+        if self._is_first:
+            self._is_first = False
+            lines[0] = _without_mark(lines[0])
+        return [line.removesuffix(b"\r") for line in lines]
+
+
+def _without_mark(line: bytes) -> bytes:
+    """The first line without a UTF-8 byte order mark. Binary input that begins like a mark is left alone."""
+    mark, encoding = marked_encoding(line)
+    if encoding is None:
+        return line
+    try:
+        text = codecs.getincrementaldecoder(encoding)().decode(line[len(mark) :])
+    except UnicodeDecodeError:
+        return line
+    if encoding == "UTF-8":
+        return line[len(mark) :]
+    if b"\0" in line and "".join(text.split()).isprintable():
+        raise CommandError(f"the input is {encoding} text; convert it to UTF-8, for example with iconv", exit_code=2)
+    return line
+
+
+class TextFormat(NamedTuple):
+    """A line is a value, or a key, the separator and a value."""
+
+    separator: bytes | None = None
+    null_marker: bytes | None = None
+
+    def parse(self, line: bytes) -> Parsed | None:
+        """None for a line that is skipped. Raises `BadLine`."""
+        separator, null_marker = self
+        if separator is None:
+            return None, None if line == null_marker else line, (), None
+        if not line:
+            return None
+        key, found, value = line.partition(separator)
+        if not found:
+            raise BadLine(f"has no key separator {os.fsdecode(separator)!r}")
+        return None if key == null_marker else key, None if value == null_marker else value, (), None
+
+
+def parse_json(line: bytes) -> Parsed | None:
+    """A line as ``odradek consume --json`` writes it. None for a blank line. Raises `BadLine`."""
+    if not line.strip():
+        return None
+    try:
+        record = json.loads(line)
+    except (ValueError, RecursionError) as error:
+        raise BadLine(f"is not valid JSON: {error}") from None
+    if not isinstance(record, dict) or "value" not in record:
+        raise BadLine('is not an object with a "value"; leave out --input json to send lines as they are')
+    if unknown := sorted(record.keys() - _JSON_FIELDS):
+        raise BadLine(f"has the unknown field {unknown[0]!r}; the fields are key, value, headers and timestamp")
+    timestamp, headers = record.get("timestamp"), record.get("headers") or []
+    if timestamp is not None and not (type(timestamp) is int and -1 <= timestamp < 2**63):
+        raise BadLine("has a timestamp that is not a number of milliseconds since 1970")
+    if not isinstance(headers, list) or not all(_is_header(header) for header in headers):
+        raise BadLine('has headers that are not a list of {"key": TEXT, "value": ...}')
+    pairs = tuple((header["key"], _data(header.get("value"), "header value")) for header in headers)
+    for name, _ in pairs:
+        _data(name, "header key")
+    return _data(record.get("key"), "key"), _data(record["value"], "value"), pairs, timestamp
+
+
+def _is_header(header: object) -> bool:
+    return isinstance(header, dict) and isinstance(header.get("key"), str) and header.keys() <= {"key", "value"}
+
+
+def _data(field: object, name: str) -> bytes | None:
+    try:
+        if field is None:
+            return None
+        if isinstance(field, str):
+            return field.encode()
+        if isinstance(field, dict) and field.keys() == {"base64"}:
+            return base64.b64decode(field["base64"], validate=True)
+    except (ValueError, TypeError):
+        pass
+    raise BadLine(f'has a {name} that is not Unicode text, null or {{"base64": ...}}')

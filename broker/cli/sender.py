@@ -1,0 +1,222 @@
+"""The producer of ``odradek produce``: idempotent, and able to say which records were stored."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from odradek.broker.admin.cures import describe
+from odradek.broker.cli.produce_input import Headers
+from odradek.broker.dev.polling import wait_until
+from odradek.broker.errors import CommandError
+from odradek.log.records.batch import HEADER_SIZE, NO_SEQUENCE, increment_sequence
+from odradek.log.records.record import BatchBuilder, encode_record
+from odradek.log.records.varint import encode_varint, encode_varlong
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
+from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
+from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from odradek.timer.chance import SystemChance
+from odradek.timer.clock import SystemClock
+
+MAX_BATCH_BYTES = 512 * 1024
+MAX_BUFFERED_BYTES = 8 * 1024 * 1024
+"""In all partitions together."""
+CREATION_TIMEOUT_MS = 10_000
+
+_RECORD_OVERHEAD = 16  # length, attributes and deltas, unless the timestamps lie years apart
+_TOPIC_RESOURCE = 2
+_LIMITS = ["max.message.bytes", "segment.bytes"]
+_TOO_LARGE = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
+_STORED = (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER)
+
+Pending = tuple[int, int, bytes]
+"""A record's number in the input, its timestamp, and its encoded key, value and headers."""
+
+
+class Sender:
+    """Batches by partition, one request at a time, so the order of a partition is kept.
+
+    `sent` records are acknowledged. If a call has raised, `uncertain` more may have been stored.
+    """
+
+    def __init__(self, client: ClusterClient, topic: str, partition: int | None, codec: int, acks: int) -> None:
+        self._client = client
+        self._topic = topic
+        self._codec = codec
+        self._acks = acks
+        self._clock = SystemClock()
+        count = partitions_of(client, topic)
+        if partition is not None and partition >= count:
+            raise CommandError(f"{topic} has no partition {partition}; it has {count}")
+        self._fixed = partition
+        self._count = count
+        self._sticky = SystemChance().randrange(count) if partition is None else partition
+        self._limit = _batch_limit(client, topic) - HEADER_SIZE
+        self._producer = _producer_id(client) if acks == -1 else None
+        self._sequences = [0] * count
+        self._pending: dict[int, list[Pending]] = {}
+        self._sizes = [0] * count
+        self._buffered = 0
+        self.sent = self.uncertain = 0
+        self.last_sent = 0
+        """The highest number of an acknowledged record."""
+
+    @property
+    def first_unsent(self) -> int | None:
+        """The lowest number of a record that was added and is not acknowledged."""
+        return min((records[0][0] for records in self._pending.values()), default=None)
+
+    def add(
+        self,
+        key: bytes | None,
+        value: bytes | None,
+        headers: Headers = (),
+        timestamp: int | None = None,
+        number: int = 0,
+    ) -> None:
+        """Buffer a record, after sending what has to make room for it. `number` is its place in the input."""
+        if headers or key is not None or value is None:
+            fields = _fields(key, value, headers)
+        else:
+            fields = b"\1%b%b\0" % (encode_varint(len(value)), value)
+        size = len(fields) + _RECORD_OVERHEAD
+        if size > self._limit or self._buffered > MAX_BUFFERED_BYTES:
+            self.flush()
+        is_sticky = key is None or self._fixed is not None
+        partition = self._sticky if is_sticky else (murmur2(key or b"") & 0x7FFFFFFF) % self._count
+        if self._sizes[partition] + size > self._limit and partition in self._pending:
+            self._send(partition)
+            partition = self._sticky if is_sticky else partition
+        record = number, self._clock.wall_ms() if timestamp is None else timestamp, fields
+        self._pending.setdefault(partition, []).append(record)
+        self._sizes[partition] += size
+        self._buffered += size
+        if size > self._limit:  # alone, so that nothing after it is stored if it is refused
+            self._send(partition)
+
+    def flush(self) -> None:
+        """Send everything that is buffered, the oldest first."""
+        for partition in list(self._pending):
+            self._send(partition)
+
+    def _send(self, partition: int) -> None:
+        records = self._pending[partition]
+        count = len(records)
+        while records:
+            code, message = self._produce(partition, records[:count])
+            if code in _TOO_LARGE and count > 1:
+                count //= 2
+                self._limit = min(self._limit, sum(len(fields) + _RECORD_OVERHEAD for _, _, fields in records[:count]))
+                continue
+            if code not in _STORED:
+                raise CommandError(f"{self._topic}-{partition}: {describe(code, message)}")
+            self._sequences[partition] = increment_sequence(self._sequences[partition], count)
+            self.sent, self.last_sent = self.sent + count, max(self.last_sent, records[count - 1][0])
+            del records[:count]
+            count = min(count, len(records))
+        del self._pending[partition]
+        self._buffered -= self._sizes[partition]
+        self._sizes[partition] = 0
+        if partition == self._sticky and self._fixed is None:
+            self._sticky = (partition + 1) % self._count
+
+    def _produce(self, partition: int, records: list[Pending]) -> tuple[ErrorCode, str | None]:
+        data = PartitionProduceData(index=partition, records=self._batch(partition, records))
+        topics = [TopicProduceData(name=self._topic, partition_data=[data])]
+        self.uncertain = len(records)
+        response = self._client.call_leader(
+            self._topic, partition, ProduceRequest(acks=self._acks, timeout_ms=30_000, topic_data=topics)
+        )
+        result = None if response is None else response.responses[0].partition_responses[0]
+        code = ErrorCode.NONE if result is None else ErrorCode.of(result.error_code)
+        if code in _STORED or code is ErrorCode.NOT_ENOUGH_REPLICAS or not code.retriable:
+            self.uncertain = 0
+        return code, None if result is None else result.error_message
+
+    def _batch(self, partition: int, records: list[Pending]) -> bytearray:
+        producer_id, epoch = self._producer or (-1, -1)
+        sequence = NO_SEQUENCE if self._producer is None else self._sequences[partition]
+        builder = BatchBuilder(codec=self._codec, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence)
+        base = latest = previous = records[0][1]
+        start, parts = b"\0\0", []  # attributes and timestamp delta
+        for index, (_, timestamp, fields) in enumerate(records):
+            if timestamp != previous:
+                start, previous, latest = b"\0" + encode_varlong(timestamp - base), timestamp, max(latest, timestamp)
+            record = start + encode_varint(index) + fields
+            parts.append(encode_varint(len(record)) + record)
+        builder.append_encoded(b"".join(parts), len(records), base, latest)
+        return builder.build()
+
+
+def _fields(key: bytes | None, value: bytes | None, headers: Headers) -> bytes:
+    """An encoded record without its length, attributes and deltas."""
+    record = encode_record(0, 0, key, value, headers)
+    return record[record.index(b"\0\0\0") + 3 :]  # no byte of the length is 0
+
+
+def _batch_limit(client: ClusterClient, topic: str) -> int:
+    """What the topic allows, if the user may read its configs. Otherwise a refused batch is split."""
+    resource = DescribeConfigsResource(resource_type=_TOPIC_RESOURCE, resource_name=topic, configuration_keys=_LIMITS)
+    (result,) = client.call_any(DescribeConfigsRequest(resources=[resource])).results
+    return min([MAX_BATCH_BYTES, *(int(each.value) for each in result.configs if each.name in _LIMITS and each.value)])
+
+
+def _producer_id(client: ClusterClient) -> tuple[int, int] | None:
+    """Id and epoch. None if the user may not have one: then the topic's own denial is the better message."""
+    response: Any = None
+
+    def is_settled() -> bool:
+        nonlocal response
+        response = client.call_any(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0))
+        return not ErrorCode.of(response.error_code).retriable
+
+    wait_until(is_settled, SystemClock(), CREATION_TIMEOUT_MS, interval_ms=20)
+    if response.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+        return None
+    if response.error_code:
+        raise CommandError(f"no producer id: {describe(response.error_code, None)}; --acks 1 needs none")
+    return response.producer_id, response.producer_epoch
+
+
+def partitions_of(client: ClusterClient, topic: str) -> int:
+    """How many partitions the topic has; a missing one is made, where the brokers allow that.
+
+    Raises ApiError with the reason when there is none and none can be made.
+    """
+    try:
+        return len(client.topic(topic).partitions)
+    except ApiError as error:
+        if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise
+    request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=True)
+    passing = (ErrorCode.LEADER_NOT_AVAILABLE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    code = 0
+
+    def settled() -> bool:
+        nonlocal code
+        (answer,) = client.call_any(request).topics
+        code = answer.error_code
+        return code not in passing and all(partition.leader_id >= 0 for partition in answer.partitions)
+
+    wait_until(settled, SystemClock(), CREATION_TIMEOUT_MS, interval_ms=100)
+    if code:
+        raise ApiError(ErrorCode.of(code), topic)
+    return len(client.topic(topic, refresh=True).partitions)
+
+
+def murmur2(data: bytes) -> int:
+    """The hash by which Kafka's clients place keys (MurmurHash2, seed 0x9747b28c), as an unsigned int32."""
+    m = 0x5BD1E995
+    h = (0x9747B28C ^ len(data)) & 0xFFFFFFFF
+    whole = len(data) & ~3
+    for i in range(0, whole, 4):
+        k = int.from_bytes(data[i : i + 4], "little") * m & 0xFFFFFFFF
+        k = (k ^ k >> 24) * m & 0xFFFFFFFF
+        h = (h * m & 0xFFFFFFFF) ^ k
+    rest = data[whole:]
+    if rest:
+        h = (h ^ int.from_bytes(rest, "little")) * m & 0xFFFFFFFF
+    h = (h ^ h >> 13) * m & 0xFFFFFFFF
+    return h ^ h >> 15

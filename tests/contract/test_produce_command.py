@@ -1,0 +1,229 @@
+"""``odradek produce`` stores its input, or says exactly what it did not store."""
+
+import contextlib
+import json
+import os
+import pty
+import signal
+import subprocess
+import sys
+
+import pytest
+
+from odradek.broker.cli import sender
+from odradek.network.client.connection import ConnectionFailed
+from odradek.network.client.connection_pool import ConnectionPool
+from odradek.network.protocol.messages.produce import ProduceRequest
+from tests.support import commands, wire
+from tests.support.cluster import ROOT, python_environment
+from tests.support.polling import eventually
+
+
+def produce(cluster, topic, *arguments, stdin=b""):
+    return commands.run("produce", topic, "-b", cluster.bootstrap, *arguments, stdin=stdin)
+
+
+def stored(cluster, topic, partitions=1):
+    """The records of each partition."""
+    found = [[] for _ in range(partitions)]
+    for partition, records in enumerate(found):
+        while more := wire.records_of(wire.fetch(cluster.brokers[0], topic, len(records), partition=partition)):
+            records += more
+    return found
+
+
+def values(cluster, topic, partitions=1):
+    return [record.value for records in stored(cluster, topic, partitions) for record in records]
+
+
+def numbers(count):
+    return [b"%d" % number for number in range(1, count + 1)]
+
+
+@contextlib.contextmanager
+def running(cluster, topic, *arguments, **streams):
+    command = [sys.executable, "-m", "odradek", "produce", topic, "-b", cluster.bootstrap, *arguments]
+    streams.setdefault("stderr", subprocess.PIPE)
+    # A test runner in the background ignores SIGINT, and so would the command.
+    restore = lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)  # noqa: E731
+    environment = {**os.environ, **python_environment(), "TERM": "xterm"}
+    with subprocess.Popen(command, cwd=ROOT, env=environment, preexec_fn=restore, **streams) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+@contextlib.contextmanager
+def terminal():
+    ours, theirs = pty.openpty()
+    with open(ours, "r+b", buffering=0) as keyboard, open(theirs, "r+b", buffering=0) as device:
+        yield keyboard, device
+
+
+@pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGTERM])
+def test_typed_lines_are_stored_at_once_and_a_signal_reports_them(cluster, ending):
+    topic = wire.create_topic(cluster)
+    with terminal() as (keyboard, device), running(cluster, topic, stdin=device) as process:
+        keyboard.write(b"one\ntwo\n")
+        eventually(lambda: values(cluster, topic) == [b"one", b"two"], "the typed lines")
+        process.send_signal(ending)
+        assert process.wait(60) == 128 + ending
+        assert process.stderr.read().decode() == (
+            f"odradek: received {ending.name}; 2 records were stored; stopped at line 3\n"
+        )
+
+
+def test_a_signal_sends_the_lines_that_linger(cluster):
+    topic = wire.create_topic(cluster)
+    with running(cluster, topic, "--linger-ms", "600000", stdin=subprocess.PIPE) as process:
+        # The write returns when all but a pipe's capacity has been read, so at least the short lines.
+        process.stdin.write(b"one\ntwo\n" + bytes(4 << 20))
+        process.stdin.flush()
+        assert values(cluster, topic) == []
+        process.send_signal(signal.SIGINT)
+        assert process.wait(60) == 130
+        assert b"2 records were stored; stopped at line 3" in process.stderr.read()
+    assert values(cluster, topic) == [b"one", b"two"]
+
+
+def test_everything_before_a_bad_line_is_stored(cluster):
+    topic = wire.create_topic(cluster, partitions=3)
+    keyed = b"".join(b"%s:%s\n" % (number, number) for number in numbers(50_000))
+    done = produce(cluster, topic, "--key-separator", ":", stdin=keyed + b"\nno separator\nlater:line\n")
+    assert (done.code, done.err) == (
+        1, "odradek: line 50002 has no key separator ':'; 50000 records were stored; stopped at line 50002\n"
+    )  # fmt: skip
+    assert sorted(values(cluster, topic, 3), key=int) == numbers(50_000)
+
+
+@pytest.mark.parametrize("knows_limit", [True, False])
+def test_batches_are_split_to_fit_the_topic(cluster, knows_limit, monkeypatch):
+    if not knows_limit:
+        monkeypatch.setattr(sender, "_batch_limit", lambda client, topic: sender.MAX_BATCH_BYTES)
+    topic = wire.create_topic(cluster, configs={"max.message.bytes": "100000"})
+    assert produce(cluster, topic, stdin=b"\n".join(numbers(20_000))).code == 0
+    assert values(cluster, topic) == numbers(20_000)
+
+
+def test_a_record_that_is_too_large_ends_the_input_at_its_line(cluster):
+    topic = wire.create_topic(cluster, partitions=3, configs={"max.message.bytes": "2000"})
+    lines = [b"%s:%s" % (number, number) for number in numbers(20)]
+    lines[10] += bytes(3000)
+    done = produce(cluster, topic, "--key-separator", ":", "--json", stdin=b"\n".join(lines))
+    assert done.code == 1
+    assert "MESSAGE_TOO_LARGE" in done.err
+    assert done.json == [{"topic": topic, "records": 10, "uncertain": 0, "stopped_at": "line 11"}]
+    assert sorted(values(cluster, topic, 3), key=int) == numbers(10)
+
+
+def test_a_retry_after_a_lost_response_stores_nothing_twice(cluster, monkeypatch):
+    topic, call, attempts = wire.create_topic(cluster, configs={"max.message.bytes": "5000"}), ConnectionPool.call, []
+
+    def lose_every_other_response(pool, broker, message, *arguments):
+        response = call(pool, broker, message, *arguments)
+        if isinstance(message, ProduceRequest):
+            attempts.append(message)
+            if len(attempts) % 2:
+                raise ConnectionFailed("lost")
+        return response
+
+    monkeypatch.setattr(ConnectionPool, "call", lose_every_other_response)
+    assert produce(cluster, topic, stdin=b"\n".join(numbers(1000))).code == 0
+    assert len(attempts) >= 6
+    assert values(cluster, topic) == numbers(1000)
+
+
+def test_a_batch_without_a_response_is_reported_as_uncertain(cluster, monkeypatch):
+    topic, call = wire.create_topic(cluster), ConnectionPool.call
+
+    def never_respond(pool, broker, message, *arguments):
+        if isinstance(message, ProduceRequest):
+            raise ConnectionFailed("lost")
+        return call(pool, broker, message, *arguments)
+
+    monkeypatch.setattr(ConnectionPool, "call", never_respond)
+    done = produce(cluster, topic, "--request-timeout-ms", "3000", stdin=b"a\nb\n")
+    assert done.code == 1
+    assert done.err.endswith("; 0 records were stored and 2 more may have been; stopped at line 1\n")
+
+
+def test_runs_without_keys_do_not_all_begin_at_one_partition(cluster):
+    topic = wire.create_topic(cluster, partitions=8)
+    for _ in range(12):  # all in one partition once in 8**11 runs
+        produce(cluster, topic, stdin=b"x\n")
+    assert sum(map(bool, stored(cluster, topic, 8))) > 1
+
+
+def test_json_output_of_consume_is_input_of_produce(cluster):
+    source, copy, now = wire.create_topic(cluster), wire.create_topic(cluster), wire.now_ms()
+    records = [
+        {"key": None, "value": None, "headers": [], "timestamp": now + 5},
+        {"key": "", "value": "é\n\x1b\x9b\u2028", "headers": [{"key": "h", "value": None}], "timestamp": now},
+        {
+            "key": {"base64": "/w=="}, "value": {"base64": "AP8K"}, "timestamp": now + 900_000,
+            "headers": [{"key": "h", "value": {"base64": "/g=="}}, {"key": "h", "value": "again"}],
+        },
+    ]  # fmt: skip
+    assert produce(cluster, source, "--input", "json", stdin="\n".join(map(json.dumps, records)).encode()).code == 0
+    shown = commands.run("consume", source, "-b", cluster.bootstrap, "--from-beginning", "--max", "3", "--json").out
+    assert [{name: json.loads(line)[name] for name in records[0]} for line in shown.splitlines()] == records
+    assert produce(cluster, copy, "--input", "json", stdin=shown.encode()).code == 0
+    assert stored(cluster, copy) == stored(cluster, source)
+    assert stored(cluster, copy)[0][2][2:5] == (b"\xff", b"\0\xff\n", (("h", b"\xfe"), ("h", b"again")))
+
+
+def test_files_with_a_key_headers_and_a_timestamp(cluster, tmp_path):
+    topic = wire.create_topic(cluster, configs={"retention.ms": "-1"})
+    first, second = tmp_path / "first file.txt", tmp_path / "second.txt"
+    first.write_bytes(b"\xef\xbb\xbfone\r\ntwo")
+    second.write_bytes(b"\xef\xbb\xbfthree\n")
+    options = ("-k", "key", "-H", "a=1=2", "-H", "b=", "--timestamp", "2026-01-31T12:00:00")
+    assert produce(cluster, topic, "-f", str(first), "-f", str(second), *options).code == 0
+    assert [record[1:5] for record in stored(cluster, topic)[0]] == [
+        (1_769_860_800_000, b"key", value, (("a", b"1=2"), ("b", b""))) for value in (b"one", b"two", b"three")
+    ]
+    first.write_bytes(b"a:1\nb:2\n")
+    done = produce(cluster, topic, "-f", str(first), "-f", str(second), "--key-separator", ":")
+    assert done.err.endswith(f"; 2 records were stored; stopped at line 1 of {second}\n")
+
+
+def test_a_file_has_a_progress_bar_on_a_terminal(cluster, tmp_path):
+    topic, path = wire.create_topic(cluster), tmp_path / "[bold]lines.txt"
+    path.write_bytes(b"\n".join(numbers(1000)))
+    with terminal() as (screen, device), running(cluster, topic, "-f", str(path), stderr=device) as process:
+        shown = b""
+        while b"Produced 1000 records" not in shown:
+            shown += screen.read(65536)
+        assert process.wait(60) == 0
+    assert b"[bold]lines.txt" in shown
+    assert b"3.9/3.9 kB" in shown
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "{", "[]", '{"key": "k"}', '{"value": 1}', '{"value": "\\ud800"}', '{"value": {"base64": "!"}}',
+        '{"value": "", "vaule": ""}', '{"value": "", "timestamp": 1.5}', '{"value": "", "headers": {"a": "b"}}',
+        '{"value": "", "headers": [{"key": "\\ud800"}]}', pytest.param("[" * 100_000, id="nested"),
+    ],
+)  # fmt: skip
+def test_a_bad_json_line_is_named(cluster, line):
+    done = produce(cluster, wire.create_topic(cluster), "--input", "json", stdin=f'{{"value": "v"}}\n{line}\n'.encode())
+    assert done.code == 1
+    assert done.err.startswith("odradek: line 2 ")
+    assert done.err.endswith("; 1 records were stored; stopped at line 2\n")
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ("--key-separator", ""), ("--key", "k", "--key-separator", ":"), ("--header", "a"), ("--header", "=b"),
+        ("--timestamp", "yesterday"), ("--timestamp", "1969-01-01"), ("--timestamp", "9" * 30), ("--file", "no/such"),
+        ("--input", "json", "--null-marker", "NULL"),
+    ],
+)  # fmt: skip
+def test_a_bad_option_is_refused_in_one_line(cluster, arguments):
+    done = produce(cluster, "never-created", *arguments, stdin=b"x\n")
+    assert (done.code, done.err.count("\n")) == (2, 1)
+    assert arguments[0] in done.err
