@@ -10,6 +10,7 @@ from typing import Any
 from odradek.log.java_values import parse_double, parse_integer, trim
 
 MAX_INT64 = 2**63 - 1
+_TIME_INDEX_ENTRY_BYTES = 12
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +62,9 @@ class LogConfig:
     """Whether a well-formed batch is kept as the client made it, whatever keys and timestamps it has."""
     keeps_own_batches: bool = field(init=False, repr=False, compare=False)
     """Whether an uncompressed batch that a coordinator has built is kept as it is."""
+    shares_writes: bool = field(init=False, repr=False, compare=False)
+    """Whether a leader may write several batches at once: none needs a flush, and a segment fills before its indexes
+    would with an entry for every batch that is due one, as Kafka's recovery rebuilds them."""
 
     def __post_init__(self) -> None:
         derive = partial(object.__setattr__, self)
@@ -85,6 +89,11 @@ class LogConfig:
         derive(
             "keeps_own_batches",
             self.compression_type in ("producer", "uncompressed") and self.message_timestamp_type == "CreateTime",
+        )
+        most_entries = self.segment_bytes // (self.index_interval_bytes + 1) + 2
+        derive(
+            "shares_writes",
+            self.flush_messages == MAX_INT64 and most_entries * _TIME_INDEX_ENTRY_BYTES <= self.segment_index_bytes,
         )
 
     @property

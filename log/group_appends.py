@@ -2,8 +2,9 @@
 
 The log, the producer state and each batch's outcome are those of appending the batches one by one; only the sparse
 indexes differ, which get at most one entry for each write, as a follower's do. A batch joins a write if it is small,
-uncompressed and valid, is stored as sent without a flush, and continues its producer's sequence outside a transaction.
-Any other batch goes through `log.appends.append_as_leader`, which also finds the error of an invalid one.
+uncompressed and valid, is stored as sent, and continues its producer's sequence outside a transaction.
+Any other batch, and every one without `LogConfig.shares_writes`, goes through `log.appends.append_as_leader`, which
+also finds the error of an invalid one.
 """
 
 from __future__ import annotations
@@ -14,7 +15,6 @@ from typing import Any, Final
 
 from odradek.log.append_info import LogAppendInfo
 from odradek.log.appends import append_as_leader
-from odradek.log.config import MAX_INT64
 from odradek.log.errors import InvalidRecordError
 from odradek.log.partition_log import PartitionLog
 from odradek.log.producer_entry import ProducerStateEntry, VerificationGuard
@@ -107,7 +107,7 @@ def _append_together(
         config = local.config
         is_client = origin is _CLIENT
         as_sent = config.stores_as_sent if is_client else config.keeps_own_batches
-        if not as_sent or config.flush_messages != MAX_INT64 or log.offline or log.metadata_dirty:
+        if not (as_sent and config.shares_writes) or log.offline or log.metadata_dirty:
             return len(appends), 0
         if leader_epoch != log.leader_epoch_cache.latest_epoch and leader_epoch >= 0:
             return 1, 0  # the epoch begins with the first batch

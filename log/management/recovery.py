@@ -160,8 +160,12 @@ class _Scan:
         return entry.last_offset, entry.last_offset, entry.max_timestamp
 
     def _index(self, last_offset: int, position: int) -> None:
-        self.segment.offset_index.append(last_offset, position)
-        self.segment.time_index.maybe_append(self.max_timestamp, self.offset_of_max_timestamp)
+        # A follower's appends have one entry for many batches, and the index size may have been lowered since. Then
+        # the indexes fill before the segment ends, and reads of the rest scan from their last entries.
+        offsets, times = self.segment.offset_index, self.segment.time_index
+        if offsets.entries < offsets.max_entries and not times.is_full:
+            offsets.append(last_offset, position)
+            times.maybe_append(self.max_timestamp, self.offset_of_max_timestamp)
         self._indexed = position
 
     def _note_epoch(self, epoch: int, first_offset: int) -> None:

@@ -20,11 +20,12 @@ from tests.unit.log.harness import Harness, append, batch, contents, segment_bas
 CLIENT = AppendOrigin.CLIENT
 T0 = 1_700_000_000_000
 CONFIGS = [
-    LogConfig(index_interval_bytes=200),
+    LogConfig(segment_bytes=1 << 20, index_interval_bytes=200),
     LogConfig(segment_bytes=3000, index_interval_bytes=200, max_message_bytes=400),
     LogConfig(segment_ms=50),
     LogConfig(cleanup_policy=("compact",)),
     LogConfig(message_timestamp_type="LogAppendTime"),
+    LogConfig(segment_index_bytes=200, index_interval_bytes=100),
 ]
 
 
@@ -87,7 +88,7 @@ def outcome_of(work):
         return type(error), str(error)
 
 
-@pytest.mark.parametrize("seed", range(15))
+@pytest.mark.parametrize("seed", range(18))
 def test_a_group_has_the_outcomes_and_the_bytes_of_its_batches_one_by_one(tmp_path, seed, writes):
     config, producers = CONFIGS[seed % len(CONFIGS)], Producers(seed)
     alone, grouped = (Harness(tmp_path / name, config).open() for name in ("alone", "grouped"))
@@ -102,7 +103,7 @@ def test_a_group_has_the_outcomes_and_the_bytes_of_its_batches_one_by_one(tmp_pa
         successes, shared = successes + written, shared + written - (len(writes) - before)
     assert stored(grouped) == stored(alone)
     assert successes > 30
-    assert (shared > 0) == config.stores_as_sent
+    assert (shared > 0) == (config in CONFIGS[:3])
     for offset in range(alone.log_end_offset):
         assert contents(grouped, offset)[:1] == contents(alone, offset)[:1]
     for timestamp in range(T0, producers.now + 2, 3):
@@ -169,3 +170,21 @@ def test_a_failed_write_fails_its_batches_and_changes_no_producer(tmp_path, monk
     assert append_group(log, group, 0, CLIENT) == -1
     assert [type(each.outcome) for each in group] == [StorageError, StorageError]
     assert (log.log_end_offset, log.producers.last_entry(7).last_sequence, len(harness.failures)) == (1, 0, 1)
+
+
+@pytest.mark.parametrize("step_ms", [0, 1])
+def test_recovery_keeps_a_segment_with_more_batches_than_its_indexes_have_room_for(tmp_path, step_ms):
+    """A follower has one index entry for each fetch. With rising timestamps the time index fills first."""
+    harness = Harness(tmp_path, LogConfig(segment_index_bytes=200, index_interval_bytes=100))
+    log = harness.open()
+    fetched = [batch(bytes(100), timestamp=T0 + offset * step_ms) for offset in range(300)]
+    for offset, each in enumerate(fetched):
+        RecordBatch(each).assign(offset, 0)
+    appends.append_as_follower(log, b"".join(fetched))
+    recovered = harness.open(clean=False)
+    assert [offset for offset, _ in contents(recovered)] == list(range(300))
+    assert contents(recovered, 299) == [(299, bytes(100))]
+    assert fetch_offset_by_timestamp(recovered, T0 + 250 * step_ms).offset == 250 * step_ms
+    assert append(recovered, b"next").first_offset == 300
+    harness.stop(recovered)
+    assert len(contents(harness.open())) == 301
