@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import click
+
 from odradek.broker.admin.cures import describe
 from odradek.broker.cli.produce_input import Headers
 from odradek.broker.dev.polling import wait_until
@@ -13,7 +15,6 @@ from odradek.log.records.record import BatchBuilder, encode_record
 from odradek.log.records.varint import encode_varint, encode_varlong
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
@@ -26,8 +27,7 @@ MAX_BUFFERED_BYTES = 8 * 1024 * 1024
 CREATION_TIMEOUT_MS = 10_000
 
 _RECORD_OVERHEAD = 16  # length, attributes and deltas, unless the timestamps lie years apart
-_TOPIC_RESOURCE = 2
-_LIMITS = ["max.message.bytes", "segment.bytes"]
+_SMALL_RECORD_BYTES = 1000  # taken to fit any topic
 _TOO_LARGE = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 _STORED = (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER)
 
@@ -53,7 +53,9 @@ class Sender:
         self._fixed = partition
         self._count = count
         self._sticky = SystemChance().randrange(count) if partition is None else partition
-        self._limit = _batch_limit(client, topic) - HEADER_SIZE
+        # The topic's limit is learned from responses: reading its configs needs ZooKeeper and another ACL.
+        self._limit = MAX_BATCH_BYTES - HEADER_SIZE
+        self._known_to_fit = _SMALL_RECORD_BYTES
         self._producer = _producer_id(client) if acks == -1 else None
         self._sequences = [0] * count
         self._pending: dict[int, list[Pending]] = {}
@@ -82,7 +84,8 @@ class Sender:
         else:
             fields = b"\1%b%b\0" % (encode_varint(len(value)), value)
         size = len(fields) + _RECORD_OVERHEAD
-        if size > self._limit or self._buffered > MAX_BUFFERED_BYTES:
+        is_untried = size > self._known_to_fit
+        if is_untried or self._buffered > MAX_BUFFERED_BYTES:
             self.flush()
         is_sticky = key is None or self._fixed is not None
         partition = self._sticky if is_sticky else (murmur2(key or b"") & 0x7FFFFFFF) % self._count
@@ -93,7 +96,7 @@ class Sender:
         self._pending.setdefault(partition, []).append(record)
         self._sizes[partition] += size
         self._buffered += size
-        if size > self._limit:  # alone, so that nothing after it is stored if it is refused
+        if is_untried:  # alone, so that nothing after it is stored if it is refused
             self._send(partition)
 
     def flush(self) -> None:
@@ -106,12 +109,14 @@ class Sender:
         count = len(records)
         while records:
             code, message = self._produce(partition, records[:count])
+            size = sum(len(fields) for _, _, fields in records[:count])
             if code in _TOO_LARGE and count > 1:
+                self._limit = min(self._limit, (size + count * _RECORD_OVERHEAD) // 2)
                 count //= 2
-                self._limit = min(self._limit, sum(len(fields) + _RECORD_OVERHEAD for _, _, fields in records[:count]))
                 continue
             if code not in _STORED:
                 raise CommandError(f"{self._topic}-{partition}: {describe(code, message)}")
+            self._known_to_fit = max(self._known_to_fit, size + _RECORD_OVERHEAD)
             self._sequences[partition] = increment_sequence(self._sequences[partition], count)
             self.sent, self.last_sent = self.sent + count, max(self.last_sent, records[count - 1][0])
             del records[:count]
@@ -156,15 +161,8 @@ def _fields(key: bytes | None, value: bytes | None, headers: Headers) -> bytes:
     return record[record.index(b"\0\0\0") + 3 :]  # no byte of the length is 0
 
 
-def _batch_limit(client: ClusterClient, topic: str) -> int:
-    """What the topic allows, if the user may read its configs. Otherwise a refused batch is split."""
-    resource = DescribeConfigsResource(resource_type=_TOPIC_RESOURCE, resource_name=topic, configuration_keys=_LIMITS)
-    (result,) = client.call_any(DescribeConfigsRequest(resources=[resource])).results
-    return min([MAX_BATCH_BYTES, *(int(each.value) for each in result.configs if each.name in _LIMITS and each.value)])
-
-
 def _producer_id(client: ClusterClient) -> tuple[int, int] | None:
-    """Id and epoch. None if the user may not have one: then the topic's own denial is the better message."""
+    """Id and epoch. None if there is none to be had, as without ZooKeeper, where producing still works."""
     response: Any = None
 
     def is_settled() -> bool:
@@ -173,11 +171,11 @@ def _producer_id(client: ClusterClient) -> tuple[int, int] | None:
         return not ErrorCode.of(response.error_code).retriable
 
     wait_until(is_settled, SystemClock(), CREATION_TIMEOUT_MS, interval_ms=20)
-    if response.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
-        return None
-    if response.error_code:
-        raise CommandError(f"no producer id: {describe(response.error_code, None)}; --acks 1 needs none")
-    return response.producer_id, response.producer_epoch
+    code = ErrorCode.of(response.error_code)
+    # A user who is denied an id may write to no topic, and the topic's own denial is the better message.
+    if code not in (ErrorCode.NONE, ErrorCode.CLUSTER_AUTHORIZATION_FAILED):
+        click.echo(f"odradek: no producer id ({code.name}); a retry may store records twice", err=True)
+    return None if code else (response.producer_id, response.producer_epoch)
 
 
 def partitions_of(client: ClusterClient, topic: str) -> int:

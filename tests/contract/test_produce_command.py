@@ -10,7 +10,6 @@ import sys
 
 import pytest
 
-from odradek.broker.cli import sender
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.client.connection_pool import ConnectionPool
 from odradek.network.protocol.messages.produce import ProduceRequest
@@ -97,10 +96,7 @@ def test_everything_before_a_bad_line_is_stored(cluster):
     assert sorted(values(cluster, topic, 3), key=int) == numbers(50_000)
 
 
-@pytest.mark.parametrize("knows_limit", [True, False])
-def test_batches_are_split_to_fit_the_topic(cluster, knows_limit, monkeypatch):
-    if not knows_limit:
-        monkeypatch.setattr(sender, "_batch_limit", lambda client, topic: sender.MAX_BATCH_BYTES)
+def test_batches_are_split_to_fit_the_topic(cluster):
     topic = wire.create_topic(cluster, configs={"max.message.bytes": "100000"})
     assert produce(cluster, topic, stdin=b"\n".join(numbers(20_000))).code == 0
     assert values(cluster, topic) == numbers(20_000)
