@@ -25,6 +25,7 @@ RECORDS, COMMITTED = 10, {0: 3, 1: 6}
 CLIENT, ODD_CLIENT, USER = "app", "my app/1", "ANONYMOUS"
 QUOTA_KEYS = ("producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate")
 SETTINGS = {"offsets.topic.num.partitions": "2", "num.network.threads": "2"}
+PRODUCE_COUNT = ("kafka_network_requestmetrics_totaltimems_count_total", frozenset({("request", "Produce")}))
 
 
 def scrape(port):
@@ -72,6 +73,8 @@ def load(cluster, ports):
         controller = cluster.brokers[client.metadata([]).controller_id]
     for number, entity in enumerate(entities):
         _use_quota(controller, ports[controller.broker_id], entity, f"created-{number}")
+    # Request metrics are updated on a timer, and the load can end before its first tick.
+    eventually(lambda: all(PRODUCE_COUNT in scrape(port) for port in ports), "the Produce requests in the metrics")
 
 
 def _use_quota(controller, port, entity, new_topic):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 from pathlib import Path
 
@@ -84,8 +85,8 @@ def test_the_client_that_costs_nothing_gets_answers_and_sees_errors() -> None:
     sink = SinkTarget()
     sink.start()
     try:
-        done = exchange(sink.address, [produce_frame("t")] * 5, PRODUCE_ERROR_AT, 0.1)
-        assert done.count > 5
+        done = exchange(sink.address, [produce_frame("t")] * 5, PRODUCE_ERROR_AT, 100, itertools.count().__next__)
+        assert done.count > 90  # the clock advances by one for each response
         assert len(done.latencies_ms) == done.count
         assert 0 < percentile(done.latencies_ms, 50) <= percentile(done.latencies_ms, 99.9)
         assert exchange(sink.address, [produce_frame("t")] * 5, PRODUCE_ERROR_AT, 0).count == 5
