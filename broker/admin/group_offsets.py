@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import Any
 
 from odradek.broker.admin.cures import describe
+from odradek.broker.admin.times import duration_ms, parse_datetime
 from odradek.broker.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client import group_offsets
@@ -21,10 +21,6 @@ EARLIEST, LATEST = -2, -1
 _LEADER_ROUNDS = 5
 _LEADER_ROUND_MS = 3_000
 _CLOCK = SystemClock()
-
-_DURATION = re.compile(
-    r"P(?:(?P<days>\d+)D)?(?:T(?=\d)(?:(?P<hours>\d+)H)?(?:(?P<minutes>\d+)M)?(?:(?P<seconds>\d+(?:\.\d+)?)S)?)?"
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,25 +41,15 @@ def parse_target(choice: Mapping[str, Any], now_ms: Callable[[], int] = _CLOCK.w
     if name == "to_datetime":
         return Target(name, _timestamp(value))
     if name == "by_duration":
-        return Target(name, now_ms() - _duration(value))
+        return Target(name, max(0, now_ms() - duration_ms(value, "--by-duration")))
     return Target(name, 0 if value is True else int(value))
 
 
 def _timestamp(text: str) -> int:
-    try:
-        parsed = datetime.fromisoformat(text)
-    except ValueError:
-        raise CommandError(f"--to-datetime {text!r} is not like 2026-01-31T12:00:00.000", exit_code=2) from None
-    return round((parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)).timestamp() * 1000)
-
-
-def _duration(text: str) -> int:
-    found = _DURATION.fullmatch(text)
-    if found is None or not any(found.groups()):
-        raise CommandError(f"--by-duration {text!r} is not like P1DT2H30M or PT10S", exit_code=2)
-    parts = {name: float(value or 0) for name, value in found.groupdict().items()}
-    seconds = parts["days"] * 86_400 + parts["hours"] * 3_600 + parts["minutes"] * 60 + parts["seconds"]
-    return round(seconds * 1000)
+    milliseconds = parse_datetime(text)
+    if milliseconds is None:
+        raise CommandError(f"--to-datetime {text!r} is not like 2026-01-31T12:00:00.000", exit_code=2)
+    return milliseconds
 
 
 def as_partitions(client: ClusterClient, topics: Iterable[str]) -> list[TopicPartition]:

@@ -8,12 +8,12 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, BinaryIO
 
 import click
 
+from odradek.broker.admin.times import timestamp_ms
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.output import is_for_people, say
 from odradek.broker.cli.produce_input import (
@@ -94,7 +94,8 @@ def command(
     parse = _parser(input_format, key_separator, null_marker)
     if key is not None and key_separator is not None:
         raise CommandError("--key cannot be combined with --key-separator", exit_code=2)
-    feed = _Feed(parse, _bytes(key), tuple(map(_header, headers)), _milliseconds(timestamp), linger_ms)
+    stamp = None if timestamp is None else timestamp_ms(timestamp, "--timestamp")
+    feed = _Feed(parse, _bytes(key), tuple(map(_header, headers)), stamp, linger_ms)
     sender = None
     try:
         with cluster(bootstrap_server) as client:
@@ -129,20 +130,6 @@ def _header(text: str) -> tuple[str, bytes]:
     if not found or not name or not name.isprintable():
         raise CommandError(f"--header {text!r} is not KEY=VALUE", exit_code=2)
     return name, os.fsencode(value)
-
-
-def _milliseconds(text: str | None) -> int | None:
-    if text is None:
-        return None
-    with contextlib.suppress(ValueError, OverflowError):
-        if text.isdecimal():
-            milliseconds = int(text)
-        else:
-            moment = datetime.fromisoformat(text)
-            milliseconds = round((moment if moment.tzinfo else moment.replace(tzinfo=UTC)).timestamp() * 1000)
-        if 0 <= milliseconds < 2**63:
-            return milliseconds
-    raise CommandError(f"--timestamp {text!r} is not milliseconds or a time since 1970, such as 2026-01-31T12:00:00", 2)
 
 
 class _Feed:
