@@ -11,6 +11,7 @@ from odradek.broker.cli.bench_consume import ConsumeLoad
 from odradek.broker.cli.bench_produce import ProduceLoad
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.config_texts import add_config
+from odradek.broker.cli.option_types import Milliseconds, Seconds
 from odradek.broker.cli.output import document, line
 from odradek.broker.cli.produce import CODECS
 from odradek.broker.errors import CommandError
@@ -30,11 +31,9 @@ _ACKS = {"all": -1, "-1": -1, "1": 1, "0": 0}
 
 topic_option = click.option("--topic", required=True, help="A topic that is there.")
 seconds_option = click.option(
-    "--max-seconds", default=600, show_default=True, type=click.IntRange(1), help="End then in any case."
+    "--max-seconds", default=600, show_default=True, type=Seconds(1), help="End then in any case."
 )
-interval_option = click.option(
-    "--reporting-interval", default=5_000, show_default=True, type=click.IntRange(1), metavar="MS"
-)
+interval_option = click.option("--reporting-interval", default=5_000, show_default=True, type=Milliseconds(1))
 
 
 @click.group("bench")
@@ -56,9 +55,7 @@ def command() -> None:
 )
 @click.option("--acks", type=click.Choice(list(_ACKS)), help="As acks=... of --producer-props; so the next three.")
 @click.option("--compression", type=click.Choice(CODECS), help="compression.type")
-@click.option(
-    "--linger", type=click.IntRange(0, _LONGEST_LINGER_MS), metavar="MS", help="linger.ms; for a --throughput."
-)
+@click.option("--linger", type=Milliseconds(0, _LONGEST_LINGER_MS), help="linger.ms; for a --throughput.")
 @click.option(
     "--in-flight",
     type=click.IntRange(1, _MOST_IN_FLIGHT),
@@ -135,8 +132,9 @@ def _producer_settings(props: tuple[str, ...]) -> dict[str, str]:
 @topic_option
 @bootstrap_option
 @click.option("--messages", default=100_000, show_default=True, type=click.IntRange(1, 10**9))
-@click.option("--timeout", default=10_000, show_default=True, type=click.IntRange(1), metavar="MS",
-              help="End when nothing came for so long.")  # fmt: skip
+@click.option(
+    "--timeout", default=10_000, show_default=True, type=Milliseconds(1), help="End when nothing came for so long."
+)
 @click.option("--fetch-size", default=1_048_576, show_default=True, type=click.IntRange(1), metavar="BYTES")
 @click.option("--from-latest", is_flag=True, help="Only records that come from now on.")
 @click.option(

@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 import click
 
 from odradek.broker.admin.cures import CURES, describe, unreachable
+from odradek.broker.cli.option_types import Milliseconds
 from odradek.broker.cli.output import output_option, prefer
 from odradek.broker.cli.profiles import SERVERS, Found, find
 from odradek.broker.errors import CommandError
@@ -57,10 +58,9 @@ def servers_option(function: F) -> F:
     )(function)
     function = click.option(
         "--request-timeout-ms",
-        type=click.IntRange(1),
+        type=Milliseconds(1),
         default=15_000,
         show_default=True,
-        metavar="MS",
         expose_value=False,
         callback=_remember(_TIMEOUT),
         help="How long brokers have for an answer, and are tried again.",

@@ -12,6 +12,7 @@ from rich.filesize import decimal
 
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.health import Finding, Limits, Picture, Severity, findings, look
+from odradek.broker.cli.option_types import Milliseconds
 from odradek.broker.cli.output import document
 from odradek.broker.cli.table import escaped, print_table
 from odradek.broker.dev.polling import wait_until
@@ -153,7 +154,7 @@ def _print_description(facts: dict[str, object]) -> None:
     metavar="COUNT",
     help="So many have to run; without it a broker that holds no replica may be away unnoticed.",
 )
-@click.option("--wait-ms", default=0, type=click.IntRange(0), metavar="MS", help="Look for so long until all is well.")
+@click.option("--wait-ms", default=0, type=Milliseconds(0), help="Look for so long until all is well.")
 def health(
     bootstrap_server: str, disk_warning: int, disk_critical: int, skew_warning: int, brokers: int, wait_ms: int
 ) -> None:

@@ -19,7 +19,7 @@ from odradek.broker.admin.cures import describe
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.config_changes import HIDDEN, Value, change, configs_of, quotas_of
 from odradek.broker.cli.config_entities import Entity, chosen, entity_options
-from odradek.broker.cli.config_texts import add_config, key_value, properties
+from odradek.broker.cli.config_texts import add_config, config_value, key_value, properties
 from odradek.broker.cli.output import line, listing, say
 from odradek.broker.cli.table import escaped
 from odradek.broker.errors import CommandError
@@ -125,7 +125,7 @@ def set_(
     **choice: Any,
 ) -> None:
     """Set configs or quotas of one entity, and show what changes."""
-    wanted: dict[str, str | None] = {}
+    wanted: dict[str, str] = {}
     if add_config_file is not None:
         wanted.update(properties(add_config_file))
     for text in added:
@@ -133,7 +133,7 @@ def set_(
     wanted.update(key_value(text) for text in pairs)
     if not wanted:
         raise CommandError("nothing to set: give KEY=VALUE, --add-config or --add-config-file", exit_code=2)
-    _change(bootstrap_server, chosen(choice), wanted, dry_run)
+    _change(bootstrap_server, chosen(choice), {key: config_value(key, text) for key, text in wanted.items()}, dry_run)
 
 
 @command.command("delete")

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import click
 
+from odradek.broker.cli.option_types import Milliseconds
 from odradek.broker.cli.server import LOG_LEVELS
 from odradek.broker.dev.cluster import HOST, READY_TIMEOUT_MS
 from odradek.broker.dev.processes import free_ports, is_listening
@@ -44,7 +45,7 @@ _FIRST_CONSOLE = 8080
 @click.option("--override", multiple=True, metavar="KEY=VALUE", help="Configuration of all brokers; repeatable.")
 @click.option("--log-level", default="INFO", show_default=True, type=click.Choice(LOG_LEVELS, case_sensitive=False))
 @click.option("--control", is_flag=True, hidden=True)
-@click.option("--ready-timeout-ms", default=READY_TIMEOUT_MS, type=click.IntRange(0), hidden=True)
+@click.option("--ready-timeout-ms", default=READY_TIMEOUT_MS, type=Milliseconds(0), hidden=True)
 def command(
     brokers: int,
     port: int,

@@ -6,6 +6,7 @@ import click
 
 from odradek.broker.admin.cures import describe
 from odradek.broker.cli.client import bootstrap_option, cluster
+from odradek.broker.cli.option_types import MAX_TIMEOUT_MS, Milliseconds
 from odradek.broker.cli.output import say
 from odradek.broker.cli.reassignment_files import by_topic, names, read_partitions
 from odradek.broker.errors import CommandError
@@ -20,10 +21,10 @@ _TYPES = {"preferred": 0, "unclean": 1}
 @bootstrap_option
 @click.option("--type", "kind", type=click.Choice(list(_TYPES)), default="preferred", show_default=True)
 @click.option("--topic", help="With --partition: this one. Alone: all its partitions.")
-@click.option("--partition", type=click.IntRange(0), help="One partition of --topic.")
+@click.option("--partition", "-p", type=click.IntRange(0), help="One partition of --topic.")
 @click.option("--path-to-json", metavar="FILE", help='{"partitions": [{"topic": "t", "partition": 0}]}')
 @click.option("--all", "all_partitions", is_flag=True, help="All partitions of the cluster.")
-@click.option("--timeout-ms", default=30_000, show_default=True, type=click.IntRange(1))
+@click.option("--timeout-ms", default=30_000, show_default=True, type=Milliseconds(1, MAX_TIMEOUT_MS))
 def command(
     bootstrap_server: str,
     kind: str,

@@ -8,11 +8,13 @@ from collections.abc import Iterable
 import click
 
 from odradek.broker.admin.group_offsets import list_offsets
+from odradek.broker.admin.times import timestamp_ms
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.output import rows
 from odradek.broker.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.timer.clock import SystemClock
 
 _NAMED = {"latest": -1, "earliest": -2, "max-timestamp": -3, "earliest-local": -4, "latest-tiered": -5}
 _TOPICS = "`odradek topics describe` shows topics and partitions"
@@ -24,6 +26,7 @@ _NUMBERS = re.compile(r"(\d*)-(\d*)|(\d+)")
 @click.option("--topic", metavar="REGEX", help="Topics whose whole name matches; all without it.")
 @click.option(
     "--partitions",
+    "-p",
     metavar="0,2-4",
     help="Only these partitions; in 2-4 and -4 the last one is not meant, N- goes to the end.",
 )
@@ -35,8 +38,9 @@ _NUMBERS = re.compile(r"(\d*)-(\d*)|(\d+)")
     "moment",
     default="latest",
     show_default=True,
-    metavar="latest|earliest|max-timestamp|MS",
-    help="Also -1 to -5 as in Kafka; else milliseconds since 1970: the first record at or after them.",
+    metavar="latest|earliest|max-timestamp|TIME",
+    help="The first record at or after TIME: milliseconds since 1970, an ISO 8601 time, or a duration ago such as 1h. "
+    "Also -1 to -5, as in Kafka.",
 )
 @click.option("--exclude-internal-topics", is_flag=True, help="Leave out topics of the brokers themselves.")
 def command(
@@ -75,9 +79,12 @@ def command(
 def _timestamp(text: str) -> int:
     if text in _NAMED:
         return _NAMED[text]
-    if not re.fullmatch(r"\d+|-[1-5]", text):
-        raise CommandError(f"--time {text!r} is none of {', '.join(_NAMED)} and no milliseconds", exit_code=2)
-    return int(text)
+    if re.fullmatch("-[1-5]", text):
+        return int(text)
+    try:
+        return timestamp_ms(text, "--time", SystemClock().wall_ms())
+    except CommandError as error:
+        raise CommandError(f"{error}, and is none of {', '.join(_NAMED)}", exit_code=2) from None
 
 
 class _Rule:

@@ -143,7 +143,7 @@ def delete_offsets(group: str, bootstrap_server: str, topics: tuple[str, ...]) -
 @click.option("--to-offset", type=click.IntRange(0), help="This offset, kept between first and end.")
 @click.option("--shift-by", type=int, help="So many records on from what is committed, or back if negative.")
 @click.option("--to-datetime", metavar="ISO8601", help="The first record at or after this time; UTC without a zone.")
-@click.option("--by-duration", metavar="PnDTnHnMnS", help="The first record of the last so long.")
+@click.option("--by-duration", metavar="DURATION", help="The first record since this long ago, such as 1h or PT1H.")
 @click.option("--execute", is_flag=True, help="Commit; without it the offsets are only shown.")
 @click.option("--dry-run", is_flag=True, help="Only show the offsets (this is also the default).")
 def reset_offsets(

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 import click
 
 from odradek.broker.cli.client import cluster, servers_option
+from odradek.broker.cli.option_types import Milliseconds
 
 GRACE_S = "60"
 """For a controlled shutdown; the same as `stop_grace_period` of the compose files."""
@@ -24,7 +25,7 @@ OWNER = "data-owner"
 @servers_option
 @click.option("--broker", "only", multiple=True, type=int, metavar="ID", help="Only these; all without it.")
 @click.option("--own-data", is_flag=True, help="The volumes belong to another user until now.")
-@click.option("--wait-ms", default=300_000, show_default=True, type=click.IntRange(1), help="For each to be in sync.")
+@click.option("--wait-ms", default=300_000, show_default=True, type=Milliseconds(1), help="For each to be in sync.")
 @click.argument("compose", nargs=-1, required=True)
 def main(bootstrap_server: str, only: tuple[int, ...], own_data: bool, wait_ms: int, compose: tuple[str, ...]) -> None:
     """Replace the containers broker-ID of a project. COMPOSE is the compose command with its files, after `--`.

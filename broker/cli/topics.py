@@ -9,6 +9,7 @@ import click
 from odradek.broker.admin.configs import DELETE, SET
 from odradek.broker.admin.cures import describe
 from odradek.broker.cli.client import bootstrap_option, cluster
+from odradek.broker.cli.config_texts import config_value
 from odradek.broker.cli.output import say
 from odradek.broker.cli.presence import check_targets, no_topics
 from odradek.broker.errors import CommandError
@@ -43,10 +44,17 @@ def command() -> None:
 @command.command("create")
 @click.argument("topic")
 @bootstrap_option
-@click.option("--partitions", type=click.IntRange(1), help="Broker's default without it.")
-@click.option("--replication-factor", type=click.IntRange(1, 32767), help="Broker's default without it.")
+@click.option(
+    "--partitions", "-p", type=click.IntRange(1), help="Number of partitions. Default: the broker's num.partitions."
+)
+@click.option(
+    "--replication-factor",
+    "-r",
+    type=click.IntRange(1, 32767),
+    help="Replicas of each partition. Default: the broker's default.replication.factor.",
+)
 @click.option("--replica-assignment", metavar="0:1,1:2", help="Replicas of each partition by hand, leader first.")
-@click.option("--config", "configs", multiple=True, metavar="KEY=VALUE", help="Topic configuration; repeatable.")
+@click.option("--config", "-c", "configs", multiple=True, metavar="KEY=VALUE", help="Topic configuration; repeatable.")
 @click.option("--if-not-exists", is_flag=True, help="Say nothing when the topic is there already.")
 def create(
     topic: str,
@@ -162,8 +170,8 @@ def _line(name: str, partition: PartitionMetadata) -> str:
 @command.command("alter")
 @click.argument("topic")
 @bootstrap_option
-@click.option("--partitions", type=click.IntRange(1), help="New number of partitions; it can only grow.")
-@click.option("--config", "configs", multiple=True, metavar="KEY=VALUE", help="Set a configuration; repeatable.")
+@click.option("--partitions", "-p", type=click.IntRange(1), help="New number of partitions; it can only grow.")
+@click.option("--config", "-c", "configs", multiple=True, metavar="KEY=VALUE", help="Set a configuration; repeatable.")
 @click.option("--delete-config", "deleted", multiple=True, metavar="KEY", help="Back to the default; repeatable.")
 def alter(
     topic: str, bootstrap_server: str, partitions: int | None, configs: tuple[str, ...], deleted: tuple[str, ...]
@@ -233,7 +241,7 @@ def _pairs(items: tuple[str, ...]) -> list[tuple[str, str]]:
         key, equals, value = item.partition("=")
         if not equals or not key:
             raise CommandError(f"--config {item!r} is not KEY=VALUE", exit_code=2)
-        pairs.append((key, value))
+        pairs.append((key, config_value(key, value)))
     return pairs
 
 

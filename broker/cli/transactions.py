@@ -6,6 +6,7 @@ import click
 
 from odradek.broker.admin.cures import describe
 from odradek.broker.cli.client import bootstrap_option, cluster
+from odradek.broker.cli.option_types import Milliseconds
 from odradek.broker.cli.output import rows, say
 from odradek.broker.errors import CommandError
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
@@ -33,7 +34,7 @@ def command() -> None:
 @command.command("list")
 @bootstrap_option
 @click.option("--state", "states", multiple=True, help="Only these states; repeatable.")
-@click.option("--running-longer-than-ms", type=click.IntRange(0), help="Only transactions open for longer.")
+@click.option("--running-longer-than-ms", type=Milliseconds(0), help="Only transactions open for longer.")
 def list_(bootstrap_server: str, states: tuple[str, ...], running_longer_than_ms: int | None) -> None:
     """Transactional ids of all coordinators."""
     found: list[list[object]] = []
@@ -85,7 +86,7 @@ def describe_(transactional_id: str, bootstrap_server: str) -> None:
 @command.command("abort")
 @bootstrap_option
 @click.option("--topic", required=True)
-@click.option("--partition", required=True, type=click.IntRange(0))
+@click.option("--partition", "-p", required=True, type=click.IntRange(0))
 @click.option("--start-offset", required=True, type=click.IntRange(0), help="First offset of the open transaction.")
 def abort(bootstrap_server: str, topic: str, partition: int, start_offset: int) -> None:
     """Write an abort marker for the hanging transaction that starts at an offset of a partition."""
@@ -119,7 +120,7 @@ def abort(bootstrap_server: str, topic: str, partition: int, start_offset: int) 
 @command.command("find-hanging")
 @bootstrap_option
 @click.option("--topic", help="Only this topic.")
-@click.option("--max-transaction-timeout-ms", default=900_000, show_default=True, type=click.IntRange(0))
+@click.option("--max-transaction-timeout-ms", default=900_000, show_default=True, type=Milliseconds(0))
 def find_hanging(bootstrap_server: str, topic: str | None, max_transaction_timeout_ms: int) -> None:
     """Transactions open for longer than any transaction may be, that no coordinator knows of."""
     found: list[list[object]] = []

@@ -7,6 +7,7 @@ import sys
 import click
 
 from odradek.broker.cli.client import bootstrap_option, command_security
+from odradek.broker.cli.option_types import Milliseconds
 from odradek.broker.dev.polling import wait_until
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ApiError
@@ -16,7 +17,7 @@ from odradek.timer.clock import SystemClock
 @click.command()
 @bootstrap_option
 @click.option("--brokers", default=1, show_default=True, type=click.IntRange(1), help="How many must be there.")
-@click.option("--timeout-ms", default=120_000, show_default=True, type=click.IntRange(1))
+@click.option("--timeout-ms", default=120_000, show_default=True, type=Milliseconds(1))
 def main(bootstrap_server: str, brokers: int, timeout_ms: int) -> None:
     """Wait for a cluster; exit code 1 when it does not come up in time."""
     clock = SystemClock()
