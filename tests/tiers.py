@@ -16,6 +16,7 @@ BY_PATH = {
     "campaign/test_checker.py": DEFAULT,
     "campaign/test_production_checks.py": DEFAULT,
     "clients/": SYSTEM,
+    "clients/test_client_settings.py": DEFAULT,
     "clients/test_groups.py": DEFAULT,
     "clients/test_groups_command.py": DEFAULT,
     "clients/test_transactional_offsets.py": DEFAULT,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, TypeVar
@@ -10,27 +11,24 @@ from typing import Any, TypeVar
 import click
 
 from odradek.broker.admin.cures import CURES, describe, unreachable
-from odradek.broker.cli.option_types import Milliseconds
-from odradek.broker.cli.output import output_option, prefer
+from odradek.broker.cli.client_keys import BOOTSTRAP
+from odradek.broker.cli.client_settings import ClientSettings, parse_settings, read_settings
+from odradek.broker.cli.option_types import MAX_TIMEOUT_MS, Milliseconds
+from odradek.broker.cli.output import output_option, prefer, warn
 from odradek.broker.cli.profiles import SERVERS, Found, find
 from odradek.broker.errors import CommandError
-from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import SocketWrapper
 from odradek.network.client.connection_pool import UnsupportedVersion
-from odradek.network.client.librdkafka_keys import parse_client_file, with_java_keys
-from odradek.network.client.security import client_security
-from odradek.network.config_providers import resolve
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
-from odradek.network.text_files import read_text
 from odradek.timer.clock import SystemClock
 
 F = TypeVar("F", bound=Callable[..., Any])
 
 CLIENT_ID = "odradek-cli"
 _COMMAND_CONFIG = "odradek.command-config"
-# Of the cluster that was found where none was named.
-_FOUND_CONFIG = "odradek.found-config"
+_GIVEN = "odradek.given-settings"
+_SETTINGS = "odradek.client-settings"
 _PROFILE = "odradek.profile"
 _TIMEOUT = "odradek.request.timeout.ms"
 # `topics create`, then the next command: a broker that is busy hears of the topic late.
@@ -58,21 +56,32 @@ def servers_option(function: F) -> F:
     )(function)
     function = click.option(
         "--request-timeout-ms",
-        type=Milliseconds(1),
+        type=Milliseconds(1, MAX_TIMEOUT_MS),
         default=15_000,
         show_default=True,
         expose_value=False,
-        callback=_remember(_TIMEOUT),
+        callback=_remember_timeout,
         help="How long brokers have for an answer, and are tried again.",
     )(function)
     function = click.option(
+        "-X",
+        "client_settings",
+        multiple=True,
+        metavar="KEY=VALUE",
+        expose_value=False,
+        is_eager=True,
+        callback=_remember_settings,
+        help="A client setting, by its Java or librdkafka name. Overrides the client file. Repeatable.",
+    )(function)
+    function = click.option(
         "--command-config",
+        "-F",
         type=click.Path(exists=True, dir_okay=False, path_type=Path),
         envvar="ODRADEK_COMMAND_CONFIG",
         expose_value=False,
+        is_eager=True,
         callback=_remember_config,
-        help="Properties file with the keys of Kafka's Java clients: security.protocol, sasl.mechanism, "
-        "sasl.jaas.config.",
+        help="Client file with Java or librdkafka keys: bootstrap.servers, security.protocol, sasl.*, ssl.*.",
     )(function)
     return click.option(
         "--bootstrap-server",
@@ -98,33 +107,63 @@ def _remember_config(context: click.Context, parameter: click.Parameter, file: P
     context.meta[_COMMAND_CONFIG] = (file, said)
 
 
+def _remember_settings(context: click.Context, _: click.Parameter, items: tuple[str, ...]) -> None:
+    if not context.resilient_parsing:
+        context.meta[_GIVEN] = parse_settings(items)
+
+
+def _remember_timeout(context: click.Context, parameter: click.Parameter, value: int) -> None:
+    said = context.get_parameter_source(str(parameter.name)) is click.core.ParameterSource.COMMANDLINE
+    context.meta[_TIMEOUT] = (value, said)
+
+
 def _address(context: click.Context, _: click.Parameter, value: str | None) -> str | None:
+    """Runs after the eager options that it reads, and before the command's own options get their defaults."""
     if context.resilient_parsing:  # a shell completes the line
         return value
     profile: str | None = context.meta.get(_PROFILE)
-    if value and profile:
-        raise CommandError("--bootstrap-server and --profile exclude each other", exit_code=2)
-    if value:
-        return value
-    found = find(profile)
-    context.meta[_FOUND_CONFIG] = found
+    given: dict[str, str] = context.meta[_GIVEN]
+    if profile and (value or BOOTSTRAP in given):
+        other = "--bootstrap-server" if value else f"-X {BOOTSTRAP}"
+        raise CommandError(f"{other} and --profile exclude each other", exit_code=2)
+    if given.get(BOOTSTRAP) == "":
+        raise CommandError(f"-X {BOOTSTRAP} is empty; give HOST:PORT,...", exit_code=2)
+    own, said = context.meta[_COMMAND_CONFIG]
+    read = functools.cache(functools.partial(_settings, given, own))  # a pipe can be read only once
+    named = value or given.get(BOOTSTRAP)
+    in_file = None if named or profile else read(own).get(BOOTSTRAP)
+    found = Found(named) if named else find(profile, of_file=Found(in_file, own) if in_file else None)
     if found.output is not None:
         prefer(context, found.output)
+    settings = read(own if said or (found.profile is None and own is not None) else found.command_config or own)
+    if in_file and said and in_file != found.servers:
+        warn(f"the environment names the cluster {found.servers}, so {BOOTSTRAP} in {own} is ignored")
+    settings.apply(context)
+    context.meta[_SETTINGS] = settings
     return found.servers
+
+
+def _settings(given: dict[str, str], own: Path | None, file: Path | None) -> ClientSettings:
+    if file is None:
+        return ClientSettings(given)
+    source = f"{'--command-config' if file is own else 'command-config'} {file}"
+    return ClientSettings(given, read_settings(file, source), source)
 
 
 @contextlib.contextmanager
 def cluster(servers: str) -> Iterator[ClusterClient]:
     """A client; failures inside the block become a CommandError."""
     wrap = command_security()
+    meta = click.get_current_context().meta
+    settings: ClientSettings = meta[_SETTINGS]
+    timeout_ms, said = meta[_TIMEOUT]
+    times = settings.times()
+    if said or "request_timeout_ms" not in times:
+        times["request_timeout_ms"] = timeout_ms
+    client_id = settings.get("client.id") or CLIENT_ID
     try:
         client = ClusterClient(
-            servers,
-            CLIENT_ID,
-            SystemClock(),
-            request_timeout_ms=click.get_current_context().meta[_TIMEOUT],
-            topic_patience_ms=TOPIC_PATIENCE_MS,
-            wrap=wrap,
+            servers, client_id, SystemClock(), topic_patience_ms=TOPIC_PATIENCE_MS, wrap=wrap, **times
         )
     except ValueError as error:
         raise CommandError(f"--bootstrap-server: {error}; give HOST:PORT,...", exit_code=2) from None
@@ -140,18 +179,8 @@ def cluster(servers: str) -> Iterator[ClusterClient]:
 
 
 def command_security() -> SocketWrapper | None:
-    """What the file of ``--command-config`` asks for, else that of the profile, the environment or the running
-    `odradek dev`. Raises CommandError."""
+    """What ``-X`` and the file of ``--command-config`` ask for; without that option, the file of the profile, the
+    environment or the running `odradek dev`. Raises CommandError."""
     context = click.get_current_context(silent=True)
-    meta = {} if context is None else context.meta
-    own, said = meta.get(_COMMAND_CONFIG, (None, False))
-    found: Found = meta.get(_FOUND_CONFIG, Found(""))
-    file = own if said or (found.profile is None and own is not None) else found.command_config or own
-    if file is None:
-        return None
-    try:
-        properties = resolve(parse_client_file(read_text(file), parse_properties), parse_properties)
-        return client_security({"client.id": CLIENT_ID, **with_java_keys(properties)}, SystemClock())
-    except (OSError, ValueError) as error:
-        where = "--command-config" if file is own else "command-config"
-        raise CommandError(f"{where} {file}: {error}", exit_code=2) from None
+    settings: ClientSettings | None = None if context is None else context.meta.get(_SETTINGS)
+    return None if settings is None else settings.security(CLIENT_ID)

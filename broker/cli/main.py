@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 import importlib.util
+import re
 import sys
 
 import click
@@ -110,5 +111,20 @@ def _show(error: click.ClickException) -> None:
         return
     text = " ".join(error.format_message().split()).rstrip(".")
     context = error.ctx if isinstance(error, click.UsageError) else None
+    if context is not None and (unknown := re.match(r"No such command (['\"])(.*?)\1", text)):
+        text = unknown[0] + _suggestion(unknown[2], context)
+    text = re.sub(r"\. Did you mean ('[^']*')\?$", r" (did you mean \1?)", text)
     where = f"; `{context.command_path} --help` shows what it takes" if context is not None else ""
     click.echo(f"odradek: {text}{where}", err=True)
+
+
+def _suggestion(typed: str, context: click.Context) -> str:
+    from odradek.broker.cli.suggestions import similar_command
+
+    group = context.command
+    name = similar_command(typed, group.list_commands(context)) if isinstance(group, click.Group) else None
+    if name is not None:
+        return f" (did you mean `{context.command_path} {name}`?)"
+    if context.parent is not None and typed in COMMANDS:  # rpk has `topic produce` and `topic consume`
+        return f" (did you mean `odradek {typed}`?)"
+    return ""

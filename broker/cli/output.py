@@ -146,6 +146,11 @@ def note(text: str) -> None:
         click.echo(escaped(text, _LAYOUT), err=True)
 
 
+def warn(text: str) -> None:
+    """A warning on standard error, in every output form."""
+    click.echo(escaped(f"odradek: warning: {text}"), err=True)
+
+
 def _own_form() -> str:
     """The form of a command that writes for itself."""
     meta = click.get_current_context().meta

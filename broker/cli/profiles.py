@@ -1,8 +1,8 @@
 """Which cluster a command talks to, where `--bootstrap-server` does not say it.
 
 The first of these that says something: ``--profile``, the variable ODRADEK_BOOTSTRAP_SERVERS, the variable
-ODRADEK_PROFILE, the `default` of the profile file, the one `odradek dev` that runs. The profile file is the one that
-ODRADEK_PROFILES names, else ``odradek/profiles.toml`` in the user's configuration directory:
+ODRADEK_PROFILE, the client file, the `default` of the profile file, the one `odradek dev` that runs. The profile file
+is the one that ODRADEK_PROFILES names, else ``odradek/profiles.toml`` in the user's configuration directory:
 
     default = "staging"
 
@@ -25,6 +25,7 @@ from typing import NamedTuple
 import click
 
 from odradek.broker.cli.output import FORMS
+from odradek.broker.cli.table import escaped
 from odradek.broker.errors import CommandError
 from odradek.network.text_files import TextError, read_text
 
@@ -54,9 +55,10 @@ def bootstrap_server(profile: str | None, environment: Mapping[str, str] = os.en
     return find(profile, environment).servers
 
 
-def find(profile: str | None, environment: Mapping[str, str] = os.environ) -> Found:
+def find(profile: str | None, environment: Mapping[str, str] = os.environ, of_file: Found | None = None) -> Found:
     """The cluster of the profile, the environment, the profile file or the running `odradek dev`; what was not said by
-    the caller is told on standard error. Raises CommandError, exit code 2."""
+    the caller is told on standard error. `of_file` is the cluster that a client file names. Raises CommandError, exit
+    code 2."""
     if profile is not None:
         return _of_profile(profile, "--profile", environment)
     for name in (SERVERS, OLD_SERVERS):
@@ -64,6 +66,9 @@ def find(profile: str | None, environment: Mapping[str, str] = os.environ) -> Fo
             return Found(environment[name])
     if environment.get(PROFILE):
         return _of_profile(environment[PROFILE], PROFILE, environment)
+    if of_file is not None:
+        click.echo(escaped(f"odradek: using {of_file.servers} from {of_file.command_config}"), err=True)
+        return of_file
     path = profile_file(environment)
     if path.exists():
         default = read(path).get(DEFAULT)

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator
 
 import click
 
+from odradek.broker.cli.client_keys import OPTIONS, TIMES
 from odradek.broker.cli.main import COMMANDS, odradek
 
 _HEAD = """\
@@ -20,13 +21,14 @@ Options are called as in Kafka's own tools where those have them. `-h` after any
 **Which cluster?** Commands that talk to a cluster have the options `--bootstrap-server` and `--profile`. The first of
 these that says something counts:
 
-1. `--bootstrap-server HOST:PORT,...` (or `-b`), or `--profile NAME`
+1. `--bootstrap-server HOST:PORT,...` (or `-b`), `-X bootstrap.servers=...`, or `--profile NAME`
 2. the variable `ODRADEK_BOOTSTRAP_SERVERS` (also in the singular)
 3. the variable `ODRADEK_PROFILE`, the name of a profile
-4. the `default` of the profile file
-5. the one `odradek dev` that runs on this machine
+4. `bootstrap.servers` in the client file
+5. the `default` of the profile file
+6. the one `odradek dev` that runs on this machine
 
-In the last three cases, and with `--profile`, the command says on standard error which cluster it talks to. The profile
+In the last four cases, and with `--profile`, the command says on standard error which cluster it talks to. The profile
 file is `~/.config/odradek/profiles.toml` (below `XDG_CONFIG_HOME`, if that is set), or the one that `ODRADEK_PROFILES`
 names:
 
@@ -42,9 +44,22 @@ output = "json"
 A profile's file of `command-config`, seen from the profile file, and its `output` hold where the command line has
 neither of them. `odradek profile set`, `list` and `delete` keep the file.
 
-`--command-config FILE` (or the variable `ODRADEK_COMMAND_CONFIG`) says how to log in, in the keys of Kafka's Java
-clients: `security.protocol`, `sasl.mechanism`, `sasl.jaas.config`, `ssl.*`. `--request-timeout-ms` (15000) is how long
-brokers have to answer before the command gives up.
+**Client settings.** `--command-config FILE` (or `-F`, or the variable `ODRADEK_COMMAND_CONFIG`) names a client file,
+and `-X KEY=VALUE` overrides one setting of it. Both take the keys of Kafka's Java clients and of librdkafka (kcat). A
+command's own option overrides both. `--request-timeout-ms` (15000) is how long brokers have to respond.
+
+| Keys | Effect |
+|---|---|
+| `bootstrap.servers`, `client.id`, `security.protocol`, `sasl.*`, `ssl.*` | Applied by every command. |
+| {times} | Applied by every command. |
+{options}
+| Tuning keys, such as `batch.size` | Ignored with a warning. |
+| Other keys, such as `transactional.id` | Refused in `-X`; ignored with a warning in a file. |
+
+Commands that neither produce nor consume ignore producer and consumer keys, and warn only about those in `-X`.
+
+**Durations.** An option that takes a `DURATION` accepts a number in the option's unit, or a value such as `500ms`,
+`90s`, `1h30m`, `7d` or `PT1H`. So do configs that end in `.ms` in `topics` and `configs set`: `retention.ms=7d`.
 
 **For programs.** The same commands have `--output table|json|yaml`, and `--json` for short. Commands that show or do
 several things write one list of objects, `cluster` and `bench` one object, and those that go on
@@ -84,13 +99,28 @@ VARIABLES = {
 }
 
 # Said once, above.
-_COMMON = {"bootstrap_server", "profile", "request_timeout_ms", "command_config", "output_form", "output_json", "help"}
+_COMMON = {
+    "bootstrap_server",
+    "profile",
+    "request_timeout_ms",
+    "command_config",
+    "client_settings",
+    "output_form",
+    "output_json",
+    "help",
+}
 
 
 def page() -> str:
     """The whole page."""
     variables = "\n".join(f"| `{name}` | {text} |" for name, text in VARIABLES.items())
-    parts = [_HEAD.replace("{variables}", variables)]
+    times = ", ".join(f"`{key}`" for key in TIMES)
+    options = "\n".join(
+        f"| `{key}` | `{each.option}` of `{name}`{'' if each.from_file else '; only in `-X`'}. |"
+        for name, keys in OPTIONS.items()
+        for key, each in keys.items()
+    )
+    parts = [_HEAD.replace("{variables}", variables).replace("{times}", times).replace("{options}", options)]
     context = click.Context(odradek, info_name="odradek")
     for name in sorted(COMMANDS):
         command = odradek.get_command(context, name)

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from odradek.network.config_providers import ParseProperties
 from odradek.network.oauth.keys import HANDLER
 from odradek.network.sasl.clients import LOGIN_MODULES
-from odradek.network.sasl.jaas import format_module
+from odradek.network.sasl.jaas import format_module, parse_single
 from odradek.network.text_files import read_text
 
 _PEM = {
@@ -30,6 +30,9 @@ _TRANSLATED = frozenset(
 _OIDC_HANDLER = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler"
 _IDENTIFICATION = "ssl.endpoint.identification.algorithm"
 
+SECURITY_KEYS = _TRANSLATED | {"ssl.crl.location", "enable.ssl.certificate.verification"}
+"""The keys that `with_java_keys` understands."""
+
 
 def parse_client_file(text: str, parse_properties: ParseProperties) -> Mapping[str, str]:
     """A librdkafka file has plain `key=value` lines: a backslash in it is no escape."""
@@ -37,6 +40,20 @@ def parse_client_file(text: str, parse_properties: ParseProperties) -> Mapping[s
     plain = {name.strip(): value for name, equals, value in pairs if equals and not name.startswith("#")}
     is_java = "sasl.jaas.config" in plain or _TRANSLATED.isdisjoint(plain)
     return parse_properties(text) if is_java else plain
+
+
+def overlay(base: Mapping[str, str], overrides: Mapping[str, str]) -> dict[str, str]:
+    """`overrides` on top of `base`, even where one uses Java's keys and the other librdkafka's. Raises ValueError."""
+    kept = dict(base)
+    for name, key in _PEM.items():
+        if f"{name}.location" in overrides or f"{name}.pem" in overrides:
+            store = ".".join(key.split(".")[:2])
+            for each in (f"{name}.location", f"{name}.pem", key, f"{store}.location", f"{store}.type"):
+                kept.pop(each, None)
+    if "sasl.jaas.config" in kept and not overrides.keys().isdisjoint(_LOGIN_OPTIONS):
+        options = parse_single(kept.pop("sasl.jaas.config")).options
+        kept |= {key: options[option] for key, option in _LOGIN_OPTIONS.items() if option in options}
+    return {**kept, **overrides}
 
 
 def with_java_keys(properties: Mapping[str, str]) -> dict[str, str]:
