@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import sys
 from typing import Any
 
 import click
 
 from odradek.broker.admin.cures import describe
 from odradek.broker.admin.group_offsets import (
+    Target,
     as_partitions,
     commit_offsets,
     committed_offsets,
@@ -17,7 +19,9 @@ from odradek.broker.admin.group_offsets import (
 )
 from odradek.broker.admin.group_view import GroupView, view
 from odradek.broker.cli.client import bootstrap_option, cluster
-from odradek.broker.cli.output import note, rows, say
+from odradek.broker.cli.offset_import import offsets_of_file, within_logs
+from odradek.broker.cli.offsets_csv import Offsets, to_csv
+from odradek.broker.cli.output import is_for_people, note, prefer, rows, say
 from odradek.broker.cli.table import escaped
 from odradek.broker.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
@@ -133,8 +137,9 @@ def delete_offsets(group: str, bootstrap_server: str, topics: tuple[str, ...]) -
 
 
 @command.command("reset-offsets")
-@click.argument("group")
+@click.argument("groups", nargs=-1, metavar="[GROUP]...")
 @bootstrap_option
+@click.option("--all-groups", is_flag=True, help="All groups that have offsets; with --from-file, all in the file.")
 @click.option("--topic", "topics", multiple=True, metavar="TOPIC[:0,1]", help="Repeatable.")
 @click.option("--all-topics", is_flag=True, help="All topics that the group has offsets in.")
 @click.option("--to-earliest", is_flag=True, help="The first offset of each partition.")
@@ -144,38 +149,97 @@ def delete_offsets(group: str, bootstrap_server: str, topics: tuple[str, ...]) -
 @click.option("--shift-by", type=int, help="So many records on from what is committed, or back if negative.")
 @click.option("--to-datetime", metavar="ISO8601", help="The first record at or after this time; UTC without a zone.")
 @click.option("--by-duration", metavar="DURATION", help="The first record since this long ago, such as 1h or PT1H.")
+@click.option(
+    "--from-file", metavar="FILE", help="The offsets in this CSV file, as --export writes it; - is standard input."
+)
+@click.option(
+    "--export", is_flag=True, help="Print the offsets as CSV. Implies --to-current and --all-topics by default."
+)
 @click.option("--execute", is_flag=True, help="Commit; without it the offsets are only shown.")
 @click.option("--dry-run", is_flag=True, help="Only show the offsets (this is also the default).")
 def reset_offsets(
-    group: str,
+    groups: tuple[str, ...],
     bootstrap_server: str,
+    all_groups: bool,
     topics: tuple[str, ...],
     all_topics: bool,
+    from_file: str | None,
+    export: bool,
     execute: bool,
     dry_run: bool,
     **choice: Any,
 ) -> None:
-    """Set the offsets of GROUP, which must have no members. Shows what would be set; --execute sets it."""
-    if bool(topics) == all_topics:
+    """Set the offsets of groups, which must have no members. Shows what would be set; --execute sets it.
+
+    --export and --from-file use the CSV format of kafka-consumer-groups: TOPIC,PARTITION,OFFSET for one GROUP, and
+    GROUP,TOPIC,PARTITION,OFFSET for several or --all-groups. Offsets can be exported while a group has members.
+    """
+    if (groups and all_groups) or not (groups or all_groups or from_file is not None):
+        raise CommandError("give GROUP or --all-groups", exit_code=2)
+    if (topics and all_topics) or not (topics or all_topics or export or from_file is not None):
         raise CommandError("give --topic or --all-topics", exit_code=2)
     if execute and dry_run:
         raise CommandError("--execute and --dry-run exclude each other", exit_code=2)
-    target = parse_target(choice)
+    if export:
+        prefer(click.get_current_context(), "table")
+        if not is_for_people():
+            raise CommandError("--export prints CSV and cannot be combined with --json or --output", exit_code=2)
+    target = _target(choice, from_file, only_export=export and not execute)
+    wanted = {} if from_file is None else offsets_of_file(from_file, groups)
     with cluster(bootstrap_server) as client:
-        state = view(client, group).state
-        if state not in ("Empty", "Dead"):
-            raise CommandError(f"group {group} is {state}: its members must be gone before its offsets can be set")
-        committed = committed_offsets(client, group)
-        partitions = sorted(committed) if all_topics else as_partitions(client, topics)
-        if not partitions:
-            raise CommandError(f"group {group} has no offsets")
-        found = new_offsets(client, partitions, committed, target)
+        names = list(wanted or dict.fromkeys(groups)) or [each.group_id for each in _list(client, ())]
+        plan: dict[str, Offsets] = {}
+        for group in names:
+            if (execute or not export) and (state := view(client, group).state) not in ("Empty", "Dead"):
+                raise CommandError(f"group {group} is {state}: its members must be gone before its offsets can be set")
+            if target is None:
+                found = within_logs(client, group, wanted[group], topics)
+            else:
+                found = _planned(client, group, topics, target)
+            if found:
+                plan[group] = found
+            elif groups:
+                raise CommandError(f"group {group} has no offsets" + (f" for --topic in {from_file}" if wanted else ""))
+        if not plan:
+            raise CommandError("no group has offsets" + (f" for --topic in {from_file}" if wanted else ""))
         if execute:
-            _commit(client, group, found)
-    shown = [[group, partition.topic, partition.partition, offset] for partition, offset in found.items()]
+            _commit_all(client, plan)
+    if export:
+        text = to_csv(plan, with_group=len(groups) != 1)
+        click.echo(escaped(text, "\n") if sys.stdout.isatty() else text.encode(), nl=False)
+        return
+    shown = [[group, *partition, offset] for group, found in plan.items() for partition, offset in found.items()]
     rows(["GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"], shown)
     if not execute:
         note("Nothing was changed: --execute sets these offsets.")
+
+
+def _target(choice: dict[str, Any], from_file: str | None, *, only_export: bool) -> Target | None:
+    """None where the offsets come from a file."""
+    if all(value is None or value is False for value in choice.values()):
+        if from_file is not None:
+            return None
+        if only_export:
+            return Target("to_current")
+    # With a file as well as a target, this fails.
+    return parse_target({**choice, "from_file": from_file})
+
+
+def _planned(client: ClusterClient, group: str, topics: tuple[str, ...], target: Target) -> Offsets:
+    committed = committed_offsets(client, group)
+    partitions = as_partitions(client, topics) if topics else sorted(committed)
+    return new_offsets(client, partitions, committed, target)
+
+
+def _commit_all(client: ClusterClient, plan: dict[str, Offsets]) -> None:
+    for number, (group, offsets) in enumerate(plan.items()):
+        try:
+            _commit(client, group, offsets)
+        except CommandError as error:
+            if len(plan) == 1:
+                raise
+            done = ", ".join(list(plan)[:number]) or "none"
+            raise CommandError(f"group {group}: {error}; groups that were reset before it: {done}") from None
 
 
 def _commit(client: ClusterClient, group: str, offsets: dict[TopicPartition, int]) -> None:
