@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from odradek.broker.assembly.logging import start_logging
+from odradek.broker.config.honoured import unknown_keys
 from odradek.broker.config.kafka_config import KafkaConfig, read_properties
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.registration import StoppedAtStartError
@@ -66,6 +67,10 @@ def run_server(
     except OSError as error:
         print(f"odradek server: {error}", file=sys.stderr)
         return WRONG_CONFIGURATION
+    # The log has these too, but it may go to files, or its level may hide them. A JSON log gets no plain lines.
+    if config["odradek.log.format"] != "json" or config["odradek.log.dir"] is not None:
+        for line in unknown_keys(parse_overrides(overrides)):
+            print(f"odradek server: warning: --override {line}", file=sys.stderr)
     try:
         return _run(config, make_server or BrokerServer)
     finally:

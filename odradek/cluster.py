@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import os
+import warnings
 from collections.abc import Mapping
 from pathlib import Path
 from types import TracebackType
 from typing import Any
 
-from odradek.errors import ClusterError
+from odradek.errors import ClusterConfigWarning, ClusterError
 from odradek.supervisor import Connection, SupervisorProcess
 
 __all__ = ["Cluster", "ClusterError"]
@@ -79,10 +80,15 @@ class Cluster:
         try:
             self._connection = Connection(self._process.address)
             self._description = self._connection.ask("describe")
+            self._warn(self._description["warnings"])
         except BaseException:
             self.stop()
             raise
         return self
+
+    def _warn(self, unknown_keys: list[str]) -> None:
+        for line in unknown_keys:
+            warnings.warn(f"broker config {line}", ClusterConfigWarning, stacklevel=3)
 
     def stop(self) -> None:
         """Stop everything in order; nothing is left when this returns. Does nothing when nothing runs."""

@@ -9,6 +9,10 @@ class ClusterError(Exception):
     """A cluster could not be started, or did not do what it was asked; the message says why."""
 
 
+class ClusterConfigWarning(UserWarning):
+    """The configuration of a cluster has a key that brokers do not know."""
+
+
 def unsupported_platform() -> str | None:
     """Why brokers and commands cannot run on this system; None if they can."""
     return "Windows is not supported; use WSL or the container image" if sys.platform == "win32" else None

@@ -48,6 +48,11 @@ _HOST_ONLY = "other containers cannot reach the broker, which listens on 127.0.0
 _DOCKER_NETWORK_OPTIONS = {"network", "network_mode", "networking_config"}
 
 
+class _ContainerCluster(Cluster):
+    def _warn(self, unknown_keys: list[str]) -> None:
+        """The container has already warned about these, by the names of its variables."""
+
+
 class KafkaContainer:
     """One broker. Settings come as a container's environment: ``with_env("KAFKA_NUM_PARTITIONS", "3")``.
 
@@ -213,7 +218,7 @@ class KafkaContainer:
         bound = {_port(port): host for port, host in self.ports.items() if host}
         plan = plan_listeners(env, self.port, bound, self._security)
         settings, ports = self._settings(env, plan, bound)
-        cluster = self._cluster = Cluster(config=settings, port=plan.cluster_port, security=self._security)
+        cluster = self._cluster = _ContainerCluster(config=settings, port=plan.cluster_port, security=self._security)
         try:
             cluster.start(timeout)
             own_port = _port_of(cluster.bootstrap_servers)

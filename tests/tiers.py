@@ -24,6 +24,7 @@ BY_PATH = {
     "cluster/": SYSTEM,
     "cluster/test_brokers_lost.py": DEFAULT,
     "cluster/test_controller.py": DEFAULT,
+    "cluster/test_dev_detached.py": DEFAULT,
     "cluster/test_followers_paused.py": DEFAULT,
     "cluster/test_kafka_container.py": DEFAULT,
     "cluster/test_readme.py": DEFAULT,

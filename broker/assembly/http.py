@@ -10,6 +10,7 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.http.exposition import Exposition
 from odradek.broker.http.health import Check, Health
+from odradek.broker.http.inherited import inherited_listener
 from odradek.broker.http.messages import Handler
 from odradek.broker.metrics import MetricsRegistry
 from odradek.timer.worker import OnError, Workers
@@ -58,7 +59,7 @@ def start_http(
         max_connections,
     )
     try:
-        server.start()
+        server.start(inherited_listener())
     except OSError as error:
         raise ConfigError(f"odradek.http.port: cannot listen on {host}:{port}: {error}") from None
     return server

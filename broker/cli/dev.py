@@ -1,36 +1,46 @@
-"""``odradek dev``: a local cluster of real processes in the foreground."""
+"""``odradek dev``: a local cluster of real processes in the foreground or detached."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
 import tempfile
-from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 import click
 
+from odradek.broker.cli.dev_running import logs, status, stop
 from odradek.broker.cli.option_types import Milliseconds
+from odradek.broker.cli.output import warn
 from odradek.broker.cli.server import LOG_LEVELS
-from odradek.broker.dev.cluster import HOST, READY_TIMEOUT_MS
-from odradek.broker.dev.processes import free_ports, is_listening
-from odradek.broker.dev.running import TEMPORARY_PREFIX, RunningCluster, noted, running_clusters
+from odradek.broker.config.honoured import unknown_keys
+from odradek.broker.dev.cluster import READY_TIMEOUT_MS
+from odradek.broker.dev.console_sockets import FIRST_PORT, bind_consoles
+from odradek.broker.dev.detach import READY, DetachedOutput, start_detached
+from odradek.broker.dev.processes import free_ports
+from odradek.broker.dev.running import TEMPORARY_PREFIX, RunningCluster, is_asked_to_stop, noted, running_clusters
 from odradek.broker.dev.stop_request import StopRequest
 from odradek.broker.dev.supervisor import DEFAULT, JAVA, PLAINTEXT, PROTOCOLS, SECURE, Plan, Supervisor
+from odradek.broker.dev.topics import InitialTopic
 from odradek.broker.errors import CommandError
 from odradek.timer.clock import SystemClock
 
 TOKEN = "ODRADEK_CONTROL_TOKEN"
 _LOOK_MS = 500
-_FIRST_CONSOLE = 8080
 
 
-@click.command("dev")
+@click.group("dev", invoke_without_command=True, subcommand_metavar="[COMMAND [ARGS]...]")
 @click.option("--brokers", default=3, show_default=True, type=click.IntRange(1, 32), help="How many brokers.")
 @click.option(
     "--port", default=9092, show_default=True, type=click.IntRange(0, 65535), help="First broker's port; 0: free ones."
 )
-@click.option("--data-dir", type=click.Path(path_type=Path, file_okay=False), help="Kept data; temporary without it.")
+@click.option(
+    "--data-dir",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="Directory for persistent data. Default: a temporary directory.",
+)
 @click.option("--zookeeper", metavar="HOST:PORT", help="Use this ZooKeeper instead of starting one.")
 @click.option("--java", is_flag=True, help="Start a real ZooKeeper instead of the embedded one.")
 @click.option("--restart", is_flag=True, help="Start a broker again that ends by itself.")
@@ -44,9 +54,48 @@ _FIRST_CONSOLE = 8080
 )
 @click.option("--override", multiple=True, metavar="KEY=VALUE", help="Configuration of all brokers; repeatable.")
 @click.option("--log-level", default="INFO", show_default=True, type=click.Choice(LOG_LEVELS, case_sensitive=False))
+@click.option(
+    "--topic", multiple=True, metavar="NAME[:PARTITIONS[:RF]]", help="Create this topic at the start. Repeatable."
+)
+@click.option("--detach", "-d", is_flag=True, help="Run in the background, and return when the cluster is ready.")
+@click.option("--detached", is_flag=True, hidden=True)
 @click.option("--control", is_flag=True, hidden=True)
 @click.option("--ready-timeout-ms", default=READY_TIMEOUT_MS, type=Milliseconds(0), hidden=True)
-def command(
+@click.pass_context
+def command(context: click.Context, /, detach: bool, **options: Any) -> None:
+    """Run a local cluster until Ctrl-C, SIGTERM or `odradek dev stop`. One line says when all brokers serve."""
+    if context.invoked_subcommand is not None:
+        if _arguments(context) or detach:
+            raise CommandError(f"options go after `dev {context.invoked_subcommand}`, not before it", exit_code=2)
+    elif detach:
+        code, output, errors = start_detached(_arguments(context))
+        click.echo(errors, nl=False, err=True)
+        click.echo(output, nl=False)
+        if code:
+            sys.exit(code)
+        if sys.stdout.isatty():
+            click.echo("Running in the background: see `odradek dev status`, `dev logs` and `dev stop`.")
+    else:
+        _start(**options)
+
+
+for _each in (status, logs, stop):
+    command.add_command(_each)
+
+
+def _arguments(context: click.Context) -> list[str]:
+    """The options that were given, without --detach."""
+    found = []
+    for option in context.command.params:
+        name = str(option.name)
+        if name != "detach" and context.get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE:
+            value = context.params[name]
+            values = value if isinstance(value, tuple) else [value]
+            found += [option.opts[0] if each is True else f"{option.opts[0]}={each}" for each in values]
+    return found
+
+
+def _start(
     brokers: int,
     port: int,
     data_dir: Path | None,
@@ -57,55 +106,56 @@ def command(
     security: str,
     override: tuple[str, ...],
     log_level: str,
+    topic: tuple[str, ...],
+    detached: bool,
     control: bool,
     ready_timeout_ms: int,
 ) -> None:
-    """Run a local cluster until Ctrl-C or SIGTERM. One line says when all brokers serve."""
     if zookeeper and java:
         raise CommandError("--zookeeper and --java exclude each other", exit_code=2)
     if secure and security not in (PLAINTEXT, SECURE):
         raise CommandError(f"--secure means {SECURE}; leave it out to have {security}", exit_code=2)
     if port + brokers > 65_536:
         raise CommandError(f"there are no {brokers} ports from {port} on", exit_code=2)
+    settings, topics = _settings(override), [InitialTopic.parse(each, brokers) for each in topic]
     running_clusters()  # what others have left behind is removed
-    with tempfile.TemporaryDirectory(prefix=TEMPORARY_PREFIX, ignore_cleanup_errors=True) as temporary:
+    # `dev stop` returns when the note in `outermost` is gone, so the temporary directory is removed first.
+    with contextlib.ExitStack() as outermost, contextlib.ExitStack() as stack:
+        temporary = stack.enter_context(
+            tempfile.TemporaryDirectory(prefix=TEMPORARY_PREFIX, ignore_cleanup_errors=True)
+        )
+        ports = [port + n for n in range(brokers)] if port else free_ports(brokers)
+        consoles = [] if control else bind_consoles(ports, settings, FIRST_PORT if port else None)
         plan = Plan(
-            ports=[port + n for n in range(brokers)] if port else free_ports(brokers),
+            ports=ports,
             directory=data_dir or Path(temporary),
             zookeeper=zookeeper or (JAVA if java else DEFAULT),
             keeps_data=data_dir is not None,
             restarts=restart,
-            settings=_settings(override),
+            settings=settings,
             log_level=log_level.upper(),
             security=SECURE if secure else security,
             ready_timeout_ms=ready_timeout_ms,
-            console_ports=[] if control else console_ports(brokers, port, _settings(override)),
+            consoles=[stack.enter_context(each) for each in consoles],
+            topics=topics,
         )
         if control:
             from odradek.broker.dev.controlled import ControlledCluster
 
             ControlledCluster(plan, SystemClock(), os.environ.pop(TOKEN), _tell).run()
         else:
-            run(plan, temporary)
-
-
-def console_ports(brokers: int, port: int, settings: Mapping[str, str]) -> list[int]:
-    """Where the brokers' consoles are: from 8080 on, so that a bookmark holds, or on free ports where one is taken or
-    the brokers' own are free ones. None where the settings say something about it themselves."""
-    if "odradek.http.port" in settings or settings.get("odradek.console.access") == "off":
-        return []
-    wanted = [_FIRST_CONSOLE + number for number in range(brokers)]
-    taken = any(is_listening(HOST, each) or port <= each < port + brokers for each in wanted)
-    return wanted if port and not taken else free_ports(brokers)
+            for line in unknown_keys(settings):
+                warn(f"--override {line}")
+            run(plan, temporary, outermost, stack.enter_context(DetachedOutput()) if detached else None)
 
 
 def _settings(overrides: tuple[str, ...]) -> dict[str, str]:
     settings = {}
     for item in overrides:
         key, equals, value = item.partition("=")
-        if not equals or not key:
+        if not equals or not key.strip():
             raise CommandError(f"--override {item!r} is not KEY=VALUE", exit_code=2)
-        settings[key] = value
+        settings[key.strip()] = value
     return settings
 
 
@@ -113,9 +163,9 @@ def _tell(text: str) -> None:
     click.echo(f"odradek: {text}", err=True)
 
 
-def _more(supervisor: Supervisor) -> str:
+def _more(supervisor: Supervisor, *, shows_console: bool) -> str:
     """What else is told of a cluster that serves; where the console is only to a person: programs read one line."""
-    shows = supervisor.cluster.consoles and sys.stdout.isatty()
+    shows = supervisor.cluster.consoles and shows_console
     console = f"console: {supervisor.cluster.consoles[0]}\n" if shows else ""
     if supervisor.security is None:
         return console
@@ -124,30 +174,43 @@ def _more(supervisor: Supervisor) -> str:
     return console + client_texts(supervisor.security, supervisor.cluster.bootstrap)
 
 
-def run(plan: Plan, temporary: str) -> None:
+def run(plan: Plan, temporary: str, notes: contextlib.ExitStack, detached: DetachedOutput | None) -> None:
     """Start, say so, look after it until the stop, stop everything in order. Raises CommandError."""
-    stop = StopRequest()
+    request = StopRequest()
 
     def goes_on() -> bool:
-        stop.wait(0)
-        return not stop.is_set
+        request.wait(0)
+        return not request.is_set
 
     supervisor = Supervisor(plan, SystemClock(), _tell)
     try:
         if not supervisor.start(goes_on):
             return
-        bootstrap, zookeeper = supervisor.cluster.bootstrap, supervisor.zookeeper_connect
-        security = supervisor.security
-        config = str(security.files(security.names[0]).java) if security else ""
-        note = RunningCluster(os.getpid(), bootstrap, zookeeper, "" if plan.keeps_data else temporary, config)
-        with noted(note):
-            click.echo(
-                f"ready: bootstrap.servers={bootstrap} zookeeper.connect={zookeeper}\n{_more(supervisor)}", nl=False
-            )
-            while not stop.is_set:
-                stop.wait(_LOOK_MS)
-                supervisor.look()
-                if supervisor.is_over:
-                    raise CommandError("no broker is left")
+        note = _note(plan, supervisor, temporary, is_detached=detached is not None)
+        notes.enter_context(noted(note))
+        more = _more(supervisor, shows_console=detached is not None or sys.stdout.isatty())
+        click.echo(f"{READY}bootstrap.servers={note.bootstrap} zookeeper.connect={note.zookeeper}\n{more}", nl=False)
+        if detached is not None:
+            detached.redirect()
+        while not request.is_set and not is_asked_to_stop(note.pid):
+            request.wait(_LOOK_MS)
+            supervisor.look()
+            if supervisor.is_over:
+                raise CommandError("no broker is left")
     finally:
         supervisor.stop()
+
+
+def _note(plan: Plan, supervisor: Supervisor, temporary: str, *, is_detached: bool) -> RunningCluster:
+    security, zookeeper_log = supervisor.security, supervisor.zookeeper_log
+    return RunningCluster(
+        os.getpid(),
+        supervisor.cluster.bootstrap,
+        supervisor.zookeeper_connect,
+        temporary="" if plan.keeps_data else temporary,
+        client_config=str(security.files(security.names[0]).java) if security else "",
+        directory=str(plan.directory.absolute()),
+        zookeeper_log=str(zookeeper_log.absolute()) if zookeeper_log else "",
+        console=next(iter(supervisor.cluster.consoles), ""),
+        detached=is_detached,
+    )

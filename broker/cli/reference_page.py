@@ -93,6 +93,7 @@ VARIABLES = {
     "ODRADEK_MOUNTED": "In the image: the path of a mounted `server.properties`.",
     "ODRADEK_CONTAINER_ROOT": "Runs the image's entry point outside a container, with this directory in place of `/`.",
     "ODRADEK_CHECK_BOUNDS": "With `1`, the Spark source and sink check every array index in their compiled loops.",
+    "ODRADEK_HTTP_LISTENER_FD": "Set by `odradek dev`: the descriptor of the HTTP socket that a broker inherits.",
     "XDG_CONFIG_HOME": "Below it the profile file is looked for.",
     "XDG_STATE_HOME": "Below it `odradek dev` notes where it runs, for the other commands.",
     "JAVA_HOME": "The Java of `odradek zookeeper --java` and of Spark jobs.",
@@ -134,7 +135,7 @@ def _sections(command: click.Command, context: click.Context) -> Iterator[str]:
     if not isinstance(command, click.Group):
         yield f"\n{_described(command, context)}"
         return
-    yield f"\n{_help(command)}\n"
+    yield f"\n{_described(command, context)}" if command.invoke_without_command else f"\n{_help(command)}\n"
     for name in command.list_commands(context):
         inner = command.get_command(context, name)
         assert inner is not None

@@ -8,7 +8,7 @@ no broker then starts, and no dynamic change is taken. Where nothing rests on it
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from difflib import get_close_matches
 from typing import NamedTuple
 
@@ -235,6 +235,12 @@ def warnings(properties: Mapping[str, str]) -> Iterator[str]:
             unkept = _unkept(name, text)
             if unkept is not None and not unkept.refused:
                 yield f"{name} is not honoured: {unkept.instead}"
+
+
+def unknown_keys(names: Iterable[str]) -> Iterator[str]:
+    """Of the `warnings`, those for names that are no keys."""
+    known = {*BROKER_KEYS, *OF_THE_AUTHORIZER}
+    return warnings({name: "" for name in names if plain_name(name) not in known})
 
 
 def _lacks_mechanism(name: str) -> bool:

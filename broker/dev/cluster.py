@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -12,6 +13,7 @@ from odradek.broker.dev.polling import wait_until
 from odradek.broker.dev.private_files import write_private
 from odradek.broker.dev.processes import ODRADEK, ManagedProcess, is_listening
 from odradek.broker.errors import CommandError
+from odradek.broker.http.inherited import LISTENER_FD
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import Clock
@@ -38,7 +40,10 @@ class DevBroker:
         settings: Mapping[str, str],
         log_level: str = "INFO",
         security: DevSecurity | None = None,
+        console: socket.socket | None = None,
     ) -> None:
+        """The first process inherits `console`; one that is started again binds the same port itself."""
+        self._console = console
         self.broker_id = broker_id
         self.port = port
         self.address = f"{HOST}:{port}"
@@ -73,7 +78,18 @@ class DevBroker:
         """Start the process, which ends with this one; it serves when the cluster says so."""
         self.is_paused = False
         command = [*ODRADEK, "server", "--config", str(self._config), "--log-level", self._log_level]
-        self.process = ManagedProcess(f"broker {self.broker_id}", command, self.log_file, tied=True)
+        console, self._console = self._console, None
+        descriptors = [] if console is None else [console.fileno()]
+        self.process = ManagedProcess(
+            f"broker {self.broker_id}",
+            command,
+            self.log_file,
+            environment={LISTENER_FD: str(descriptors[0])} if descriptors else None,
+            tied=True,
+            descriptors=descriptors,
+        )
+        if console is not None:
+            console.close()
 
     def pause(self) -> None:
         """SIGSTOP; on Linux every thread stands still when this returns."""
@@ -155,9 +171,10 @@ class DevCluster:
         *,
         log_level: str = "INFO",
         security: DevSecurity | None = None,
-        console_ports: Sequence[int] = (),
+        consoles: Sequence[socket.socket] = (),
     ) -> None:
-        """`console_ports`: where each broker serves HTTP, or none."""
+        """`consoles`: the listening socket on which each broker serves HTTP, or none."""
+        console_ports = [each.getsockname()[1] for each in consoles]
         self._clock = clock
         self._wrap = security.wrapper(security.brokers_user, clock) if security else None
         merged = {**small_cluster_settings(len(ports)), **_ONE_MACHINE}
@@ -168,7 +185,14 @@ class DevCluster:
         own = [{"odradek.http.port": str(port)} for port in console_ports] or [{}] * len(ports)
         self.brokers = [
             DevBroker(
-                number, port, directory / f"broker-{number}", zookeeper, own[number] | merged, log_level, security
+                number,
+                port,
+                directory / f"broker-{number}",
+                zookeeper,
+                own[number] | merged,
+                log_level,
+                security,
+                consoles[number] if consoles else None,
             )
             for number, port in enumerate(ports)
         ]

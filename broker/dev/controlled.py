@@ -8,6 +8,7 @@ from typing import Any
 
 import click
 
+from odradek.broker.config.honoured import unknown_keys
 from odradek.broker.dev import topics
 from odradek.broker.dev.control import FIRST_CONNECTION_MS, ControlServer
 from odradek.broker.dev.stop_request import StopRequest
@@ -120,6 +121,7 @@ class ControlledCluster:
             "directory": str(self._plan.directory),
             "logs": [str(broker.log_file) for broker in cluster.brokers],
             "clients": self._clients(),
+            "warnings": list(unknown_keys(self._plan.settings)),
             "running": [broker.broker_id for broker in cluster.brokers if broker.is_running],
         }
 

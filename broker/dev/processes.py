@@ -36,6 +36,7 @@ class ManagedProcess:
         environment: Mapping[str, str] | None = None,
         directory: Path | None = None,
         tied: bool = False,
+        descriptors: Sequence[int] = (),
     ) -> None:
         """``tied``: it ends with this process, however this one ends, if its program calls `end_with_parent`."""
         self.name = name
@@ -50,7 +51,7 @@ class ManagedProcess:
                 stdout=output,
                 stderr=subprocess.STDOUT,
                 env={**os.environ, **environment},
-                pass_fds=inherited,
+                pass_fds=(*inherited, *descriptors),
                 cwd=directory,
                 start_new_session=True,
             )

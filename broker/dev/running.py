@@ -2,6 +2,8 @@
 
 A note holds as long as its writer lives: the writer keeps the file locked, and the system lets go of the lock when the
 process ends, however it ends. Who finds a note without a lock removes it, and the temporary directory that it names.
+
+A cluster is asked to stop by a file beside its note, not by a signal: a process id may by now be another process's.
 """
 
 from __future__ import annotations
@@ -16,8 +18,12 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from odradek.broker.dev.polling import wait_until
+from odradek.timer.clock import Clock
+
 TEMPORARY_PREFIX = "odradek-dev-"
 _MAX_BYTES = 65_536
+_FAILURE_LOG = "last-failure.log"
 
 
 @dataclass(frozen=True)
@@ -30,6 +36,15 @@ class RunningCluster:
     zookeeper: str
     temporary: str = ""
     client_config: str = ""
+    directory: str = ""
+    zookeeper_log: str = ""
+    console: str = ""
+    detached: bool = False
+
+    @property
+    def ports(self) -> list[int]:
+        """The brokers' ports, by broker id."""
+        return [int(address.rpartition(":")[2]) for address in self.bootstrap.split(",")]
 
 
 def notes_directory() -> Path:
@@ -37,6 +52,54 @@ def notes_directory() -> Path:
     state = os.environ.get("XDG_STATE_HOME", "")
     base = Path(state) if os.path.isabs(state) else Path.home() / ".local" / "state"
     return base / "odradek" / "dev"
+
+
+def log_file(pid: int) -> Path:
+    """The output of a detached `odradek dev` itself."""
+    return notes_directory() / f"{pid}.log"
+
+
+def close_log(pid: int, *, failed: bool) -> None:
+    """Remove that file, or keep it as the `failure_log`."""
+    with contextlib.suppress(OSError):
+        if failed:
+            log_file(pid).replace(notes_directory() / _FAILURE_LOG)
+        else:
+            log_file(pid).unlink()
+            (notes_directory() / _FAILURE_LOG).unlink()
+
+
+def failure_log() -> Path | None:
+    """The output of the detached cluster that ended last, if it failed while it was running."""
+    with contextlib.suppress(OSError, RuntimeError):
+        if (path := notes_directory() / _FAILURE_LOG).exists():
+            return path
+    return None
+
+
+def is_asked_to_stop(pid: int) -> bool:
+    """Whether `stop_cluster` waits for the cluster of this process."""
+    with contextlib.suppress(OSError, RuntimeError):
+        return _stop_file(pid).exists()
+    return False
+
+
+def stop_cluster(cluster: RunningCluster, clock: Clock, timeout_ms: int) -> bool:
+    """Ask a cluster to stop, and wait until all of it has. False if the time is over; the request then remains."""
+    try:
+        note = (notes_directory() / f"{cluster.pid}.json").open()
+    except FileNotFoundError:
+        return True
+    with note:
+        _stop_file(cluster.pid).touch()
+        if not wait_until(lambda: not _is_locked(note.fileno()), clock, timeout_ms):
+            return False
+    _stop_file(cluster.pid).unlink(missing_ok=True)
+    return True
+
+
+def _stop_file(pid: int) -> Path:
+    return notes_directory() / f"{pid}.stop"
 
 
 @contextlib.contextmanager
@@ -47,6 +110,7 @@ def noted(cluster: RunningCluster) -> Iterator[None]:
         directory = notes_directory()
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         path = directory / f"{cluster.pid}.json"
+        _stop_file(cluster.pid).unlink(missing_ok=True)  # for an earlier process with this id
         # Written and locked under another name, so that nobody sees a note that is not locked yet.
         fresh = directory / f".{cluster.pid}.new"
         file = fresh.open("w")
@@ -62,6 +126,7 @@ def noted(cluster: RunningCluster) -> Iterator[None]:
     finally:
         with contextlib.suppress(OSError):
             path.unlink()
+            _stop_file(cluster.pid).unlink(missing_ok=True)
         file.close()
 
 
@@ -80,6 +145,8 @@ def running_clusters() -> list[RunningCluster]:
                 continue
             path.unlink()
             _remove_temporary(cluster.temporary)
+            for suffix in (".log", ".stop"):
+                path.with_suffix(suffix).unlink(missing_ok=True)
     return found
 
 

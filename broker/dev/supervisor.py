@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+import socket
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from odradek.broker.dev.cluster import HOST, READY_TIMEOUT_MS, DevBroker, DevCluster
+from odradek.broker.dev.data_directory import prepare_directory
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.dev.processes import free_ports
 from odradek.broker.dev.restarts import Restarts
+from odradek.broker.dev.topics import InitialTopic, ensure_topic
 from odradek.broker.dev.zookeeper import DevZooKeeper, EmbeddedZooKeeper, ZooKeeperServer
 from odradek.broker.errors import CommandError
 from odradek.timer.clock import Clock
@@ -43,8 +46,10 @@ class Plan:
     security: str = PLAINTEXT
     # From the start until all brokers serve.
     ready_timeout_ms: int = READY_TIMEOUT_MS
-    # Where each broker serves its console; without ports none does.
-    console_ports: list[int] = field(default_factory=list)
+    # The socket on which each broker serves its console; without sockets none does.
+    consoles: Sequence[socket.socket] = ()
+    # Created before the cluster counts as ready.
+    topics: Sequence[InitialTopic] = ()
 
 
 class Supervisor:
@@ -74,6 +79,11 @@ class Supervisor:
         return self._plan.zookeeper if self._zookeeper is None else self._zookeeper.connect
 
     @property
+    def zookeeper_log(self) -> Path | None:
+        """None for a ZooKeeper that is not this cluster's own."""
+        return None if self._zookeeper is None else self._zookeeper.process.log_file
+
+    @property
     def security(self) -> DevSecurity | None:
         """What clients need to know, from the start on; None for plain text."""
         return self._security
@@ -87,6 +97,7 @@ class Supervisor:
         """
         plan = self._plan
         deadline_ms = self._clock.monotonic_ms() + plan.ready_timeout_ms
+        prepare_directory(plan.directory, len(plan.ports))
         connect = self._start_zookeeper(goes_on)
         self._security = self._prepare_security()
         self._cluster = DevCluster(
@@ -97,7 +108,7 @@ class Supervisor:
             plan.settings,
             log_level=plan.log_level,
             security=self._security,
-            console_ports=plan.console_ports,
+            consoles=plan.consoles,
         )
         if not goes_on():
             return False
@@ -113,6 +124,9 @@ class Supervisor:
             from odradek.broker.dev.users import make_users
 
             self._wait(make_users(self.cluster, self._security, self._clock), goes_on, deadline_ms)
+        for topic in plan.topics:
+            if goes_on():
+                ensure_topic(self.cluster, self._clock, topic, self._tell)
         return goes_on()
 
     def _wait(self, condition: Callable[[], bool], goes_on: Callable[[], bool], deadline_ms: int) -> None:

@@ -81,9 +81,9 @@ class HttpServer:
         """How many are open."""
         return len(self._connections)
 
-    def start(self) -> None:
-        """Bind and serve. Raises `OSError` when the address cannot be had."""
-        self._socket = listen_on(
+    def start(self, listener: socket.socket | None = None) -> None:
+        """Serve on `listener`, or bind first. Raises `OSError` when the address cannot be had."""
+        self._socket = listener or listen_on(
             self._host or "0.0.0.0",
             self._wanted_port,
             lambda family, address: socket.create_server(address, family=family, backlog=_BACKLOG),

@@ -255,3 +255,21 @@ def test_container():
 """
     )
     assert "1 passed" in run_pytest(project, source)
+
+
+MISTYPED = """
+import pytest
+
+@pytest.mark.kafka(config={"num.partition": 2, "num.io.threads": 2})
+def test_shared(kafka): pass
+
+@pytest.mark.kafka(brokers=1, config={"message.max.byte": 2000})
+def test_own(kafka_cluster): pass
+"""
+
+
+def test_a_mistyped_key_is_in_the_warnings_summary(project: Path) -> None:
+    output = run_pytest(project, MISTYPED)
+    assert output.count("ClusterConfigWarning: broker config") == 2
+    assert "num.partition is no key of this broker and has no effect; is it num.partitions?" in output
+    assert "is it message.max.bytes?" in output

@@ -36,7 +36,7 @@ def leaves(command: click.Command, context: click.Context) -> Iterator[tuple[str
             inner = command.get_command(context, name)
             assert inner is not None
             yield from leaves(inner, click.Context(inner, context, info_name=name))
-    else:
+    if not isinstance(command, click.Group) or (command.invoke_without_command and context.parent is not None):
         yield context.command_path.removeprefix("odradek "), command
 
 
