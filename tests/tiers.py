@@ -19,6 +19,7 @@ BY_PATH = {
     "clients/test_client_settings.py": DEFAULT,
     "clients/test_groups.py": DEFAULT,
     "clients/test_groups_command.py": DEFAULT,
+    "clients/test_no_tracebacks.py": DEFAULT,
     "clients/test_offsets_csv.py": DEFAULT,
     "clients/test_transactional_offsets.py": DEFAULT,
     "cluster/": SYSTEM,

@@ -102,6 +102,16 @@ def main() -> None:
         # The reader of the output has gone; nothing is left to be said.
         sys.stderr.close()
         sys.exit(1)
+    except OSError as error:
+        reason = str(error) if error.filename is None else f"{error.filename!r}: {error.strerror}"
+        click.echo(escaped(f"odradek: {reason}"), err=True)
+        sys.exit(1)
+    except UnicodeEncodeError as error:
+        # An argument that is not UTF-8, or a name that the locale cannot show. The rest may be a password.
+        click.echo(
+            f"odradek: {error.object[error.start : error.end]!a} cannot be encoded as {error.encoding}", err=True
+        )
+        sys.exit(1)
 
 
 def _show(error: click.ClickException) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 
 import click
 from rich.filesize import decimal
@@ -11,7 +10,7 @@ from rich.filesize import decimal
 from odradek.broker.cli import reassignment_throttles as throttles
 from odradek.broker.cli import replica_directories as directories
 from odradek.broker.cli.client import bootstrap_option, cluster, servers_option
-from odradek.broker.cli.output import line, note, say
+from odradek.broker.cli.output import FORMS, line, note, say
 from odradek.broker.cli.presence import check_targets, no_brokers
 from odradek.broker.cli.progress import ByteProgress
 from odradek.broker.cli.reassignment_files import (
@@ -99,6 +98,12 @@ def generate(
     except PlanError as error:
         raise CommandError(str(error)) from None
     proposed = {TopicPartition(p.topic, p.partition): p.replicas for p in plan.changed}
+    if output is not None:
+        try:
+            with open(output, "w", encoding="utf-8") as file:
+                file.write(to_json(proposed) + "\n")
+        except OSError as error:
+            raise CommandError(f"--output {output!r} cannot be written: {error.strerror}") from None
     click.echo("Current partition replica assignment")
     click.echo(to_json({tp: current[tp] for tp in proposed}))
     click.echo("\nProposed partition reassignment configuration")
@@ -107,8 +112,10 @@ def generate(
         note(f"{len(proposed)} partitions change; {decimal(plan.bytes_moved)} travel.")
     else:
         note("Nothing has to move: replicas and leaders are balanced already.")
-    if output is not None:
-        Path(output).write_text(to_json(proposed) + "\n", encoding="utf-8")
+    if output in FORMS:
+        note(f"Wrote the plan to a file named {output!r}: in this command, --output is a file, not a format.")
+    elif output is not None:
+        note(f"Wrote the plan to {output}.")
 
 
 @command.command("execute")

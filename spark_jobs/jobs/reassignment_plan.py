@@ -128,7 +128,10 @@ def main(
     with open_cluster(kafka) as client:
         known, placements = read_cluster(client, loads, chosen)
     if brokers is not None:
-        wanted = {int(each) for each in brokers.split(",")}
+        try:
+            wanted = {int(each) for each in brokers.split(",")}
+        except ValueError:
+            raise click.UsageError(f"--brokers {brokers!r} is not a list of broker ids, such as 0,1,2") from None
         missing = wanted - {broker.id for broker in known}
         if missing:
             raise click.UsageError(f"--brokers names {sorted(missing)}, which are not running")

@@ -14,11 +14,13 @@ from typing import Any, NamedTuple, TypeVar, cast
 import click
 
 from odradek.log.files.properties_text import parse_properties
+from odradek.network.client.cluster_client import parse_bootstrap
 from odradek.network.client.librdkafka_keys import parse_client_file, with_java_keys
 from odradek.network.text_files import read_text
 from odradek.spark_jobs.connection import BOOTSTRAP, SECURITY_KEYS
 from odradek.spark_jobs.jobs import RUNNING_CLUSTER, require_spark
 from odradek.spark_jobs.jobs.connect_files import ConnectFiles
+from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.package import python_with_folder
 
 PYTHON = "spark.pyspark.python"
@@ -53,7 +55,10 @@ def spark_options(function: F) -> F:
 
     @functools.wraps(function)
     def with_launch(*, master: str | None, confs: tuple[str, ...], as_json: bool, **others: Any) -> Any:
-        return function(launch=Launch(master, confs, as_json), **others)
+        try:
+            return function(launch=Launch(master, confs, as_json), **others)
+        except OptionError as error:
+            raise click.UsageError(str(error)) from None
 
     decorated = click.option("--json", "as_json", is_flag=True, help="The result as one JSON object.")(with_launch)
     decorated = click.option(
@@ -135,6 +140,10 @@ def topic_options(function: F) -> F:
 
 def _or_the_running_cluster(context: click.Context, parameter: click.Parameter, value: str | None) -> str:
     if value:
+        try:
+            parse_bootstrap(value)
+        except ValueError as error:
+            raise click.BadParameter(str(error)) from None
         return value
     find: Callable[[], tuple[str, Path | None]] | None = context.meta.get(RUNNING_CLUSTER)
     if find is None:

@@ -28,7 +28,10 @@ class Done(NamedTuple):
 
 def run(*arguments: str, environment: Mapping[str, str] | None = None, stdin: bytes = b"") -> Done:
     """Run `odradek ARGUMENTS`; the environment is added to this process's own. For one thread at a time."""
-    out, err = (io.TextIOWrapper(io.BytesIO(), encoding="utf-8", write_through=True) for _ in range(2))
+    out, err = (
+        io.TextIOWrapper(io.BytesIO(), encoding="utf-8", errors=errors, write_through=True)
+        for errors in ("strict", "backslashreplace")  # as Python's own streams
+    )
     code = 0
     with (
         contextlib.redirect_stdout(out),
