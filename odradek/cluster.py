@@ -38,7 +38,8 @@ class Cluster:
         log_level: str = "INFO",
         security: str = "PLAINTEXT",
     ) -> None:
-        """``config`` holds Kafka's keys, for all brokers; booleans may be Python's.
+        """``config`` holds Kafka's keys, for all brokers; booleans may be Python's. For an unknown key, `start` warns
+        with `odradek.errors.ClusterConfigWarning`.
 
         ``zookeeper``: "embedded", "java" (a real one; needs Java and ZooKeeper's jars) or the ``host:port`` of one that
         runs. ``data_dir`` keeps the data. ``port`` is the first broker's, the others follow; 0 takes free ones.

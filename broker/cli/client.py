@@ -175,6 +175,8 @@ def cluster(servers: str) -> Iterator[ClusterClient]:
         except UnsupportedVersion as error:
             raise CommandError(f"{error}; {CURES[ErrorCode.UNSUPPORTED_VERSION]}") from None
         except (OSError, ProtocolError) as error:
+            if isinstance(error, ProtocolError) and "cannot be encoded" in str(error):
+                raise CommandError(f"a value does not fit in the request: {error}") from None
             raise CommandError(unreachable(servers, error)) from None
 
 

@@ -261,6 +261,12 @@ def here(*arguments: str, **environment: str) -> tuple[int, str]:
     return done.code, done.err
 
 
+def too_few_brokers(place: Place) -> tuple[int, str]:
+    data = place.directory / "of-three"
+    (data / "broker-2" / "data" / "orders-0").mkdir(parents=True)
+    return place.program("dev", "--port=0", "--brokers=1", f"--data-dir={data}")
+
+
 def group_with_members(place: Place) -> tuple[int, str]:
     assigned: list[TopicPartition] = []
     consumer = Consumer({"bootstrap.servers": place.cluster.brokers[0].address, "group.id": "busy", "log_level": 2})
@@ -343,6 +349,11 @@ MISTAKES: dict[str, Callable[[Place], tuple[int | None, str]]] = {
     "no cluster is named, and none runs": nobody_runs,
     "the profile is not there": lambda at: here("topics", "list", "--profile", "x", ODRADEK_PROFILES="/none"),
     "the command is not known": lambda at: here("topics", "frobnicate"),
+    "the command is mistyped": lambda at: here("topic", "list"),
+    "a client setting is mistyped": lambda at: at.command("topics", "list", "-X", "client.idd=a"),
+    "a file of offsets has a bad line": lambda at: at.command(
+        "groups", "reset-offsets", "g", "--from-file", "-", stdin=b"there,0\n"
+    ),
     "an argument is missing": lambda at: at.command("topics", "create"),
     "the topic is not there": lambda at: at.command("topics", "describe", "nothing-here"),
     "the topic is there already": lambda at: at.command("topics", "create", "there"),
@@ -367,6 +378,7 @@ MISTAKES: dict[str, Callable[[Place], tuple[int | None, str]]] = {
     "the port of a cluster is taken": lambda at: held_port(
         at, lambda port: at.program("dev", f"--port={port}", "--brokers=1")
     ),
+    "the data of a cluster needs more brokers": too_few_brokers,
     "Java is not there": without_java,
     "a client is too old": old_consumer,
     "a client is too new": newer_client,

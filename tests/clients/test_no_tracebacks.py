@@ -189,6 +189,11 @@ def test_an_unwritable_data_directory_is_named() -> None:
     assert done == (1, "", "odradek: --data-dir plan.json/data cannot be written: Not a directory\n")
 
 
+def test_a_value_that_no_request_can_hold_is_not_blamed_on_the_broker(broker: Cluster) -> None:
+    done = run("topics", "create", "huge", "-p", str(2**40), "-b", broker.bootstrap_servers)
+    assert (done.code, done.err.startswith("odradek: a value does not fit in the request: ")) == (1, True)
+
+
 def test_generate_says_where_the_plan_is(broker: Cluster) -> None:
     generate = ["reassign", "generate", "--all", "-b", broker.bootstrap_servers, "--output"]
     done = run(*generate, "json")

@@ -110,6 +110,16 @@ def test_stop_ends_only_the_chosen_cluster(tmp_path: Path) -> None:
     eventually(lambda: "no broker is left" in log.read_text())
 
 
+def test_the_commands_of_the_page() -> None:
+    page = (ROOT / "docs" / "start" / "command-line.md").read_text()
+    section = page.partition("## Run in the background")[2].partition("\n## ")[0]
+    start, *others = (line.partition("#")[0].split()[1:] for line in section.splitlines() if line.startswith("    "))
+    for words in ([*start, "--port", "0"], *others):
+        done = run(*words)
+        assert (done.code, bool(done.out)) == (0, True), done
+    assert running_clusters() == []
+
+
 def test_a_reused_process_id_is_left_alone() -> None:
     with subprocess.Popen([sys.executable, "-c", "input()"], stdin=subprocess.PIPE) as other:
         notes_directory().mkdir(parents=True)
