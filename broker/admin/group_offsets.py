@@ -87,7 +87,7 @@ def end_offsets(client: ClusterClient, partitions: Iterable[TopicPartition]) -> 
 
 
 def list_offsets(
-    client: ClusterClient, partitions: Iterable[TopicPartition], timestamp: int
+    client: ClusterClient, partitions: Iterable[TopicPartition], timestamp: int, isolation_level: int = 0
 ) -> dict[TopicPartition, int]:
     """Offsets for a timestamp (or EARLIEST, LATEST), asked of the leaders; -1 where no record is that late.
 
@@ -102,7 +102,7 @@ def list_offsets(
         # Partitions of one leader may have several a moment later, so they are sorted anew in each round.
         for led in _by_leader(client, left).values():
             try:
-                answers = _ask_leader(client, led, timestamp)
+                answers = _ask_leader(client, led, timestamp, isolation_level)
             except ClusterUnavailable as error:
                 unavailable = error
                 continue
@@ -135,7 +135,7 @@ def _by_leader(client: ClusterClient, partitions: set[TopicPartition]) -> dict[i
 
 
 def _ask_leader(
-    client: ClusterClient, led: list[TopicPartition], timestamp: int
+    client: ClusterClient, led: list[TopicPartition], timestamp: int, isolation_level: int
 ) -> list[tuple[TopicPartition, int, int]]:
     """Each partition of one leader with its error code and offset; without topics that have just gone."""
     topics: dict[str, list[ListOffsetsPartition]] = {}
@@ -144,7 +144,9 @@ def _ask_leader(
             ListOffsetsPartition(partition_index=partition.partition, timestamp=timestamp)
         )
     request = ListOffsetsRequest(
-        replica_id=-1, topics=[ListOffsetsTopic(name=name, partitions=each) for name, each in topics.items()]
+        replica_id=-1,
+        isolation_level=isolation_level,
+        topics=[ListOffsetsTopic(name=name, partitions=each) for name, each in topics.items()],
     )
     answer = client.call_leader(led[0].topic, led[0].partition, request, _LEADER_ROUND_MS)
     return [

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from odradek.broker.admin.cures import describe
 from odradek.broker.admin.group_offsets import EARLIEST, LATEST, list_offsets
-from odradek.broker.cli.consume import MAX_FETCH_VERSION
+from odradek.broker.cli.consuming.batches import MAX_FETCH_VERSION
 from odradek.broker.cli.latencies import Latencies
 from odradek.broker.errors import CommandError
 from odradek.log.errors import LogError

@@ -1,116 +1,163 @@
-"""``odradek consume TOPIC``: print records of all partitions, without a group."""
+"""``odradek consume TOPIC...``: print records, alone or as a member of a consumer group."""
 
 from __future__ import annotations
 
-import base64
+import contextlib
+import os
+import signal
 import sys
-import threading
 from collections.abc import Iterator
+from typing import Any
 
 import click
 
-from odradek.broker.admin.cures import describe
+from odradek.broker.admin.group_offsets import EARLIEST, LATEST
+from odradek.broker.admin.times import timestamp_ms
 from odradek.broker.cli.client import bootstrap_option, cluster
-from odradek.broker.cli.output import is_for_people, item
+from odradek.broker.cli.consuming.batches import MAX_FETCH_VERSION, MAX_WAIT_MS, PARTITION_BYTES
+from odradek.broker.cli.consuming.formats import Fields, literal, parse_format
+from odradek.broker.cli.consuming.member import GroupMember
+from odradek.broker.cli.consuming.printer import Printer
+from odradek.broker.cli.consuming.ranges import Range
+from odradek.broker.cli.consuming.session import Session
+from odradek.broker.cli.consuming.subscription import Subscription
+from odradek.broker.cli.output import is_for_people, item_format, prefer
+from odradek.broker.cli.signals import Interrupts
+from odradek.broker.cli.table import escaped
 from odradek.broker.errors import CommandError
-from odradek.log.errors import LogError
-from odradek.log.records.record import Record, iter_records
-from odradek.log.records.visibility import with_visibility
+from odradek.log.records.record import Record
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
-from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.timer.clock import SystemClock
 
-EARLIEST, LATEST = -2, -1
-# Fetch by topic name; later versions name topics by id.
-MAX_FETCH_VERSION = 12
-MAX_WAIT_MS = 500
-PARTITION_BYTES = 1024 * 1024
+__all__ = ["EARLIEST", "LATEST", "MAX_FETCH_VERSION", "MAX_WAIT_MS", "PARTITION_BYTES", "Reader", "command"]
+
+_STARTS = ("from_beginning", "offset", "last", "since")
+_EXCLUSIVE = (
+    *((one, other) for index, one in enumerate(_STARTS) for other in _STARTS[index + 1 :]),
+    *(("group", other) for other in ("partition", "last", "since")),
+    *(("format", other) for other in ("print_key", "print_offset")),
+)
 
 
 @click.command("consume")
-@click.argument("topic")
+@click.argument("topics", metavar="TOPIC...", nargs=-1, required=True)
 @bootstrap_option
+@click.option("--regex", "-r", is_flag=True, help="Each TOPIC is a regular expression for whole topic names.")
+@click.option("--partition", "-p", type=click.IntRange(0), help="Read only this partition.")
+@click.option("--group", "-g", "-G", help="Join this consumer group, start at its offsets, and commit what is printed.")
 @click.option("--from-beginning", is_flag=True, help="Start at the earliest record instead of new ones.")
-@click.option("--max", "maximum", type=click.IntRange(1), help="End after so many records.")
-@click.option("--timeout-ms", type=click.IntRange(1), help="End when no record came for so long.")
-@click.option("--partition", type=click.IntRange(0), help="Only this partition.")
-@click.option("--offset", type=click.IntRange(0), help="Start of --partition; it has to be one that the partition has.")
+@click.option("--offset", "-o", type=click.IntRange(0, 2**63 - 1), help="Start at this offset of --partition.")
+@click.option(
+    "--last", type=click.IntRange(1, 2**63 - 1), metavar="N",
+    help="Start with the N newest records of all partitions together.",
+)  # fmt: skip
+@click.option(
+    "--since", metavar="TIME",
+    help="Start at this time: a duration before now (10m), ISO 8601 (UTC without a zone), or milliseconds since 1970.",
+)  # fmt: skip
+@click.option("--until", metavar="TIME", help="Stop before this time. Implies --exit-at-end.")
+@click.option(
+    "--exit-at-end", "-e", is_flag=True,
+    help="Exit after the records that exist now. The default start is then the earliest record.",
+)  # fmt: skip
+@click.option("--max", "-n", "maximum", type=click.IntRange(1), help="Exit after this many records.")
+@click.option("--timeout-ms", type=click.IntRange(1), help="Exit when no record has arrived for this long.")
+@click.option("--read-committed", is_flag=True, help="Leave out the records of aborted and open transactions.")
+@click.option(
+    "--format", "-f", metavar="FORMAT",
+    help="Print this for each record: %t topic, %p partition, %o offset, %T timestamp, %k key, %s value, "
+    "%K and %S their sizes, %h headers, \\n newline. Also %T{iso}, %s{hex} and %s{base64}.",
+)  # fmt: skip
 @click.option("--print-key", is_flag=True, help="Print KEY, the separator, VALUE.")
-@click.option("--key-separator", default="\t", help="Between key and value; a tab by default.")
+@click.option("--key-separator", default="\t", help="The separator of --print-key. Default: a tab.")
 @click.option("--print-offset", is_flag=True, help="Print PARTITION:OFFSET before each record.")
-@click.option("--read-committed", is_flag=True, help="Only records of committed transactions, and others.")
-def command(
-    topic: str,
-    bootstrap_server: str,
-    from_beginning: bool,
-    maximum: int | None,
-    timeout_ms: int | None,
-    partition: int | None,
-    offset: int | None,
-    print_key: bool,
-    key_separator: str,
-    print_offset: bool,
-    read_committed: bool,
-) -> None:
-    """Print the records of TOPIC, one a line, until Ctrl-C, --max or --timeout-ms."""
-    if offset is not None and (partition is None or from_beginning):
+@click.option("--null-marker", default="null", show_default=True, help="The text for a null key or value.")
+def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> None:
+    """Print the records of the topics, one on each line, until Ctrl-C or one of the options ends it.
+
+    The records of a partition are printed in order; those of different partitions are not. Keys and values go to a
+    pipe or file unchanged, and to a terminal with control characters escaped.
+    """
+    _check(options)
+    clock = SystemClock()
+    wanted = _range(options, clock.wall_ms())
+    subscription = Subscription(topics, options["partition"], is_regex=options["regex"])
+    printer = _printer(options, has_one_topic=len(subscription.names) == 1 and not options["regex"])
+    interrupts = Interrupts()
+    with interrupts.caught(), cluster(bootstrap_server) as client:
+        member = None if options["group"] is None else GroupMember(client, clock, options["group"])
+        session = Session(client, clock, subscription, wanted, _warn, member, options["timeout_ms"])
+        with contextlib.closing(session), contextlib.suppress(KeyboardInterrupt):
+            session.start()
+            _print(session, printer, interrupts)
+    if printer.failure is not None:
+        raise printer.failure
+    if interrupts.number is not None and interrupts.number != signal.SIGINT:
+        sys.exit(128 + interrupts.number)
+    maximum = options["maximum"]
+    if maximum is not None and printer.count < maximum and wanted.until is None and not printer.is_closed:
+        raise CommandError(f"only {printer.count} of {maximum} records came")
+
+
+def _print(session: Session, printer: Printer, interrupts: Interrupts) -> None:
+    for fetched in session.fetch(printer.wants_more):
+        with interrupts.deferred():  # so that exactly the printed records are committed
+            session.delivered(fetched.partition, printer.print(fetched))
+        if interrupts.number is not None or not printer.wants_more():
+            return
+
+
+def _check(options: dict[str, Any]) -> None:
+    given = {name for name, value in options.items() if value is not None and value is not False}
+    if "offset" in given and ("partition" not in given or "from_beginning" in given):
         raise CommandError("--offset is an offset of --partition, without --from-beginning", exit_code=2)
-    out = sys.stdout.buffer
-    printed = 0
-    separator = key_separator.encode()
-    with cluster(bootstrap_server) as client:
-        mark = EARLIEST if from_beginning else LATEST
-        reader = Reader(client, topic, partition, mark, read_committed, offset)
-        try:
-            for found, record in reader.records(timeout_ms):
-                if is_for_people():
-                    prefix = f"{found}:{record.offset}\t".encode() if print_offset else b""
-                    key = _shown(record.key) + separator if print_key else b""
-                    out.write(prefix + key + _shown(record.value) + b"\n")
-                else:
-                    item("", _facts(topic, found, record))
-                printed += 1
-                if printed == maximum:
-                    break
-                if reader.at_end_of_batch:
-                    out.flush()
-        except KeyboardInterrupt:
-            pass
-        out.flush()
-    if maximum is not None and printed < maximum:
-        raise CommandError(f"only {printed} of {maximum} records came")
+    for pair in _EXCLUSIVE:
+        if given.issuperset(pair):
+            raise CommandError("--{} cannot be combined with --{}".format(*pair).replace("_", "-"), exit_code=2)
+    for name in ("group", "format"):
+        if options[name] == "":
+            raise CommandError(f"--{name} cannot be empty", exit_code=2)
 
 
-def _shown(data: bytes | None) -> bytes:
-    return b"null" if data is None else data
+def _range(options: dict[str, Any], now_ms: int) -> Range:
+    since, until = (
+        None if options[name] is None else timestamp_ms(options[name], f"--{name}", now_ms)
+        for name in ("since", "until")
+    )
+    if since is not None and until is not None and since > until:
+        raise CommandError("--since is later than --until", exit_code=2)
+    if until is None and options["exit_at_end"]:
+        until = LATEST
+    if since is None:
+        since = EARLIEST if options["from_beginning"] or until is not None else LATEST
+    return Range(since, options["last"], options["offset"], until, int(options["read_committed"]))
 
 
-def _facts(topic: str, partition: int, record: Record) -> dict[str, object]:
-    return {
-        "topic": topic,
-        "partition": partition,
-        "offset": record.offset,
-        "timestamp": record.timestamp,
-        "key": _text(record.key),
-        "value": _text(record.value),
-        "headers": [{"key": _text(name), "value": _text(value)} for name, value in record.headers],
-    }
+def _printer(options: dict[str, Any], *, has_one_topic: bool) -> Printer:
+    out, text, maximum = sys.stdout.buffer, options["format"], options["maximum"]
+    fields = Fields(os.fsencode(options["null_marker"]), out.isatty())
+    if text is not None:
+        prefer(click.get_current_context(), "table")
+        if not is_for_people():
+            raise CommandError("--format cannot be combined with --json or --output", exit_code=2)
+    elif not is_for_people():
+        written = item_format()
+        return Printer(out, lambda *record: written(fields.facts(*record)).encode(errors="backslashreplace"), maximum)
+    else:
+        offset = ("%p:%o\t" if has_one_topic else "%t-%p:%o\t") if options["print_offset"] else ""
+        key = "%k" + literal(options["key_separator"]) if options["print_key"] else ""
+        text = f"{offset}{key}%s\\n"
+    is_plain = text == "%s\\n" and fields == Fields(fields.null_marker)
+    return Printer(out, parse_format(text, fields), maximum, fields.null_marker if is_plain else None)
 
 
-def _text(data: bytes | str | None) -> object:
-    """Text as it is, other bytes as an object of their base64."""
-    if data is None or isinstance(data, str):
-        return data
-    try:
-        return data.decode()
-    except UnicodeDecodeError:
-        return {"base64": base64.b64encode(data).decode()}
+def _warn(text: str) -> None:
+    """On standard error in every output form: records may be missing, or be printed twice."""
+    click.echo(escaped(f"odradek: {text}"), err=True)
 
 
 class Reader:
-    """Fetches the partitions in turn."""
+    """The records of one topic, for Python programs."""
 
     def __init__(
         self,
@@ -122,80 +169,23 @@ class Reader:
         offset: int | None = None,
     ) -> None:
         """`start` is EARLIEST or LATEST, where no `offset` is given."""
-        self._client = client
-        self._topic = topic
-        self._isolation = 1 if read_committed else 0
-        self._clock = SystemClock()
-        self._pause = threading.Condition()
-        partitions = sorted(client.topic(topic).partitions)
-        if partition is not None and partition not in partitions:
-            raise CommandError(f"{topic} has no partition {partition}; it has {len(partitions)}")
-        wanted = partitions if partition is None else [partition]
-        self._positions = {each: self._offset(each, start) if offset is None else offset for each in wanted}
-        self._asked_for = offset
+        wanted = Range(start, offset=offset, isolation_level=int(read_committed))
+        self._session = Session(client, SystemClock(), Subscription([topic], partition), wanted, _warn)
+        self._session.start()
+        self._unread: Iterator[tuple[int, Record]] | None = None
         self.at_end_of_batch = False
-
-    def _offset(self, partition: int, mark: int) -> int:
-        request = ListOffsetsRequest(
-            replica_id=-1,
-            isolation_level=self._isolation,
-            topics=[
-                ListOffsetsTopic(
-                    name=self._topic,
-                    partitions=[ListOffsetsPartition(partition_index=partition, timestamp=mark)],
-                )
-            ],
-        )
-        answer = self._client.call_leader(self._topic, partition, request).topics[0].partitions[0]
-        if answer.error_code:
-            raise CommandError(f"{self._topic}-{partition}: {describe(answer.error_code, None)}")
-        return int(answer.offset)
 
     def records(self, timeout_ms: int | None) -> Iterator[tuple[int, Record]]:
         """(partition, record) in order of each partition; ends when nothing came for ``timeout_ms``."""
-        last = self._clock.monotonic_ms()
-        while timeout_ms is None or self._clock.monotonic_ms() - last < timeout_ms:
-            # With one partition the broker waits for data; with more nobody should wait for a quiet one.
-            wait = MAX_WAIT_MS if len(self._positions) == 1 else 0
-            came = False
-            for partition in self._positions:
-                for record in self._fetch(partition, wait):
-                    came = True
-                    yield partition, record
-            if came:
-                last = self._clock.monotonic_ms()
-            elif not wait:
-                with self._pause:
-                    self._clock.wait(self._pause, 50)
+        self._session.idle_timeout_ms = timeout_ms
+        unread = self._unread = self._unread or self._read()  # a caller that stopped early continues where it was
+        while (found := next(unread, None)) is not None:
+            yield found
+        self._unread = None
 
-    def _fetch(self, partition: int, wait_ms: int) -> Iterator[Record]:
-        position = self._positions[partition]
-        wanted = FetchPartition(partition=partition, fetch_offset=position, partition_max_bytes=PARTITION_BYTES)
-        request = FetchRequest(
-            max_wait_ms=wait_ms,
-            min_bytes=1,
-            isolation_level=self._isolation,
-            topics=[FetchTopic(topic=self._topic, partitions=[wanted])],
-        )
-        response = self._client.call_leader(self._topic, partition, request, max_version=MAX_FETCH_VERSION)
-        if response.error_code:
-            raise CommandError(describe(response.error_code, None))
-        answer = response.responses[0].partitions[0]
-        if answer.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and position != self._asked_for:
-            first = self._positions[partition] = self._offset(partition, EARLIEST)
-            # On standard error in every form: records may be missing, or come twice.
-            click.echo(f"odradek: {self._topic}-{partition} has no offset {position} any more; on at {first}", err=True)
-            return
-        if answer.error_code:
-            raise CommandError(f"{self._topic}-{partition}: {describe(answer.error_code, None)}")
-        aborted = ((a.first_offset, a.producer_id) for a in answer.aborted_transactions or ())
-        try:
-            for batch, is_visible in with_visibility(answer.records or b"", aborted):
-                if is_visible:
-                    for record in iter_records(batch):
-                        if record.offset >= position:
-                            self.at_end_of_batch = record.offset == batch.last_offset
-                            yield record
-                self._positions[partition] = batch.last_offset + 1
-        except LogError as error:
-            raise CommandError(f"{self._topic}-{partition}, offset {position}: {error}") from error
+    def _read(self) -> Iterator[tuple[int, Record]]:
+        for fetched in self._session.fetch():
+            for batch in fetched.batches:
+                for record in fetched.records(batch):
+                    self.at_end_of_batch = record.offset == batch.last_offset
+                    yield fetched.partition.partition, record

@@ -20,7 +20,7 @@ COMMANDS = {
     "cluster": ("odradek.broker.cli.cluster", "Describe the cluster, and say how it is."),
     "completion": ("odradek.broker.cli.completion", "Print the completion script of a shell."),
     "configs": ("odradek.broker.cli.configs", "See and change configuration of brokers, topics, groups; quotas."),
-    "consume": ("odradek.broker.cli.consume", "Print the records of a topic."),
+    "consume": ("odradek.broker.cli.consume", "Print the records of topics."),
     "delete-records": ("odradek.broker.cli.delete_records", "Delete records before an offset."),
     "dev": ("odradek.broker.cli.dev", "Run a local cluster of real processes."),
     "elect-leaders": ("odradek.broker.cli.elect_leaders", "Elect preferred (or unclean) leaders."),

@@ -128,10 +128,16 @@ def item(text: str, facts: Mapping[str, object]) -> None:
     """One of many, written at once: a line of text, a line of JSON, or a document of YAML."""
     if is_for_people():
         click.echo(escaped(text, _LAYOUT))
-    elif _own_form() == "json":
-        click.echo(escaped_json(json.dumps(facts, ensure_ascii=False, default=str)))
     else:
-        click.echo(f"---\n{to_yaml(facts)}", nl=False)
+        click.echo(item_format()(facts), nl=False)
+
+
+def item_format() -> Callable[[Mapping[str, object]], str]:
+    """The text that `item` writes for a program, for a command that buffers its output."""
+    if _own_form() != "json":
+        return lambda facts: f"---\n{to_yaml(facts)}"
+    encode = json.JSONEncoder(ensure_ascii=False, default=str).encode
+    return lambda facts: escaped_json(encode(facts)) + "\n"
 
 
 def line(text: str) -> None:

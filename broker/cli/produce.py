@@ -6,10 +6,9 @@ import contextlib
 import os
 import signal
 import sys
-import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import BinaryIO
 
 import click
 
@@ -26,6 +25,7 @@ from odradek.broker.cli.produce_input import (
     parse_json,
 )
 from odradek.broker.cli.sender import CREATION_TIMEOUT_MS, MAX_BATCH_BYTES, Sender, murmur2, partitions_of
+from odradek.broker.cli.signals import Interrupts
 from odradek.broker.errors import CommandError
 from odradek.log.records.compression import codec_named
 from odradek.timer.clock import SystemClock
@@ -36,7 +36,6 @@ __all__ = [
 ]  # fmt: skip
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
-_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _SIGNAL_CHECK_MS = 100
 
 Line = tuple[bytes | None, bytes | None]
@@ -151,11 +150,12 @@ class _Feed:
         """Of the last line that was passed on or skipped."""
         self._files: list[tuple[int, Path]] = []
         """Each with the number of the line before its first."""
-        self._signal: int | None = None
+        self._interrupts = Interrupts()
+        """The first signal ends the input. A second one gives up on what is not acknowledged yet."""
 
     def run(self, sender: Sender, files: tuple[Path, ...]) -> None:
         """Send all of the input. Raises CommandError after sending what came before a bad line or a signal."""
-        with self._catching_signals():
+        with self._interrupts.caught(), self._interrupts.deferred():
             try:
                 try:
                     self._read_all(sender, files)
@@ -164,9 +164,9 @@ class _Feed:
                     raise CommandError(f"{self._place(self._number + 1)} {error}") from None
                 sender.flush()
             except KeyboardInterrupt:
-                self._signal = self._signal or signal.SIGINT
-        if self._signal is not None:
-            raise CommandError(f"received {signal.Signals(self._signal).name}", exit_code=128 + self._signal)
+                self._interrupts.number = self._interrupts.number or signal.SIGINT
+        if (number := self._interrupts.number) is not None:
+            raise CommandError(f"received {signal.Signals(number).name}", exit_code=128 + number)
 
     def stopped(self, error: CommandError, topic: str, sender: Sender, *, is_acknowledged: bool) -> CommandError:
         """The error, with what was stored before it."""
@@ -189,7 +189,7 @@ class _Feed:
         if not files:
             self._read(sender, LineReader(sys.stdin.buffer), lambda done: None)
         for path in files:
-            if self._signal is not None:
+            if self._interrupts.number is not None:
                 return
             self._files.append((self._number, path))
             with contextlib.ExitStack() as stack:
@@ -202,7 +202,7 @@ class _Feed:
 
     def _read(self, sender: Sender, reader: LineReader, show: Callable[[int], None]) -> None:
         due_ms = None
-        while not reader.is_finished and self._signal is None:
+        while not reader.is_finished and self._interrupts.number is None:
             wait_ms = _SIGNAL_CHECK_MS if due_ms is None else max(0, due_ms - self._clock.monotonic_ms())
             found = self._next_lines(sender, reader, min(wait_ms, _SIGNAL_CHECK_MS))
             self._add(sender, found)
@@ -233,24 +233,6 @@ class _Feed:
                 key = default_key if key is None else key
                 add(key, value, headers + more_headers, now if timestamp is None else timestamp, number)
             self._number = number
-
-    @contextlib.contextmanager
-    def _catching_signals(self) -> Iterator[None]:
-        """The first signal ends the input. A second one gives up on what is not acknowledged yet."""
-
-        def on_signal(number: int, _: Any) -> None:
-            if self._signal is not None:
-                raise KeyboardInterrupt
-            self._signal = number
-
-        is_main = threading.current_thread() is threading.main_thread()
-        caught = [each for each in _SIGNALS if is_main and signal.getsignal(each) is not signal.SIG_IGN]
-        before = {each: signal.signal(each, on_signal) for each in caught}
-        try:
-            yield
-        finally:
-            for each, handler in before.items():
-                signal.signal(each, handler)
 
 
 @contextlib.contextmanager

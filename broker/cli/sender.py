@@ -13,7 +13,7 @@ from odradek.broker.errors import CommandError
 from odradek.log.records.batch import HEADER_SIZE, NO_SEQUENCE, increment_sequence
 from odradek.log.records.record import BatchBuilder, encode_record
 from odradek.log.records.varint import encode_varint, encode_varlong
-from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
@@ -131,14 +131,24 @@ class Sender:
         data = PartitionProduceData(index=partition, records=self._batch(partition, records))
         topics = [TopicProduceData(name=self._topic, partition_data=[data])]
         self.uncertain = len(records)
-        response = self._client.call_leader(
-            self._topic, partition, ProduceRequest(acks=self._acks, timeout_ms=30_000, topic_data=topics)
-        )
+        response = self._call(partition, ProduceRequest(acks=self._acks, timeout_ms=30_000, topic_data=topics))
         result = None if response is None else response.responses[0].partition_responses[0]
         code = ErrorCode.NONE if result is None else ErrorCode.of(result.error_code)
         if code in _STORED or code is ErrorCode.NOT_ENOUGH_REPLICAS or not code.retriable:
             self.uncertain = 0
         return code, None if result is None else result.error_message
+
+    def _call(self, partition: int, request: ProduceRequest) -> Any:
+        """Retry through the failover of a leader, unless no broker responds at all."""
+        deadline = self._clock.monotonic_ms() + self._client.failover_timeout_ms
+        while True:
+            try:
+                return self._client.call_leader(self._topic, partition, request)
+            except (ClusterUnavailable, ApiError) as error:
+                is_failover = not isinstance(error, ApiError) or error.code is ErrorCode.LEADER_NOT_AVAILABLE
+                if not is_failover or self._clock.monotonic_ms() >= deadline:
+                    raise
+            self._client.metadata([self._topic])
 
     def _batch(self, partition: int, records: list[Pending]) -> bytearray:
         producer_id, epoch = self._producer or (-1, -1)

@@ -62,6 +62,7 @@ _NOT_YET = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.LEADER_NOT
 _FIRST_BOOTSTRAP_ID = -1
 # A broker can hang with its socket open; this many may do so before a call that any broker can answer fails.
 _ANY_ATTEMPTS = 3
+_FAILOVER_TIMEOUTS = 4
 _ONE_KEY = 3  # the last version of FindCoordinator that asks for a single key
 
 
@@ -109,6 +110,18 @@ class ClusterClient:
         self._topics: dict[str, tuple[TopicMetadata, int]] = {}  # with the time it was read
         self._coordinators: dict[tuple[int, str], BrokerAddress] = {}
         self._turn = 0
+
+    @property
+    def request_timeout_ms(self) -> int:
+        return self._request_timeout_ms
+
+    @property
+    def failover_timeout_ms(self) -> int:
+        """How long a long-running caller waits for a new leader or coordinator while other brokers respond.
+
+        A crashed broker is replaced only after its ZooKeeper session has expired, which can outlast a request.
+        """
+        return self._request_timeout_ms * _FAILOVER_TIMEOUTS
 
     def __enter__(self) -> ClusterClient:
         return self
@@ -228,6 +241,10 @@ class ClusterClient:
         Raises `ApiError` when there is no leader, on entering `ConnectionFailed`.
         """
         return self._pool.borrowed(self._leader(topic, partition), self._deadline(None))
+
+    def broker_connection(self, broker_id: int) -> contextlib.AbstractContextManager[tuple[Connection, Versions]]:
+        """Like `leader_connection`, to one broker."""
+        return self._pool.borrowed(self._address(broker_id), self._deadline(None))
 
     def coordinator(self, key: str, key_type: int = GROUP_COORDINATOR, *, refresh: bool = False) -> BrokerAddress:
         """The broker that coordinates a group or a transactional id. Raises `ApiError` when the answer is an error

@@ -124,6 +124,10 @@ class Connection:
         """Requests sent and not yet answered."""
         return len(self._in_flight)
 
+    def fileno(self) -> int:
+        """For waiting until the response to the one request in flight begins to arrive."""
+        return self._socket.fileno()
+
     def send_request(self, message: Request, version: int, *, answered: bool = True) -> int:
         """Send and return the correlation id. `answered` is False for a request without response (acks=0)."""
         with self._in_use():

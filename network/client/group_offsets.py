@@ -1,6 +1,6 @@
-"""Offsets of a consumer group, asked for and set from outside: as an administrator does, not as a member.
+"""Offsets of a consumer group, fetched and committed.
 
-A group that has living members refuses what is set this way.
+A group that has members refuses a commit that does not name one of them.
 """
 
 from __future__ import annotations
@@ -29,6 +29,16 @@ class Committed(NamedTuple):
     error: ErrorCode
     offset: int
     metadata: str
+
+
+class Membership(NamedTuple):
+    """The member of a classic group that commits."""
+
+    generation: int
+    member_id: str
+
+
+NO_MEMBER = Membership(-1, "")
 
 
 def fetch_offsets(
@@ -61,7 +71,11 @@ def fetch_offsets(
 
 
 def commit_offsets(
-    client: ClusterClient, group: str, offsets: Mapping[Place, tuple[int, str]], timeout_ms: int | None = None
+    client: ClusterClient,
+    group: str,
+    offsets: Mapping[Place, tuple[int, str]],
+    timeout_ms: int | None = None,
+    member: Membership = NO_MEMBER,
 ) -> dict[Place, ErrorCode]:
     """Commit offsets, each with a text beside it; how each partition was answered. Raises ApiError and OSError."""
     topics = [
@@ -78,7 +92,9 @@ def commit_offsets(
         )
         for topic, numbers in _by_topic(offsets).items()
     ]
-    request = OffsetCommitRequest(group_id=group, topics=topics)
+    request = OffsetCommitRequest(
+        group_id=group, generation_id_or_member_epoch=member.generation, member_id=member.member_id, topics=topics
+    )
     answer = client.call_coordinator(group, GROUP_COORDINATOR, request, timeout_ms)
     return {
         (topic.name, each.partition_index): ErrorCode.of(each.error_code)

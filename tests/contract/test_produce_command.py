@@ -1,12 +1,8 @@
 """``odradek produce`` stores its input, or says exactly what it did not store."""
 
-import contextlib
 import json
-import os
-import pty
 import signal
 import subprocess
-import sys
 
 import pytest
 
@@ -14,8 +10,8 @@ from odradek.network.client.connection import ConnectionFailed
 from odradek.network.client.connection_pool import ConnectionPool
 from odradek.network.protocol.messages.produce import ProduceRequest
 from tests.support import commands, wire
-from tests.support.cluster import ROOT, python_environment
 from tests.support.polling import eventually
+from tests.support.terminals import running_command, terminal
 
 
 def produce(cluster, topic, *arguments, stdin=b""):
@@ -39,25 +35,8 @@ def numbers(count):
     return [b"%d" % number for number in range(1, count + 1)]
 
 
-@contextlib.contextmanager
 def running(cluster, topic, *arguments, **streams):
-    command = [sys.executable, "-m", "odradek", "produce", topic, "-b", cluster.bootstrap, *arguments]
-    streams.setdefault("stderr", subprocess.PIPE)
-    # A test runner in the background ignores SIGINT, and so would the command.
-    restore = lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)  # noqa: E731
-    environment = {**os.environ, **python_environment(), "TERM": "xterm"}
-    with subprocess.Popen(command, cwd=ROOT, env=environment, preexec_fn=restore, **streams) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
-
-
-@contextlib.contextmanager
-def terminal():
-    ours, theirs = pty.openpty()
-    with open(ours, "r+b", buffering=0) as keyboard, open(theirs, "r+b", buffering=0) as device:
-        yield keyboard, device
+    return running_command("produce", topic, "-b", cluster.bootstrap, *arguments, **streams)
 
 
 @pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGTERM])

@@ -29,6 +29,7 @@ from odradek.network.protocol.messages.list_offsets import (
         ({"to_datetime": "2026-01-31T12:00:00"}, Target("to_datetime", 1_769_860_800_000)),
         ({"to_datetime": "2026-01-31T12:00:00.250+01:00"}, Target("to_datetime", 1_769_857_200_250)),
         ({"by_duration": "PT10S"}, Target("by_duration", 90_000)),
+        ({"by_duration": "10s"}, Target("by_duration", 90_000)),
         ({"by_duration": "P0DT0H1M30.5S"}, Target("by_duration", 9_500)),
     ],
 )
@@ -43,7 +44,7 @@ def test_targets(choice: dict[str, object], target: Target) -> None:
         {},
         {"to_earliest": True, "to_latest": True},
         {"to_datetime": "yesterday"},
-        {"by_duration": "10s"},
+        {"by_duration": "10"},
         {"by_duration": "P"},
         {"by_duration": "PT"},
     ],

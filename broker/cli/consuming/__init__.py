@@ -1,0 +1,1 @@
+"""The consumer behind ``odradek consume``."""

@@ -1,0 +1,78 @@
+"""Fetch requests of a consumer, and the records in their responses."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple, cast
+
+from odradek.broker.errors import CommandError
+from odradek.log.errors import LogError
+from odradek.log.records.batch import Buffer, RecordBatch
+from odradek.log.records.old_formats import LegacyBatch
+from odradek.log.records.record import Record, iter_records
+from odradek.log.records.visibility import with_visibility
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
+
+MAX_FETCH_VERSION = 12
+"""Later versions name topics by id."""
+MAX_WAIT_MS = 500
+PARTITION_BYTES = 1024 * 1024
+_RESPONSE_BYTES = 4 * PARTITION_BYTES
+
+Batch = RecordBatch | LegacyBatch
+
+
+class Fetched(NamedTuple):
+    """The offsets of a partition from `first` up to `end`, and the batches with the visible records among them."""
+
+    partition: TopicPartition
+    first: int
+    end: int
+    batches: list[Batch]
+
+    def records(self, batch: Batch) -> Iterator[Record]:
+        """The records of one of the batches that lie in the range. Raises CommandError."""
+        with reading(self.partition, batch.base_offset):
+            batch.ensure_valid()
+            for record in iter_records(batch):
+                if self.first <= record.offset < self.end:
+                    yield record
+
+
+def fetch_request(positions: Mapping[TopicPartition, int], isolation_level: int, wait_ms: int) -> FetchRequest:
+    """The partitions keep their order, which decides whose records fit into the response."""
+    topics: list[FetchTopic] = []
+    for (name, number), offset in positions.items():
+        if not topics or topics[-1].topic != name:
+            topics.append(FetchTopic(topic=name, partitions=[]))
+        topics[-1].partitions.append(
+            FetchPartition(partition=number, fetch_offset=offset, partition_max_bytes=PARTITION_BYTES)
+        )
+    return FetchRequest(
+        max_wait_ms=wait_ms, min_bytes=1, max_bytes=_RESPONSE_BYTES, isolation_level=isolation_level, topics=topics
+    )
+
+
+def fetched(partition: TopicPartition, data: PartitionData, first: int, stop: int | None) -> Fetched:
+    """The content of a response for the offset `first`, without offsets from `stop` on. Raises CommandError."""
+    aborted = ((each.first_offset, each.producer_id) for each in data.aborted_transactions or ())
+    end, batches = first, []
+    with reading(partition, first):
+        for batch, is_visible in with_visibility(cast(Buffer, data.records or b""), aborted):
+            end = max(end, batch.last_offset + 1)
+            if is_visible:
+                batches.append(batch)
+            if stop is not None and end >= stop:
+                return Fetched(partition, first, max(first, stop), batches)
+    return Fetched(partition, first, end, batches)
+
+
+@contextlib.contextmanager
+def reading(partition: TopicPartition, offset: int) -> Iterator[None]:
+    """Reports corrupt data with its place."""
+    try:
+        yield
+    except LogError as error:
+        raise CommandError(f"{partition}, offset {offset}: {error}") from error

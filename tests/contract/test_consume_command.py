@@ -1,0 +1,314 @@
+"""``odradek consume``: where it starts and stops, what it prints, and how it ends."""
+
+import json
+import signal
+import subprocess
+
+import pytest
+from confluent_kafka import Consumer
+
+from odradek.broker.cli.consume import EARLIEST, Reader
+from odradek.log.records.record import BatchBuilder
+from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
+from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
+from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
+from tests.support import commands, wire
+from tests.support.polling import eventually
+from tests.support.terminals import Output, running_command, terminal
+from tests.support.transactions import transactional_producer, wait_none_open
+
+MINUTE_MS = 60_000
+
+
+def consume(cluster, *arguments):
+    return commands.run("consume", "-b", cluster.bootstrap, *arguments)
+
+
+def printed(cluster, *arguments):
+    done = consume(cluster, *arguments)
+    assert (done.code, done.err) == (0, "")
+    return done.out.splitlines()
+
+
+def running(cluster, *arguments, stdout=subprocess.PIPE):
+    return running_command("consume", "-b", cluster.bootstrap, *arguments, stdout=stdout)
+
+
+def write(cluster, topic, values, partition=0, **options):
+    batch = wire.batch([str(value).encode() for value in values], **options)
+    assert wire.produce(cluster.brokers[0], topic, batch, partition=partition).error_code == 0
+
+
+def numbers(lines):
+    return sorted(map(int, lines))
+
+
+def committed(cluster, group):
+    with cluster.client() as client:
+        return {number: each.offset for (_, number), each in fetch_offsets(client, group).items()}
+
+
+def delete(cluster, topic):
+    with cluster.client() as client:
+        request = DeleteTopicsRequest(topic_names=[topic], timeout_ms=30_000)
+        assert client.call_controller(request, max_version=5).responses[0].error_code == 0
+        eventually(lambda: topic not in client.metadata().topics, "the deletion")
+
+
+@pytest.fixture(scope="module")
+def minutes(cluster):
+    """Record N is N and a half minutes old, for N from 59 to 0. Partition 2 has only old ones, partition 3 none."""
+    topic, now = wire.create_topic(cluster, partitions=4), wire.now_ms()
+    for partition, ages in enumerate([range(39, 0, -2), range(38, -1, -2), range(59, 39, -1)]):
+        write(cluster, topic, ages, partition, timestamps=[now - age * MINUTE_MS - MINUTE_MS // 2 for age in ages])
+    return topic, now
+
+
+@pytest.fixture(scope="module")
+def odd(cluster):
+    topic, builder = wire.create_topic(cluster), BatchBuilder()
+    builder.append(1_769_860_800_250, b"k\xff", b"\x1b]0;title\x07 100%", [("a\x1b", b"1"), ("b", None)])
+    builder.append(1_769_860_800_251, None, None)
+    assert wire.produce(cluster.brokers[0], topic, builder.build()).error_code == 0
+    return topic
+
+
+class TestRanges:
+    def test_exit_at_end_reads_everything(self, cluster, minutes):
+        assert numbers(printed(cluster, minutes[0], "-e")) == list(range(60))
+        assert printed(cluster, minutes[0], "-e", "-p", "3") == []
+        assert len(printed(cluster, minutes[0], "-e", "-n", "100")) == 60
+
+    @pytest.mark.parametrize("count", [1, 7, 45, 1000])
+    def test_last_counts_all_partitions_together(self, cluster, minutes, count):
+        assert numbers(printed(cluster, minutes[0], "--last", str(count), "-e")) == list(range(min(60, count)))
+
+    def test_since_and_until(self, cluster, minutes):
+        topic, now = minutes
+        since, until = (str(now - age * MINUTE_MS) for age in (45, 10))
+        assert numbers(printed(cluster, topic, "--since", since, "--until", until)) == list(range(10, 45))
+        assert numbers(printed(cluster, topic, "--until", until, "--last", "3")) == [10, 11, 12]
+        assert numbers(printed(cluster, topic, "--since", "2h", "--until", "2999-01-01")) == list(range(60))
+        assert printed(cluster, topic, "--since", "1s", "-e") == []
+
+    def test_offsets(self, cluster, minutes):
+        assert printed(cluster, minutes[0], "-p", "2", "-o", "18", "-e") == ["41", "40"]
+        assert printed(cluster, minutes[0], "-p", "2", "-o", "20", "-e") == []
+        beyond = consume(cluster, minutes[0], "-p", "2", "-o", "21", "-e")
+        assert beyond.code == 1
+        assert "OFFSET_OUT_OF_RANGE" in beyond.err
+
+    def test_a_short_timeout_does_not_cut_off_existing_records(self, cluster, minutes):
+        assert len(printed(cluster, minutes[0], "--from-beginning", "--timeout-ms", "1")) == 60
+
+    def test_markers_and_aborted_records_do_not_count(self, cluster):
+        topic = wire.create_topic(cluster)
+        producer = transactional_producer(cluster.bootstrap, wire.fresh_name("id"))
+        for values, end in [(range(3), producer.commit_transaction), (range(100, 600), producer.abort_transaction)]:
+            producer.begin_transaction()
+            for value in values:
+                producer.produce(topic, str(value))
+            producer.flush()
+            end()
+        wait_none_open(cluster, topic, [0])
+        producer.begin_transaction()
+        producer.produce(topic, "700")
+        producer.flush()
+        assert printed(cluster, topic, "--last", "2", "-e", "--read-committed") == ["1", "2"]
+        assert printed(cluster, topic, "--last", "2", "-e") == ["599", "700"]
+        assert printed(cluster, topic, "-e", "--read-committed") == ["0", "1", "2"]
+        producer.abort_transaction()
+
+    def test_many_partitions_with_more_than_one_response(self, cluster):
+        topic = wire.create_topic(cluster, partitions=40)
+        for partition in range(40):
+            write(cluster, topic, [f"{partition} {number} {'x' * 1000}" for number in range(300)], partition)
+        seen = {}
+        for line in printed(cluster, topic, "-e"):
+            seen.setdefault(line.split()[0], []).append(int(line.split()[1]))
+        assert list(seen.values()) == [list(range(300))] * 40
+
+
+class TestTopics:
+    def test_names_and_patterns(self, cluster):
+        prefix = wire.fresh_name()
+        for name in ("a", "b", "bb"):
+            write(cluster, wire.create_topic(cluster, f"{prefix}.{name}"), [name])
+        assert sorted(printed(cluster, f"{prefix}.a", f"{prefix}.bb", f"{prefix}.a", "-e")) == ["a", "bb"]
+        assert sorted(printed(cluster, "-r", f"{prefix}.[ab]", "-e", "--print-offset")) == [
+            f"{prefix}.a-0:0\ta",
+            f"{prefix}.b-0:0\tb",
+        ]
+        assert consume(cluster, "-r", f"{prefix}.c", "-e").err.startswith("odradek: no topic matches")
+
+    def test_new_topics_and_partitions_are_read_from_their_start(self, cluster):
+        topic = wire.create_topic(cluster)
+        write(cluster, topic, ["old", "last"])
+        with running(cluster, "-r", f"{topic}.*", "--last", "1") as process, cluster.client() as client:
+            output = Output(process.stdout)
+            assert output.wait_for(1) == ["last"]
+            write(cluster, wire.create_topic(cluster, f"{topic}.new"), ["topic 1", "topic 2"])
+            more = CreatePartitionsTopic(name=topic, count=2, assignments=None)
+            client.call_controller(CreatePartitionsRequest(topics=[more], timeout_ms=30_000))
+            wire.wait_for_leaders(cluster, topic, 2)
+            write(cluster, topic, ["partition 1", "partition 2"], 1)
+            assert sorted(output.wait_for(5)) == ["last", "partition 1", "partition 2", "topic 1", "topic 2"]
+
+    def test_a_topic_that_is_created_again_is_read_from_its_start(self, cluster):
+        topic = wire.create_topic(cluster)
+        write(cluster, topic, ["old"])
+        with running(cluster, "-r", topic, "--from-beginning") as process:
+            output = Output(process.stdout)
+            output.wait_for(1)
+            delete(cluster, topic)
+            eventually(lambda: commands.run("topics", "create", topic, "-b", cluster.bootstrap).code == 0, "the topic")
+            wire.wait_for_leaders(cluster, topic, 1)
+            write(cluster, topic, ["first", "second"])
+            eventually(lambda: output.lines()[-2:] == ["first", "second"], output.lines)
+
+
+class TestOutput:
+    def test_format(self, cluster, odd):
+        form = r"%t/%p/%o %T %d{iso} %K:%k{hex} %V:%v{base64} 5%%\x25\t{\\}\n"
+        assert printed(cluster, odd, "-e", "-f", form, "--null-marker", "-") == [
+            f"{odd}/0/0 1769860800250 2026-01-31T12:00:00.250Z 2:6bff 15:G10wO3RpdGxlByAxMDAl 5%%\t{{\\}}",
+            f"{odd}/0/1 1769860800251 2026-01-31T12:00:00.251Z -1:- -1:- 5%%\t{{\\}}",
+        ]
+
+    def test_a_pipe_gets_the_bytes_and_a_terminal_gets_escapes(self, cluster, odd):
+        arguments = [odd, "-e", "-f", r"%k %s %h\n"]
+        with running(cluster, *arguments) as process:
+            assert process.stdout.read() == b"k\xff \x1b]0;title\x07 100% a\x1b=1,b=null\nnull null \n"
+        with terminal() as (screen, device), running(cluster, *arguments, stdout=device):
+            assert Output(screen).wait_for(2) == [r"k\xff \x1b]0;title\x07 100% a\x1b=1,b=null", "null null "]
+        with terminal() as (screen, device), running(cluster, odd, "-e", stdout=device):
+            assert Output(screen).wait_for(2) == [r"\x1b]0;title\x07 100%", "null"]
+
+    @pytest.mark.parametrize("separator", ["", "%s", "{hex}", "\\n"])
+    def test_the_key_separator_is_text(self, cluster, odd, separator):
+        assert printed(cluster, odd, "-e", "--last", "1", "--print-key", "--key-separator", separator) == [
+            f"null{separator}null"
+        ]
+
+    def test_json(self, cluster, odd):
+        assert json.loads(printed(cluster, odd, "-e", "--json")[0]) == {
+            "topic": odd,
+            "partition": 0,
+            "offset": 0,
+            "timestamp": 1_769_860_800_250,
+            "key": {"base64": "a/8="},
+            "value": "\x1b]0;title\x07 100%",
+            "headers": [{"key": "a\x1b", "value": "1"}, {"key": "b", "value": None}],
+        }
+
+    @pytest.mark.parametrize("count", [1, 50_000])
+    @pytest.mark.parametrize("form", [[], ["--json"]])
+    def test_head_ends_it_quietly(self, cluster, count, form):
+        """Also when there is nothing more to write."""
+        topic = wire.create_topic(cluster)
+        write(cluster, topic, range(count))
+        with running(cluster, topic, "--from-beginning", "--max", "60000", *form) as process:
+            assert b"0" in process.stdout.readline()
+            process.stdout.close()
+            assert (process.wait(60), process.stderr.read()) == (0, b"")
+
+    def test_a_full_disk_is_reported_and_nothing_is_committed(self, cluster, minutes):
+        group = wire.fresh_name("group")
+        with open("/dev/full", "wb") as full, running(cluster, minutes[0], "-e", "-g", group, stdout=full) as process:
+            assert process.stderr.read() == b"odradek: cannot write the records: No space left on device\n"
+            assert process.wait(60) == 1
+        assert set(committed(cluster, group).values()) == {0}
+
+    @pytest.mark.parametrize(
+        ("arguments", "text"),
+        [
+            (["-f", "%x"], "--format has the unknown token '%x'"),
+            (["-f", "100%"], "--format has the unknown token '%'"),
+            (["-f", "%s{rot13}"], "--format has the unknown token '%s{rot13}'"),
+            (["-f", "%s", "--json"], "--format cannot be combined with --json"),
+            (["--last", "1", "--from-beginning"], "--from-beginning cannot be combined with --last"),
+            (["-g", "g", "--since", "1h"], "--group cannot be combined with --since"),
+            (["-g", ""], "--group cannot be empty"),
+            (["--since", "soon"], "--since 'soon' is not a duration"),
+            (["--since", "1h", "--until", "2h"], "--since is later than --until"),
+            (["-r", "("], "TOPIC is not a regular expression"),
+        ],
+    )
+    def test_mistakes(self, cluster, arguments, text):
+        done = consume(cluster, "topic", *arguments)
+        assert (done.code, done.out) == (2, "")
+        assert done.err.startswith(f"odradek: {text}")
+
+
+class TestGroups:
+    def test_exactly_the_printed_records_are_committed(self, cluster, minutes):
+        group = wire.fresh_name("group")
+        first = printed(cluster, minutes[0], "-g", group, "--from-beginning", "-n", "25")
+        assert sum(committed(cluster, group).values()) == 25
+        assert numbers(first + printed(cluster, minutes[0], "-g", group, "-e")) == list(range(60))
+        assert printed(cluster, minutes[0], "-g", group, "-e") == []
+
+    def test_a_new_group_keeps_its_place_at_the_end(self, cluster):
+        topic, group = wire.create_topic(cluster), wire.fresh_name("group")
+        write(cluster, topic, ["before"])
+        assert printed(cluster, topic, "-g", group, "--timeout-ms", "100") == []
+        write(cluster, topic, ["after"])
+        assert printed(cluster, topic, "-g", group, "-e") == ["after"]
+
+    def test_an_offset_beyond_the_end_is_reset_with_a_warning(self, cluster):
+        topic, group = wire.create_topic(cluster), wire.fresh_name("group")
+        write(cluster, topic, ["one"])
+        with cluster.client() as client:
+            commit_offsets(client, group, {(topic, 0): (9, "")})
+        done = consume(cluster, topic, "-g", group, "-e")
+        assert done == (0, "one\n", f"odradek: {topic}-0 has no offset 9 any more; continuing at offset 0\n")
+
+    @pytest.mark.parametrize(("ending", "code"), [(signal.SIGINT, 0), (signal.SIGTERM, 143)])
+    def test_a_signal_commits_and_leaves(self, cluster, minutes, ending, code):
+        group = wire.fresh_name("group")
+        with running(cluster, minutes[0], "-g", group, "--from-beginning") as process:
+            Output(process.stdout).wait_for(60)
+            process.send_signal(ending)
+            assert (process.wait(60), process.stderr.read()) == (code, b"")
+        assert committed(cluster, group) == {0: 20, 1: 20, 2: 20, 3: 0}
+        with cluster.client() as client:  # only an empty group takes a commit from outside
+            assert not any(commit_offsets(client, group, {(minutes[0], 0): (0, "")}).values())
+
+    @pytest.mark.parametrize(("strategy", "is_leader"), [("range", True), ("roundrobin", True), ("range", False)])
+    def test_partitions_are_shared_with_librdkafka_and_taken_back(self, cluster, strategy, is_leader):
+        topic, group = wire.create_topic(cluster, partitions=4), wire.fresh_name("group")
+        other = Consumer(
+            {"bootstrap.servers": cluster.bootstrap, "group.id": group, "partition.assignment.strategy": strategy}
+            | {"heartbeat.interval.ms": 200, "auto.offset.reset": "earliest"}
+        )
+
+        def has(count):
+            assert other.poll(0.05) is None
+            return len(other.assignment()) == count
+
+        if not is_leader:
+            other.subscribe([topic])
+            eventually(lambda: has(4), "the first member")
+        with running(cluster, topic, "-g", group, "--from-beginning") as process:
+            if is_leader:
+                eventually(lambda: len(committed(cluster, group)) == 4, "the first member")
+                other.subscribe([topic])
+            eventually(lambda: has(2), "half of the partitions")
+            ours = sorted({0, 1, 2, 3} - {each.partition for each in other.assignment()})
+            assert ours in {"range": ([0, 1], [2, 3]), "roundrobin": ([0, 2], [1, 3])}[strategy]
+            for partition in range(4):
+                write(cluster, topic, [partition], partition)
+            output = Output(process.stdout)
+            assert numbers(output.wait_for(2)) == ours
+            other.close()
+            assert numbers(output.wait_for(4)) == [0, 1, 2, 3]
+
+
+def test_reader_continues_where_its_caller_stopped(cluster, minutes):
+    with cluster.client() as client:
+        reader = Reader(client, minutes[0], 2, EARLIEST, False)
+        assert next(reader.records(100))[1].value == b"59"
+        assert [(partition, record.offset) for partition, record in reader.records(100)] == [
+            (2, offset) for offset in range(1, 20)
+        ]
+        assert reader.at_end_of_batch
