@@ -49,6 +49,12 @@ MOVED = {
     "broker.topics.wiring": "broker.assembly.topics",
     "broker.transactions.wiring": "broker.assembly.transactions",
     "network.oauth.http": "network.http_client",
+    "spark_jobs.schemas.avro_hazards": "network.schemas.avro_hazards",
+    "spark_jobs.schemas.decimals": "network.schemas.decimals",
+    "spark_jobs.schemas.json_references": "network.schemas.json_references",
+    "spark_jobs.schemas.protobuf_files": "network.schemas.protobuf_files",
+    "spark_jobs.schemas.protobuf_imports": "network.schemas.protobuf_imports",
+    "spark_jobs.schemas.registry": "network.schemas.registry",
 }
 """Released modules and packages that have moved: the earlier name, and the current one below `odradek`."""
 

@@ -9,12 +9,12 @@ from typing import Any
 
 import pyarrow as pa
 
+from odradek.network.schemas.registry import AVRO, JSON, PROTOBUF, Registry, Schema, UnknownSchemaError
 from odradek.spark_jobs.schemas.avro import AvroDecoder
 from odradek.spark_jobs.schemas.decoders import Decoder, MissingPackageError, RecordError, UnsupportedSchemaError
 from odradek.spark_jobs.schemas.framing import take_apart
 from odradek.spark_jobs.schemas.json_schema import JsonDecoder
 from odradek.spark_jobs.schemas.protobuf import ProtobufDecoder
-from odradek.spark_jobs.schemas.registry import AVRO, JSON, PROTOBUF, Registry, Schema, UnknownSchemaError
 from odradek.spark_jobs.sink import write_batches
 from odradek.spark_jobs.write_options import WriteOptions
 

@@ -7,39 +7,30 @@ Logical types without a type in Spark (times, durations, uuids) come as what the
 
 from __future__ import annotations
 
-import io
-import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 import pyarrow as pa
 
-from odradek.spark_jobs.schemas.avro_hazards import (
+from odradek.network.schemas.avro import MAX_VALUES_WITHOUT_BYTES as MAX_VALUES_WITHOUT_BYTES
+from odradek.network.schemas.avro import parse_avro, read_payload
+from odradek.network.schemas.avro_hazards import (
     endless,
     expanded_size,
-    has_items_without_bytes,
-    largest_without_bytes,
 )
+from odradek.network.schemas.registry import Schema
 from odradek.spark_jobs.schemas.avro_resolution import Plan, resolve
-from odradek.spark_jobs.schemas.avro_types import SCALARS, avro_type, column_type
-from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, missing, remembered
-from odradek.spark_jobs.schemas.registry import Schema
+from odradek.spark_jobs.schemas.avro_types import avro_type, column_type
+from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError, remembered
 
 MAX_READER_TYPES = 200_000
 """Types in a reader schema once its named types are expanded, as a Spark schema needs them."""
-MAX_VALUES_WITHOUT_BYTES = 1_000
-"""Values in one record type that is written as nothing."""
 
 
 class AvroDecoder:
     """For one reader schema. Writers' schemas are parsed once each."""
 
     def __init__(self, reader: Schema) -> None:
-        try:
-            import fastavro
-        except ImportError:
-            raise missing("fastavro") from None
-        self._read = fastavro.schemaless_reader
         parsed, named = _parse(reader)
         if expanded_size(parsed, named) > MAX_READER_TYPES:
             raise UnsupportedSchemaError(f"schema {reader.id} expands to more than {MAX_READER_TYPES} types")
@@ -50,17 +41,7 @@ class AvroDecoder:
     def read(self, writer: Schema, payload: bytes) -> Any:
         """The value as Python objects."""
         schema, convert = remembered(self._writers, writer, self._plan)
-        stream = io.BytesIO(payload)
-        try:
-            value = self._read(stream, schema, None)
-            if convert is not None:
-                value = convert(value)
-        except Exception as error:  # whatever garbage leads to
-            raise RecordError(f"schema {writer.id}: {type(error).__name__} {error}".rstrip()) from None
-        left = len(payload) - stream.tell()
-        if left:
-            raise RecordError(f"schema {writer.id}: {left} bytes are left over")
-        return value
+        return read_payload(writer.id, schema, payload, convert)
 
     def to_arrow(self, values: Sequence[Any]) -> pa.Array:
         """One array of the reader's type."""
@@ -74,39 +55,9 @@ class AvroDecoder:
 
 
 def _parse(schema: Schema) -> tuple[Any, dict[str, Any]]:
-    """A schema as fastavro wants it, and all named types of it. Raises UnsupportedSchemaError."""
-    from fastavro import parse_schema
-
-    named: dict[str, Any] = {}
-    try:
-        for _, text in schema.references:
-            parse_schema(_plain(json.loads(text)), named_schemas=named)
-        parsed = parse_schema(_plain(json.loads(schema.text)), named_schemas=named)
-    except Exception as error:
-        raise UnsupportedSchemaError(f"schema {schema.id} is no Avro schema: {error}") from None
+    """As `parse_avro`, but refuses a recursive schema."""
+    parsed, named = parse_avro(schema)
     name = endless(parsed, named)
     if name is not None:
         raise UnsupportedSchemaError(f"schema {schema.id}: {name} contains itself, which no type of Spark can")
-    if has_items_without_bytes(parsed, named):
-        raise UnsupportedSchemaError(f"schema {schema.id}: an array of items that take no bytes has no bound")
-    if largest_without_bytes(parsed, named) > MAX_VALUES_WITHOUT_BYTES:
-        raise UnsupportedSchemaError(
-            f"schema {schema.id}: a record expands to more than {MAX_VALUES_WITHOUT_BYTES} values that take no bytes"
-        )
     return parsed, named
-
-
-def _plain(schema: Any) -> Any:
-    """The schema with ``{"type": X}`` reduced to X where X is a type name or a schema: fastavro rejects that form."""
-    if isinstance(schema, list):
-        return [_plain(each) for each in schema]
-    if not isinstance(schema, Mapping):
-        return schema
-    kind = schema["type"]
-    if kind in ("record", "error"):
-        return {**schema, "fields": [{**each, "type": _plain(each["type"])} for each in schema.get("fields", ())]}
-    if kind == "array":
-        return {**schema, "items": _plain(schema["items"])}
-    if kind == "map":
-        return {**schema, "values": _plain(schema["values"])}
-    return schema if isinstance(kind, str) and kind in SCALARS else _plain(kind)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from odradek.network.schemas.decimals import unscaled_decimal
 from odradek.spark_jobs.schemas.avro_types import NO_DEFAULT, TIMESTAMPS, AvroType, single_type
-from odradek.spark_jobs.schemas.decimals import unscaled_decimal
 
 Convert = Callable[[Any], Any]
 _PER_SECOND = {"millis": 10**3, "micros": 10**6, "nanos": 10**9}

@@ -2,28 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import Any, Protocol, TypeVar
+from collections.abc import Sequence
+from typing import Any, Protocol
 
 import pyarrow as pa
 
-from odradek.spark_jobs.schemas.registry import Schema
+from odradek.network.schemas.cache import MAX_WRITERS, remembered
+from odradek.network.schemas.errors import MissingPackageError, RecordError, UnsupportedSchemaError, missing
+from odradek.network.schemas.registry import Schema
 
-T = TypeVar("T")
-# Writers' schemas that a decoder remembers.
-MAX_WRITERS = 1000
-
-
-class UnsupportedSchemaError(Exception):
-    """A schema that Spark has no type for, or that needs a package which is not installed."""
-
-
-class MissingPackageError(UnsupportedSchemaError):
-    """A package of the ``schemas`` extra is not installed. No record is at fault, so it fails a query in every mode."""
-
-
-class RecordError(ValueError):
-    """A record that can't be decoded."""
+__all__ = [
+    "MAX_WRITERS", "Decoder", "MissingPackageError", "RecordError", "UnsupportedSchemaError", "missing", "remembered",
+]  # fmt: skip
 
 
 class Decoder(Protocol):
@@ -37,18 +27,3 @@ class Decoder(Protocol):
 
     def to_arrow(self, values: Sequence[Any]) -> pa.Array:
         """Values, None among them, as one array. Raises RecordError or an ArrowException for values that don't fit."""
-
-
-def remembered(cache: dict[int, T], schema: Schema, make: Callable[[Schema], T]) -> T:
-    """What was made of a writer's schema, or is now; all is forgotten when there are too many."""
-    found = cache.get(schema.id)
-    if found is None:
-        if len(cache) >= MAX_WRITERS:
-            cache.clear()
-        found = cache[schema.id] = make(schema)
-    return found
-
-
-def missing(package: str) -> UnsupportedSchemaError:
-    """For a package of the extra that is not there."""
-    return MissingPackageError(f"{package} is not installed: pip install 'odradek[schemas]', on executors too")

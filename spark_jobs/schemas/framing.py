@@ -1,5 +1,4 @@
-"""Confluent's frame around an encoded value: a byte 0, the schema's id in four bytes, and for Protobuf the path of the
-message in its file as a list of zigzag numbers (a single 0 stands for the first message)."""
+"""The frames of a whole Arrow column, taken apart at once."""
 
 from __future__ import annotations
 
@@ -9,12 +8,9 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-HEAD = 5
-MAX_DEPTH = 64
+from odradek.network.schemas.framing import HEAD, MAX_DEPTH, FrameError, message_path
 
-
-class FrameError(ValueError):
-    """A value that is not framed."""
+__all__ = ["HEAD", "MAX_DEPTH", "FrameError", "Framed", "message_path", "take_apart"]
 
 
 class Framed(NamedTuple):
@@ -57,33 +53,3 @@ def take_apart(column: pa.Array) -> Framed:
         else:
             errors[row] = f"the value begins with byte {data[edges[row]]}, a frame with 0"
     return Framed({int(each): framed[ids == each] for each in np.unique(ids)}, errors, payloads)
-
-
-def message_path(payload: bytes) -> tuple[tuple[int, ...], int]:
-    """Which message of its file a Protobuf payload is, from the outermost inwards, and where the message begins.
-
-    Raises FrameError.
-    """
-    count, at = _zigzag(payload, 0)
-    if count == 0:
-        return (0,), at
-    if not 0 < count <= MAX_DEPTH:
-        raise FrameError(f"a message path of {count} numbers")
-    path = []
-    for _ in range(count):
-        number, at = _zigzag(payload, at)
-        path.append(number)
-    return tuple(path), at
-
-
-def _zigzag(payload: bytes, at: int) -> tuple[int, int]:
-    value = 0
-    for shift in range(0, 35, 7):
-        if at >= len(payload):
-            break
-        byte = payload[at]
-        at += 1
-        value |= (byte & 0x7F) << shift
-        if byte < 0x80:
-            return (value >> 1) ^ -(value & 1), at
-    raise FrameError("the message path is cut off")

@@ -14,10 +14,9 @@ from urllib.parse import unquote
 
 import pyarrow as pa
 
-from odradek.network.json_text import parse_json
-from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, missing, remembered
-from odradek.spark_jobs.schemas.json_references import bundled
-from odradek.spark_jobs.schemas.registry import Schema
+from odradek.network.schemas.json_schema import ONLY_LOCAL, parse_json_schema, validator
+from odradek.network.schemas.registry import Schema
+from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 
 Reader = Callable[[Any], Any]
 _PRIMITIVES = {"string": pa.string(), "integer": pa.int64(), "number": pa.float64(), "boolean": pa.bool_()}
@@ -35,7 +34,6 @@ _SHAPE = frozenset(
     {"$ref", "type", "const", "enum", "allOf", "anyOf", "oneOf", "if", "items", "dependencies", "dependentSchemas"}
     | {"properties", "additionalProperties", "patternProperties"}
 )
-_ONLY_LOCAL = "only references within it and to its registry references are supported"
 
 
 class _RecursiveSchemaError(UnsupportedSchemaError):
@@ -46,14 +44,14 @@ class JsonDecoder:
     """For one reader schema. Writers' schemas are compiled once each."""
 
     def __init__(self, reader: Schema) -> None:
-        self._root = _parse(reader)
-        _validator(reader)  # what is wrong with it, or not installed, is told now
+        self._root = parse_json_schema(reader)
+        validator(reader)  # what is wrong with it, or not installed, is told now
         self.arrow_type, self._convert = self._type(self._root, ())
         self._validators: dict[int, Callable[[Any], Any]] = {}
 
     def read(self, writer: Schema, payload: bytes) -> Any:
         """The value as Python objects of the reader's form."""
-        validate = remembered(self._validators, writer, _validator)
+        validate = remembered(self._validators, writer, validator)
         try:
             value = json.loads(payload)
             validate(value)
@@ -152,7 +150,7 @@ class JsonDecoder:
 
     def _referred(self, reference: str) -> Any:
         if not reference.startswith("#"):
-            raise UnsupportedSchemaError(f"the schema refers to {reference}: {_ONLY_LOCAL}")
+            raise UnsupportedSchemaError(f"the schema refers to {reference}: {ONLY_LOCAL}")
         if reference[1:2] not in ("", "/"):
             raise UnsupportedSchemaError(f"the schema refers to the anchor {reference}: use a JSON pointer")
         found = self._root
@@ -185,31 +183,6 @@ def _common(one: set[str], other: set[str]) -> set[str]:
     """Every integer is a number."""
     is_mixed = ("integer" in one and "number" in other) or ("number" in one and "integer" in other)
     return (one & other) | ({"integer"} if is_mixed else set())
-
-
-def _parse(schema: Schema) -> Any:
-    try:
-        return bundled(parse_json(schema.text), {name: parse_json(text) for name, text in schema.references})
-    except ValueError as error:
-        raise UnsupportedSchemaError(f"schema {schema.id} is no JSON: {error}") from None
-
-
-def _validator(schema: Schema) -> Callable[[Any], Any]:
-    try:
-        import fastjsonschema
-    except ImportError:
-        raise missing("fastjsonschema") from None
-
-    def refuse(uri: str) -> Any:
-        raise UnsupportedSchemaError(f"schema {schema.id} refers to {uri}: {_ONLY_LOCAL}")
-
-    try:
-        found: Callable[[Any], Any] = fastjsonschema.compile(
-            _parse(schema), handlers=dict.fromkeys(("", "http", "https", "file", "ftp"), refuse), use_default=False
-        )
-    except fastjsonschema.JsonSchemaDefinitionException as error:
-        raise UnsupportedSchemaError(f"schema {schema.id} is no JSON schema: {error}") from None
-    return found
 
 
 def _as_text(value: Any) -> Any:

@@ -9,16 +9,17 @@ wrap; uint64 as decimal(20,0).
 from __future__ import annotations
 
 import datetime
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import pyarrow as pa
 
-from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, missing, remembered
+from odradek.network.schemas.protobuf import chosen_message, message_paths
+from odradek.network.schemas.protobuf import compile_schema as _compile
+from odradek.network.schemas.registry import Schema
+from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 from odradek.spark_jobs.schemas.framing import FrameError, message_path
 from odradek.spark_jobs.schemas.protobuf_decimal import decimal_converter, decimal_type, is_decimal
-from odradek.spark_jobs.schemas.protobuf_files import MAIN, files_of, is_descriptor
-from odradek.spark_jobs.schemas.registry import Schema
 
 _UINT64 = pa.decimal128(20, 0)
 _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
@@ -32,11 +33,7 @@ class ProtobufDecoder:
 
     def __init__(self, reader: Schema, message: str | None = None) -> None:
         found = _compile(reader)
-        names = list(_names(found))
-        if message is None:
-            message = names[0] if names else ""
-        if message not in names:
-            raise UnsupportedSchemaError(f"schema {reader.id} has no message {message}; it has {', '.join(names)}")
+        message = chosen_message(reader, found, message)
         from google.protobuf import message_factory
 
         self._name = message
@@ -64,47 +61,8 @@ class ProtobufDecoder:
         return _messages(self._class.DESCRIPTOR, list(values), self.arrow_type)
 
 
-def _compile(schema: Schema) -> Any:
-    """The descriptor of a schema's file, in a pool of its own. Raises UnsupportedSchemaError."""
-    try:
-        from google.protobuf import descriptor_pool
-    except ImportError:
-        raise missing("protobuf") from None
-    files = files_of(schema)
-    pool = descriptor_pool.DescriptorPool()
-    try:
-        for each in files:
-            pool.Add(each)
-        return pool.FindFileByName(MAIN)
-    except (KeyError, TypeError) as error:
-        raise UnsupportedSchemaError(f"schema {schema.id} is not whole: {error}") from None
-
-
 def _paths(schema: Schema) -> dict[tuple[int, ...], str]:
-    return {path: name for name, path in _names(_compile(schema), entries=is_descriptor(schema.text)).items()}
-
-
-def _names(file: Any, *, entries: bool = False) -> dict[str, tuple[int, ...]]:
-    """All messages of a file by full name, with their paths.
-
-    Confluent's serializer for Java, which registers the text, counts the messages that the text declares; with
-    ``entries`` those are counted too that protoc makes of maps, as the serializers do which register a descriptor.
-    """
-    from google.protobuf import descriptor_pb2
-
-    found: dict[str, tuple[int, ...]] = {}
-
-    def add(messages: Iterable[Any], outer: str, within: tuple[int, ...]) -> None:
-        counted = (each for each in messages if entries or not each.options.map_entry)
-        for number, each in enumerate(counted):
-            name = f"{outer}{each.name}"
-            found[name] = (*within, number)
-            add(each.nested_type, f"{name}.", found[name])
-
-    text = descriptor_pb2.FileDescriptorProto()
-    file.CopyToProto(text)
-    add(text.message_type, f"{text.package}." if text.package else "", ())
-    return found
+    return {path: name for name, path in message_paths(schema, _compile(schema)).items()}
 
 
 def _message_type(message: Any, within: tuple[str, ...]) -> pa.DataType:

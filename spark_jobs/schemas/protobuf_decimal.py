@@ -12,12 +12,9 @@ from typing import Any
 
 import pyarrow as pa
 
-from odradek.spark_jobs.schemas.decimals import MAX_PRECISION, unscaled_decimal
+from odradek.network.schemas.decimals import MAX_PRECISION, decimal_text, unscaled_decimal
+from odradek.network.schemas.protobuf_imports import DECIMAL_FILE
 from odradek.spark_jobs.schemas.decoders import RecordError
-from odradek.spark_jobs.schemas.protobuf_imports import DECIMAL_FILE
-
-# A larger scale is written with an exponent: five bytes could otherwise ask for two billion zeros.
-_MAX_PLAIN_SCALE = 100
 
 
 def is_decimal(field: Any) -> bool:
@@ -55,8 +52,7 @@ def decimal_converter(field: Any) -> Callable[[Any], Any]:
 
 
 def _as_text(message: Any) -> str:
-    value = unscaled_decimal(message.value, message.scale)
-    return format(value, "f" if abs(message.scale) <= _MAX_PLAIN_SCALE else "E")
+    return decimal_text(message.value, message.scale)
 
 
 def _params(field: Any) -> dict[str, str]:

@@ -11,11 +11,11 @@ from typing import Any
 import click
 from pyspark.sql import functions as f
 
+from odradek.network.schemas.registry import RegistryError
 from odradek.spark_jobs.jobs.checkpoint import Checkpoint
 from odradek.spark_jobs.jobs.session import Files
 from odradek.spark_jobs.schemas.apply import ERROR
 from odradek.spark_jobs.schemas.decoders import MissingPackageError
-from odradek.spark_jobs.schemas.registry import RegistryError
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables.decoding import DECODED, Group, Values, undecoded
 from odradek.spark_jobs.tables.formats import Table

@@ -7,9 +7,16 @@ import decimal
 MAX_PRECISION = 38
 """Digits of Spark's widest decimal."""
 
+# A larger scale is written with an exponent: five bytes could otherwise ask for two billion zeros.
+_MAX_PLAIN_SCALE = 100
 _EXACT = decimal.Context(prec=decimal.MAX_PREC, Emax=decimal.MAX_EMAX, Emin=decimal.MIN_EMIN)
 
 
 def unscaled_decimal(unscaled: bytes, scale: int) -> decimal.Decimal:
     """The exact value of a big-endian two's-complement integer with `scale` digits after the point."""
     return decimal.Decimal(int.from_bytes(unscaled, "big", signed=True)).scaleb(-scale, _EXACT)
+
+
+def decimal_text(unscaled: bytes, scale: int) -> str:
+    """`unscaled_decimal` as text."""
+    return format(unscaled_decimal(unscaled, scale), "f" if abs(scale) <= _MAX_PLAIN_SCALE else "E")

@@ -15,6 +15,8 @@ from typing import Any, NamedTuple, Protocol
 
 from odradek.network import http_client
 from odradek.network.json_text import parse_json
+from odradek.network.schemas.errors import RegistryError as RegistryError
+from odradek.network.schemas.errors import UnknownSchemaError as UnknownSchemaError
 from odradek.network.text_files import read_text
 from odradek.timer.clock import SystemClock
 
@@ -31,14 +33,6 @@ _TRIES = 4
 # The registry's error codes for an unknown subject, version and schema. A 404 without one says nothing about a schema.
 _NOT_FOUND = (40401, 40402, 40403)
 _CONTEXT = re.compile(r":\.[^:]*:")
-
-
-class RegistryError(Exception):
-    """The registry can't be asked, or says something that is no answer."""
-
-
-class UnknownSchemaError(RegistryError):
-    """The registry knows no such schema."""
 
 
 class Schema(NamedTuple):
@@ -266,7 +260,7 @@ class FolderRegistry:
             protos = tuple((each.name, read_text(each)) for each in files if each.suffix == ".proto")
             for each in files:
                 if each.name == _SUBJECTS:
-                    subjects = parse_json(read_text(each))
+                    subjects = _subjects(parse_json(read_text(each)))
                 elif each.suffix in _SUFFIXES and each.stem.isdigit():
                     kind = _SUFFIXES[each.suffix]
                     others = tuple(other for other in protos if other[0] != each.name) if kind == PROTOBUF else ()
@@ -290,6 +284,14 @@ class FolderRegistry:
         return self.by_id(ids[index - 1])
 
 
+def _subjects(found: Any) -> dict[str, list[int]]:
+    if not isinstance(found, dict) or not all(
+        isinstance(ids, list) and all(isinstance(each, int) for each in ids) for ids in found.values()
+    ):
+        raise ValueError(f"{_SUBJECTS} must map each subject to a list of schema ids")
+    return found
+
+
 def open_registry(
     place: str,
     *,
@@ -310,7 +312,7 @@ def open_registry(
             raise RegistryError(f"context {context!r} needs a registry URL: the folder {place} has no contexts")
         return FolderRegistry.read(place)
     try:
-        pem = None if ca is None else read_text(ca)
+        pem = None if ca is None else read_text(ca).encode("ascii", "ignore").decode()  # ssl takes only ASCII
     except ValueError as error:
         raise RegistryError(f"ca {ca}: {error}") from None
     except OSError as error:

@@ -11,7 +11,7 @@ import importlib.util
 import re
 from typing import Any
 
-from odradek.spark_jobs.schemas.decoders import missing
+from odradek.network.schemas.errors import missing
 
 DECIMAL_FILE = "odradek/confluent_decimal.proto"
 """Defines the built-in confluent.type.Decimal, which tells it from a schema's own message of that name."""

@@ -12,9 +12,9 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError, missing
-from odradek.spark_jobs.schemas.protobuf_imports import built_in
-from odradek.spark_jobs.schemas.registry import Schema
+from odradek.network.schemas.errors import UnsupportedSchemaError, missing
+from odradek.network.schemas.protobuf_imports import built_in
+from odradek.network.schemas.registry import Schema
 
 MAIN = "odradek_main.proto"
 _BASE64 = re.compile(r"[A-Za-z0-9+/]+={0,2}")

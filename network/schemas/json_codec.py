@@ -1,0 +1,45 @@
+"""JSON payloads, validated against their schema in both directions."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from odradek.network.json_text import parse_json
+from odradek.network.schemas.depth import MAX_DEPTH, TOO_DEEP, measure
+from odradek.network.schemas.errors import RecordError
+from odradek.network.schemas.json_schema import validator
+from odradek.network.schemas.registry import Schema
+
+_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+
+
+class JsonCodec:
+    """For one schema. Raises UnsupportedSchemaError."""
+
+    def __init__(self, schema: Schema) -> None:
+        self._id = schema.id
+        self._validate = validator(schema)
+
+    def decode(self, payload: bytes) -> Any:
+        """Raises RecordError."""
+        try:
+            value = parse_json(payload)
+        except ValueError as error:
+            raise RecordError(f"schema {self._id}: the value is not valid JSON: {error}") from None
+        try:
+            self.encode(value)  # Python's parser also accepts NaN and lone surrogates
+        except RecordError as error:
+            raise RecordError(f"schema {self._id}: {error}") from None
+        return value
+
+    def encode(self, value: Any) -> bytes:
+        """Raises RecordError."""
+        try:
+            payload = _ENCODER.encode(value).encode()
+            if payload.count(b"[") + payload.count(b"{") > MAX_DEPTH and measure(value)[0] > MAX_DEPTH:
+                raise ValueError(TOO_DEEP)
+            self._validate(value)
+        except (ValueError, TypeError, ArithmeticError, RecursionError) as error:
+            raise RecordError(str(error)) from None
+        return payload
