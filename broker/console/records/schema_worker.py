@@ -1,0 +1,220 @@
+"""Decoding by a schema registry in a child process, so that no schema, record or registry can stall the broker."""
+
+from __future__ import annotations
+
+import json
+import signal
+import socket
+import subprocess
+import threading
+from collections import deque
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from odradek.broker.console.records.schema_process import (
+    MAX_RESULT_BYTES,
+    MEMORY_BYTES,
+    OUT_OF_MEMORY,
+    REQUEST,
+    RESPONSE,
+    Outcome,
+    Settings,
+)
+from odradek.log.helper_process import reap, start_helper
+from odradek.network.schemas.framing import HEAD, NOT_FRAMED, is_framed
+from odradek.network.schemas.values import Decoded
+from odradek.timer.clock import SystemClock
+
+DEADLINE_MS = 5_000
+RECORD_MS = 3_000
+MAX_INPUT_BYTES = 8 << 20
+MAX_CALL_BYTES = 8 << 20
+MAX_CALL_VALUES = 500_000
+
+_CLOSED = "the schema decoder is closed"
+_BUSY = "the schema decoder is busy with another request"
+_NO_TIME = "not decoded: the request reached its time limit"
+_NO_SPACE = "not decoded: the request reached its size limit"
+_TIMED_OUT = "decoding timed out: the registry does not respond, or the record is too expensive to decode"
+
+
+class _ChildError(Exception):
+    """The child process has been ended. The message is the reason."""
+
+
+@dataclass
+class _Call:
+    """The remaining budget of one `decode_many`."""
+
+    deadline_ms: int
+    bytes_left: int = MAX_CALL_BYTES
+    values_left: int = MAX_CALL_VALUES
+    registry_failures: dict[bytes, str] = field(default_factory=dict)
+    """By frame, so that a failing registry is asked once for each schema."""
+
+
+class SchemaWorker:
+    """Thread-safe. The child process starts with the first framed value, and again after it has been killed.
+
+    A call takes at most `deadline_ms`, including the wait for other calls, and one value at most `record_ms`.
+    """
+
+    def __init__(
+        self,
+        registry: str,
+        user: str | None = None,
+        password: str | None = None,
+        ca: str | None = None,
+        *,
+        deadline_ms: int = DEADLINE_MS,
+        record_ms: int = RECORD_MS,
+    ) -> None:
+        self._settings = Settings(registry, user, password, ca, record_ms)
+        self._deadline_ms = deadline_ms
+        self._clock = SystemClock()
+        self._lock = threading.Lock()
+        self._child: tuple[subprocess.Popen[bytes], socket.socket] | None = None
+        self._is_closed = False
+
+    @property
+    def pid(self) -> int | None:
+        """The process id of the child, if there is one."""
+        child = self._child
+        return None if child is None else child[0].pid
+
+    def decode_many(self, datas: Sequence[bytes]) -> list[Decoded | str]:
+        """For each value its decoded form, or the reason why it has none."""
+        call = _Call(self._clock.monotonic_ms() + self._deadline_ms)
+        refusals = [_refusal(data) for data in datas]
+        wanted = deque(index for index, refusal in enumerate(refusals) if refusal is None)
+        done: dict[int, Decoded | str] = {}
+        reason = _BUSY
+        if wanted and self._lock.acquire(timeout=self._deadline_ms / 1000):
+            try:
+                reason = self._decode_all(datas, wanted, done, call)
+            finally:
+                self._lock.release()
+        return [done.get(index, refusal or reason) for index, refusal in enumerate(refusals)]
+
+    def close(self) -> None:
+        """End the child process. A call in progress and all later calls return reasons."""
+        self._is_closed = True
+        if (child := self._child) is not None:
+            child[0].kill()
+        with self._lock:
+            self._stop()
+
+    def _decode_all(
+        self, datas: Sequence[bytes], wanted: deque[int], done: dict[int, Decoded | str], call: _Call
+    ) -> str:
+        """Fills `done`, and returns the reason for the values that it did not get to."""
+        while wanted and not self._is_closed:
+            if self._clock.monotonic_ms() >= call.deadline_ms:
+                return _NO_TIME
+            if min(call.bytes_left, call.values_left) <= 0:
+                return _NO_SPACE
+            try:
+                connection = self._connection(call)
+            except _ChildError as error:
+                return str(error)
+            if self._is_closed:  # `close` may have found no process to kill
+                break
+            index = wanted.popleft()
+            try:
+                done[index] = self._decode(connection, datas[index], call)
+            except _ChildError as error:
+                done[index] = str(error)
+                # Values of other schemas go first: they are less likely to use up the rest of the time.
+                frame = datas[index][:HEAD]
+                wanted = deque(sorted(wanted, key=lambda each: datas[each][:HEAD] == frame))
+        return _CLOSED
+
+    def _decode(self, connection: socket.socket, data: bytes, call: _Call) -> Decoded | str:
+        frame = bytes(data[:HEAD])
+        if frame in call.registry_failures:
+            return call.registry_failures[frame]
+        deadline_ms = min(call.deadline_ms, self._clock.monotonic_ms() + self._settings.record_ms)
+        outcome, values, body = self._exchange(connection, data, deadline_ms)
+        call.bytes_left -= len(body)
+        call.values_left -= values
+        if outcome == Outcome.DONE:
+            return Decoded(*json.loads(body))
+        reason = body.decode()
+        if outcome == Outcome.BAD_REGISTRY:
+            call.registry_failures[frame] = reason
+        return reason
+
+    def _connection(self, call: _Call) -> socket.socket:
+        if self._child is not None and self._child[0].poll() is None:
+            return self._child[1]
+        self._stop()
+        try:
+            ours, its = socket.socketpair()
+            with its:
+                try:
+                    module = "odradek.broker.console.records.schema_process"
+                    self._child = start_helper(module, its.fileno(), subprocess.DEVNULL), ours
+                except OSError:
+                    ours.close()
+                    raise
+        except OSError as error:
+            raise _ChildError(f"the decoding process cannot be started: {error}") from None
+        outcome, _, body = self._exchange(ours, json.dumps(self._settings).encode(), call.deadline_ms)
+        if outcome != Outcome.DONE:
+            self._stop()
+            raise _ChildError(body.decode())
+        return ours
+
+    def _exchange(self, connection: socket.socket, request: bytes, deadline_ms: int) -> tuple[int, int, bytes]:
+        """The outcome, the number of values and the body of the response. Raises _ChildError."""
+        try:
+            self._set_timeout(connection, deadline_ms)
+            connection.sendall(REQUEST.pack(len(request)) + request)
+            outcome, values, size = RESPONSE.unpack(self._receive(connection, RESPONSE.size, deadline_ms))
+            if size > MAX_RESULT_BYTES:
+                raise OSError("the response is too large")
+            return outcome, values, self._receive(connection, size, deadline_ms)
+        except TimeoutError:
+            self._stop()
+            raise _ChildError(_TIMED_OUT) from None
+        except OSError:
+            status = self._stop()
+            raise _ChildError(_CLOSED if self._is_closed else _exit_reason(status)) from None
+
+    def _receive(self, connection: socket.socket, size: int, deadline_ms: int) -> bytes:
+        data = bytearray()
+        while len(data) < size:
+            self._set_timeout(connection, deadline_ms)
+            piece = connection.recv(size - len(data))
+            if not piece:
+                raise ConnectionResetError
+            data += piece
+        return bytes(data)
+
+    def _set_timeout(self, connection: socket.socket, deadline_ms: int) -> None:
+        left_ms = deadline_ms - self._clock.monotonic_ms()
+        if left_ms <= 0:
+            raise TimeoutError
+        connection.settimeout(left_ms / 1000)
+
+    def _stop(self) -> int | None:
+        """Kill the child and return its exit status. A child that has closed its socket has its status already."""
+        child, self._child = self._child, None
+        if child is None:
+            return None
+        process, connection = child
+        connection.close()
+        process.kill()
+        return reap(process)
+
+
+def _refusal(data: bytes) -> str | None:
+    if not is_framed(data):
+        return NOT_FRAMED
+    return f"the data is larger than {MAX_INPUT_BYTES} bytes" if len(data) > MAX_INPUT_BYTES else None
+
+
+def _exit_reason(status: int | None) -> str:
+    if status == OUT_OF_MEMORY:
+        return f"decoding needs more than {MEMORY_BYTES >> 20} MiB of memory"
+    return _TIMED_OUT if status == -signal.SIGALRM else f"the decoding process exited with status {status}"
