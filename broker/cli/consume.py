@@ -21,9 +21,10 @@ from odradek.broker.cli.consuming.printer import Printer
 from odradek.broker.cli.consuming.ranges import Range
 from odradek.broker.cli.consuming.session import Session
 from odradek.broker.cli.consuming.subscription import Subscription
-from odradek.broker.cli.output import is_for_people, item_format, prefer
+from odradek.broker.cli.option_types import Milliseconds
+from odradek.broker.cli.output import is_for_people, item_format, prefer, warn
+from odradek.broker.cli.schema_options import decoders, decoding_options
 from odradek.broker.cli.signals import Interrupts
-from odradek.broker.cli.table import escaped
 from odradek.broker.errors import CommandError
 from odradek.log.records.record import Record
 from odradek.network.client.cluster_client import ClusterClient
@@ -61,7 +62,7 @@ _EXCLUSIVE = (
     help="Exit after the records that exist now. The default start is then the earliest record.",
 )  # fmt: skip
 @click.option("--max", "-n", "maximum", type=click.IntRange(1), help="Exit after this many records.")
-@click.option("--timeout-ms", type=click.IntRange(1), help="Exit when no record has arrived for this long.")
+@click.option("--timeout-ms", type=Milliseconds(1), help="Exit when no record has arrived for this long.")
 @click.option("--read-committed", is_flag=True, help="Leave out the records of aborted and open transactions.")
 @click.option(
     "--format", "-f", metavar="FORMAT",
@@ -72,6 +73,7 @@ _EXCLUSIVE = (
 @click.option("--key-separator", default="\t", help="The separator of --print-key. Default: a tab.")
 @click.option("--print-offset", is_flag=True, help="Print PARTITION:OFFSET before each record.")
 @click.option("--null-marker", default="null", show_default=True, help="The text for a null key or value.")
+@decoding_options
 def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> None:
     """Print the records of the topics, one on each line, until Ctrl-C or one of the options ends it.
 
@@ -86,7 +88,7 @@ def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> N
     interrupts = Interrupts()
     with interrupts.caught(), cluster(bootstrap_server) as client:
         member = None if options["group"] is None else GroupMember(client, clock, options["group"])
-        session = Session(client, clock, subscription, wanted, _warn, member, options["timeout_ms"])
+        session = Session(client, clock, subscription, wanted, warn, member, options["timeout_ms"])
         with contextlib.closing(session), contextlib.suppress(KeyboardInterrupt):
             session.start()
             _print(session, printer, interrupts)
@@ -135,7 +137,7 @@ def _range(options: dict[str, Any], now_ms: int) -> Range:
 
 def _printer(options: dict[str, Any], *, has_one_topic: bool) -> Printer:
     out, text, maximum = sys.stdout.buffer, options["format"], options["maximum"]
-    fields = Fields(os.fsencode(options["null_marker"]), out.isatty())
+    fields = Fields(os.fsencode(options["null_marker"]), out.isatty(), *decoders())
     if text is not None:
         prefer(click.get_current_context(), "table")
         if not is_for_people():
@@ -149,11 +151,6 @@ def _printer(options: dict[str, Any], *, has_one_topic: bool) -> Printer:
         text = f"{offset}{key}%s\\n"
     is_plain = text == "%s\\n" and fields == Fields(fields.null_marker)
     return Printer(out, parse_format(text, fields), maximum, fields.null_marker if is_plain else None)
-
-
-def _warn(text: str) -> None:
-    """On standard error in every output form: records may be missing, or be printed twice."""
-    click.echo(escaped(f"odradek: {text}"), err=True)
 
 
 class Reader:
@@ -170,7 +167,7 @@ class Reader:
     ) -> None:
         """`start` is EARLIEST or LATEST, where no `offset` is given."""
         wanted = Range(start, offset=offset, isolation_level=int(read_committed))
-        self._session = Session(client, SystemClock(), Subscription([topic], partition), wanted, _warn)
+        self._session = Session(client, SystemClock(), Subscription([topic], partition), wanted, warn)
         self._session.start()
         self._unread: Iterator[tuple[int, Record]] | None = None
         self.at_end_of_batch = False

@@ -7,6 +7,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import BinaryIO
 
@@ -14,16 +15,20 @@ import click
 
 from odradek.broker.admin.times import timestamp_ms
 from odradek.broker.cli.client import bootstrap_option, cluster
+from odradek.broker.cli.option_types import Milliseconds
 from odradek.broker.cli.output import is_for_people, say
 from odradek.broker.cli.produce_input import (
     MAX_LINE_BYTES,
     BadLine,
+    Encode,
     Headers,
     LineReader,
     Parsed,
     TextFormat,
+    encoded,
     parse_json,
 )
+from odradek.broker.cli.schema_options import encoders, encoding_options
 from odradek.broker.cli.sender import CREATION_TIMEOUT_MS, MAX_BATCH_BYTES, Sender, murmur2, partitions_of
 from odradek.broker.cli.signals import Interrupts
 from odradek.broker.errors import CommandError
@@ -64,9 +69,10 @@ Line = tuple[bytes | None, bytes | None]
 @click.option("--compression", default="none", type=click.Choice(CODECS), show_default=True)
 @click.option("--acks", default="all", type=click.Choice(["all", "1", "0"]), show_default=True)
 @click.option(
-    "--linger-ms", default=20, type=click.IntRange(0), show_default=True,
+    "--linger-ms", default=20, type=Milliseconds(0), show_default=True,
     help="How long a line from a pipe or terminal waits for others to share its batch.",
 )  # fmt: skip
+@encoding_options
 def command(
     topic: str,
     bootstrap_server: str,
@@ -90,11 +96,14 @@ def command(
     The lines before a bad line or a signal are still sent. After any failure, the message says how many records were
     stored and at which line the command stopped.
     """
-    parse = _parser(input_format, key_separator, null_marker)
-    if key is not None and key_separator is not None:
-        raise CommandError("--key cannot be combined with --key-separator", exit_code=2)
+    _check(input_format, key, key_separator, null_marker)
+    encode_key, encode_value = encoders(topic)
+    text_format = TextFormat(_bytes(key_separator), _bytes(null_marker), encode_key, encode_value)
+    is_json = input_format == "json"
+    parse = partial(parse_json, encode_key=encode_key, encode_value=encode_value) if is_json else text_format.parse
+    is_plain = not is_json and text_format == TextFormat() and key is None and not headers
     stamp = None if timestamp is None else timestamp_ms(timestamp, "--timestamp")
-    feed = _Feed(parse, _bytes(key), tuple(map(_header, headers)), stamp, linger_ms)
+    feed = _Feed(None if is_plain else parse, _key(key, encode_key), tuple(map(_header, headers)), stamp, linger_ms)
     sender = None
     try:
         with cluster(bootstrap_server) as client:
@@ -110,14 +119,20 @@ def command(
         say("", topic=topic, records=sender.sent)
 
 
-def _parser(input_format: str, separator: str | None, null_marker: str | None) -> Callable[[bytes], Parsed | None]:
+def _check(input_format: str, key: str | None, separator: str | None, null_marker: str | None) -> None:
     if separator == "":
         raise CommandError("--key-separator cannot be empty", exit_code=2)
-    if input_format != "json":
-        return TextFormat(_bytes(separator), _bytes(null_marker)).parse
-    if separator is not None or null_marker is not None:
+    if input_format == "json" and (separator is not None or null_marker is not None):
         raise CommandError("--input json cannot be combined with --key-separator or --null-marker", exit_code=2)
-    return parse_json
+    if key is not None and separator is not None:
+        raise CommandError("--key cannot be combined with --key-separator", exit_code=2)
+
+
+def _key(argument: str | None, encode: Encode | None) -> bytes | None:
+    try:
+        return None if argument is None else encoded(os.fsencode(argument), encode, "key")
+    except BadLine as error:
+        raise CommandError(f"--key {error}", exit_code=2) from None
 
 
 def _bytes(argument: str | None) -> bytes | None:
@@ -132,11 +147,11 @@ def _header(text: str) -> tuple[str, bytes]:
 
 
 class _Feed:
-    """Passes the input to a sender. Lines are numbered through all files."""
+    """Passes the input to a sender. Lines are numbered through all files. Without `parse`, each is a value."""
 
     def __init__(
         self,
-        parse: Callable[[bytes], Parsed | None],
+        parse: Callable[[bytes], Parsed | None] | None,
         key: bytes | None,
         headers: Headers,
         timestamp: int | None,
@@ -226,6 +241,10 @@ class _Feed:
         parse, add, now = self._parse, sender.add, self._clock.wall_ms()
         default_key, more_headers, default_timestamp = self._defaults
         now = now if default_timestamp is None else default_timestamp
+        if parse is None:
+            sender.add_values(found, now, self._number + 1)
+            self._number += len(found)
+            return
         for number, line in enumerate(found, self._number + 1):
             record = parse(line)
             if record is not None:

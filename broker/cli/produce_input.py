@@ -8,6 +8,7 @@ import json
 import os
 import select
 import stat
+from collections.abc import Callable
 from typing import Any, BinaryIO, NamedTuple
 
 from odradek.broker.errors import CommandError
@@ -20,6 +21,8 @@ _JSON_FIELDS = frozenset({"key", "value", "headers", "timestamp", "topic", "part
 Headers = tuple[tuple[str, bytes | None], ...]
 Parsed = tuple[bytes | None, bytes | None, Headers, int | None]
 """Key, value, headers, and the timestamp if the input has one."""
+Encode = Callable[[object], bytes]
+"""Encodes a JSON value with a schema. Raises `BadLine`."""
 
 
 class BadLine(Exception):
@@ -61,7 +64,8 @@ class LineReader:
         if self._is_first:
             self._is_first = False
             lines[0] = _without_mark(lines[0])
-        return [line.removesuffix(b"\r") for line in lines]
+        has_returns = b"\r" in data or lines[0].endswith(b"\r")
+        return [line.removesuffix(b"\r") for line in lines] if has_returns else lines
 
 
 def _without_mark(line: bytes) -> bytes:
@@ -85,21 +89,35 @@ class TextFormat(NamedTuple):
 
     separator: bytes | None = None
     null_marker: bytes | None = None
+    encode_key: Encode | None = None
+    encode_value: Encode | None = None
 
     def parse(self, line: bytes) -> Parsed | None:
         """None for a line that is skipped. Raises `BadLine`."""
-        separator, null_marker = self
-        if separator is None:
-            return None, None if line == null_marker else line, (), None
-        if not line:
+        separator, null_marker, encode_key, encode_value = self
+        if not line and (separator is not None or encode_value is not None):
             return None
-        key, found, value = line.partition(separator)
-        if not found:
-            raise BadLine(f"has no key separator {os.fsdecode(separator)!r}")
-        return None if key == null_marker else key, None if value == null_marker else value, (), None
+        key, value = None, line
+        if separator is not None:
+            text, found, value = line.partition(separator)
+            if not found:
+                raise BadLine(f"has no key separator {os.fsdecode(separator)!r}")
+            key = None if text == null_marker else encoded(text, encode_key, "key")
+        return key, None if value == null_marker else encoded(value, encode_value, "value"), (), None
 
 
-def parse_json(line: bytes) -> Parsed | None:
+def encoded(text: bytes, encode: Encode | None, name: str) -> bytes:
+    """The text itself, or with a schema the JSON value in it. Raises `BadLine`."""
+    if encode is None:
+        return text
+    try:
+        value = json.loads(text)
+    except (ValueError, RecursionError) as error:
+        raise BadLine(f"has a {name} that is not valid JSON: {error}") from None
+    return encode(value)
+
+
+def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Encode | None = None) -> Parsed | None:
     """A line as ``odradek consume --json`` writes it. None for a blank line. Raises `BadLine`."""
     if not line.strip():
         return None
@@ -119,17 +137,19 @@ def parse_json(line: bytes) -> Parsed | None:
     pairs = tuple((header["key"], _data(header.get("value"), "header value")) for header in headers)
     for name, _ in pairs:
         _data(name, "header key")
-    return _data(record.get("key"), "key"), _data(record["value"], "value"), pairs, timestamp
+    return _data(record.get("key"), "key", encode_key), _data(record["value"], "value", encode_value), pairs, timestamp
 
 
 def _is_header(header: object) -> bool:
     return isinstance(header, dict) and isinstance(header.get("key"), str) and header.keys() <= {"key", "value"}
 
 
-def _data(field: object, name: str) -> bytes | None:
+def _data(field: object, name: str, encode: Encode | None = None) -> bytes | None:
+    if field is None:
+        return None
+    if encode is not None:
+        return encode(field)
     try:
-        if field is None:
-            return None
         if isinstance(field, str):
             return field.encode()
         if isinstance(field, dict) and field.keys() == {"base64"}:

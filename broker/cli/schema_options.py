@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 from click.core import ParameterSource
 
-from odradek.broker.cli.produce_input import BadLine
+from odradek.broker.cli.produce_input import BadLine, Encode
 from odradek.broker.errors import CommandError
 
 if TYPE_CHECKING:
@@ -22,8 +22,6 @@ if TYPE_CHECKING:
 
 Decode = Callable[[bytes], object]
 """Returns a JSON value. Raises CommandError."""
-Encode = Callable[[object], bytes]
-"""Takes a JSON value. Raises BadLine."""
 
 REGISTRY_VARIABLE = "ODRADEK_SCHEMA_REGISTRY"
 PASSWORD_VARIABLE = "ODRADEK_REGISTRY_PASSWORD"

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import functools
+from bisect import bisect_right
+from itertools import accumulate, groupby, repeat
+from operator import itemgetter
 from typing import Any
 
 import click
@@ -12,7 +16,7 @@ from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
 from odradek.log.records.batch import HEADER_SIZE, NO_SEQUENCE, increment_sequence
 from odradek.log.records.record import BatchBuilder, encode_record
-from odradek.log.records.varint import encode_varint, encode_varlong
+from odradek.log.records.varint import SMALL_VARINTS, encode_varint, encode_varlong
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
@@ -27,12 +31,14 @@ MAX_BUFFERED_BYTES = 8 * 1024 * 1024
 CREATION_TIMEOUT_MS = 10_000
 
 _RECORD_OVERHEAD = 16  # length, attributes and deltas, unless the timestamps lie years apart
+_VALUE_OVERHEAD = 4  # the lengths of a null key, a short value and no headers
 _SMALL_RECORD_BYTES = 1000  # taken to fit any topic
 _TOO_LARGE = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 _STORED = (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER)
 
 Pending = tuple[int, int, bytes]
 """A record's number in the input, its timestamp, and its encoded key, value and headers."""
+_TIMESTAMP, _FIELDS = itemgetter(1), itemgetter(2)
 
 
 class Sender:
@@ -99,6 +105,25 @@ class Sender:
         if is_untried:  # alone, so that nothing after it is stored if it is refused
             self._send(partition)
 
+    def add_values(self, values: list[bytes], timestamp: int, number: int) -> None:
+        """`add` for many values without keys and headers, numbered from `number` on. It fills batches in bulk."""
+        index = 0
+        longest = max(map(len, values), default=0)
+        if longest >= len(SMALL_VARINTS) or longest + _VALUE_OVERHEAD + _RECORD_OVERHEAD > self._known_to_fit:
+            for index, value in enumerate(values):
+                self.add(None, value, (), timestamp, number + index)
+            return
+        fields = [b"\1%b%b\0" % (SMALL_VARINTS[len(value)], value) for value in values]
+        ends = list(accumulate([len(each) + _RECORD_OVERHEAD for each in fields]))
+        while index < len(values):
+            self.add(None, values[index], (), timestamp, number + index)  # sends the batch before if it is full
+            stop = bisect_right(ends, ends[index] + self._limit - self._sizes[self._sticky], index + 1)
+            numbers = range(number + index + 1, number + stop)
+            self._pending[self._sticky] += zip(numbers, repeat(timestamp), fields[index + 1 : stop])
+            self._sizes[self._sticky] += ends[stop - 1] - ends[index]
+            self._buffered += ends[stop - 1] - ends[index]
+            index = stop
+
     def flush(self) -> None:
         """Send everything that is buffered, the oldest first."""
         for partition in list(self._pending):
@@ -109,7 +134,7 @@ class Sender:
         count = len(records)
         while records:
             code, message = self._produce(partition, records[:count])
-            size = sum(len(fields) for _, _, fields in records[:count])
+            size = sum(map(len, map(_FIELDS, records[:count])))
             if code in _TOO_LARGE and count > 1:
                 self._limit = min(self._limit, (size + count * _RECORD_OVERHEAD) // 2)
                 count //= 2
@@ -154,15 +179,29 @@ class Sender:
         producer_id, epoch = self._producer or (-1, -1)
         sequence = NO_SEQUENCE if self._producer is None else self._sequences[partition]
         builder = BatchBuilder(codec=self._codec, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence)
-        base = latest = previous = records[0][1]
-        start, parts = b"\0\0", []  # attributes and timestamp delta
-        for index, (_, timestamp, fields) in enumerate(records):
-            if timestamp != previous:
-                start, previous, latest = b"\0" + encode_varlong(timestamp - base), timestamp, max(latest, timestamp)
-            record = start + encode_varint(index) + fields
-            parts.append(encode_varint(len(record)) + record)
-        builder.append_encoded(b"".join(parts), len(records), base, latest)
+        base, offset_deltas = records[0][1], _offset_deltas()
+        bodies: list[bytes] = []
+        for timestamp, run in groupby(records, _TIMESTAMP):
+            start = b"\0" + encode_varlong(timestamp - base)  # attributes and timestamp delta
+            fields = list(map(_FIELDS, run))
+            bodies += map(b"".join, zip(repeat(start), offset_deltas[len(bodies) : len(bodies) + len(fields)], fields))
+        builder.append_encoded(_with_lengths(bodies), len(records), base, max(map(_TIMESTAMP, records)))
         return builder.build()
+
+
+@functools.cache
+def _offset_deltas() -> list[bytes]:
+    """Encoded, for as many records as fit into a batch."""
+    return [*SMALL_VARINTS, *map(encode_varint, range(len(SMALL_VARINTS), MAX_BATCH_BYTES // _RECORD_OVERHEAD))]
+
+
+def _with_lengths(bodies: list[bytes]) -> bytes:
+    """The records of a batch, each after its length."""
+    lengths = list(map(len, bodies))
+    prefixes = {length: encode_varint(length) for length in set(lengths)}
+    parts = bodies * 2
+    parts[::2], parts[1::2] = map(prefixes.__getitem__, lengths), bodies
+    return b"".join(parts)
 
 
 def _fields(key: bytes | None, value: bytes | None, headers: Headers) -> bytes:

@@ -261,7 +261,7 @@ class TestGroups:
         with cluster.client() as client:
             commit_offsets(client, group, {(topic, 0): (9, "")})
         done = consume(cluster, topic, "-g", group, "-e")
-        assert done == (0, "one\n", f"odradek: {topic}-0 has no offset 9 any more; continuing at offset 0\n")
+        assert done == (0, "one\n", f"odradek: warning: {topic}-0 has no offset 9 any more; continuing at offset 0\n")
 
     @pytest.mark.parametrize(("ending", "code"), [(signal.SIGINT, 0), (signal.SIGTERM, 143)])
     def test_a_signal_commits_and_leaves(self, cluster, minutes, ending, code):

@@ -12,13 +12,13 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
+from odradek.broker.cli.schema_options import Decode
 from odradek.broker.cli.table import escaped, escaped_json
 from odradek.broker.errors import CommandError
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
 
 Format = Callable[[TopicPartition, Record], bytes]
-Decode = Callable[[bytes], object]
 
 _TOKEN = re.compile(rb"%(.?)(?:\{([^{}\"%]*)\})?|\\(x[0-9a-fA-F]{2}|[nrt0\\])", re.DOTALL)
 _ESCAPES = {b"n": b"\n", b"r": b"\r", b"t": b"\t", b"0": b"\0", b"\\": b"\\"}
