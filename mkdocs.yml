@@ -56,6 +56,9 @@ nav:
       - With pytest: start/pytest.md
       - In containers: start/compose.md
       - With Spark: start/spark.md
+  - Command line:
+      - Producing and consuming: produce-and-consume.md
+      - Coming from kcat and rpk: kcat-and-rpk.md
   - Concepts:
       - concepts/README.md
       - A request: concepts/requests.md

@@ -33,6 +33,7 @@ RUN = {
     "docs/operations/rolling-restart.md": GUIDE,
     "docs/operations/unclean-shutdown.md": GUIDE,
     "docs/operations/upgrading.md": GUIDE,
+    "docs/produce-and-consume.md": "tests/operations/test_command_line_pages.py::test_produce_and_consume",
     "docs/security.md": SECURITY,
     "docs/security/acls.md": REFERENCE,
     "docs/security/quotas.md": REFERENCE,
