@@ -113,6 +113,7 @@ nav:
   - Reference:
       - Configuration: configuration.md
       - Commands: commands.md
+      - Schema registries: schemas.md
       - Requests: apis.md
       - Python: python.md
       - Moving from testcontainers: testcontainers.md

@@ -18,6 +18,7 @@ BY_PATH = {
     "clients/": SYSTEM,
     "clients/test_groups.py": DEFAULT,
     "clients/test_groups_command.py": DEFAULT,
+    "clients/test_schemas_page.py": DEFAULT,
     "clients/test_transactional_offsets.py": DEFAULT,
     "cluster/": SYSTEM,
     "cluster/test_brokers_lost.py": DEFAULT,

@@ -45,7 +45,10 @@ class AvroCodec:
 
         stream = io.BytesIO()
         datum = self._from_json(self._root, value, (), is_default=False)
-        fastavro.schemaless_writer(stream, self._writing.parsed, {"value": datum})
+        try:
+            fastavro.schemaless_writer(stream, self._writing.parsed, {"value": datum})
+        except Exception as error:  # fastavro parses some invalid schemas, such as a union inside a union
+            raise RecordError(f"{type(error).__name__} {error}") from None
         return stream.getvalue()
 
     def _from_json(self, avro: AvroType, value: Any, path: Path, is_default: bool) -> Any:
@@ -58,7 +61,8 @@ class AvroCodec:
             return self._union(avro, value, path, is_default)
         if len(path) >= MAX_DEPTH:
             raise RecordError(TOO_DEEP)
-        if not isinstance(value, list if avro.kind == "array" else dict):
+        expected: type = list if avro.kind == "array" else dict
+        if not isinstance(value, expected):
             raise _mismatch(path, f"expected {avro.name}, got {shown(value)}")
         if avro.kind == "record":
             return self._record(avro, value, path, is_default)

@@ -35,7 +35,7 @@ class AvroType:
     """One type. All uses of a named type share one instance, and instances compare by identity."""
 
     kind: str
-    """A key of SCALARS, or record, array, map or union."""
+    """One of SCALARS, or record, array, map or union."""
     attributes: Mapping[str, Any] = field(default_factory=dict)
     logical: str | None = None
     children: tuple[AvroType, ...] = ()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from odradek.network.schemas.errors import RecordError
+from odradek.network.schemas.errors import RecordError, UnsupportedSchemaError
 from odradek.network.schemas.framing import message_path, path_bytes
 from odradek.network.schemas.protobuf import chosen_message, compile_schema, message_paths
 from odradek.network.schemas.registry import Schema
@@ -15,7 +15,10 @@ class ProtobufCodec:
 
     def __init__(self, schema: Schema, message: str | None = None) -> None:
         self._schema = schema
-        self._file = compile_schema(schema)
+        try:
+            self._file = compile_schema(schema)
+        except (OSError, ValueError, RecursionError) as error:  # protoc reads the texts from temporary files
+            raise UnsupportedSchemaError(f"schema {schema.id} cannot be compiled: {error}") from None
         self._paths = message_paths(schema, self._file)
         self._names = {path: name for name, path in self._paths.items()}
         self._message = chosen_message(schema, self._file, message)

@@ -33,6 +33,7 @@ RUN = {
     "docs/operations/rolling-restart.md": GUIDE,
     "docs/operations/unclean-shutdown.md": GUIDE,
     "docs/operations/upgrading.md": GUIDE,
+    "docs/schemas.md": "tests/clients/test_schemas_page.py::test_the_page",
     "docs/security.md": SECURITY,
     "docs/security/acls.md": REFERENCE,
     "docs/security/quotas.md": REFERENCE,

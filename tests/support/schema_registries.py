@@ -1,0 +1,58 @@
+"""Schema registries for tests: a folder, and Confluent's mock registry behind HTTP."""
+
+import contextlib
+import json
+import threading
+import uuid
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import unquote, urlsplit
+
+from confluent_kafka.schema_registry import SchemaRegistryClient, SchemaRegistryError
+
+
+def framed(number, payload):
+    return b"\0" + number.to_bytes(4) + payload
+
+
+def folder(directory, files):
+    """Write files, of which those that are not text become JSON. Returns the directory's name."""
+    for name, content in files.items():
+        (directory / name).write_text(content if isinstance(content, str) else json.dumps(content))
+    return str(directory)
+
+
+@contextlib.contextmanager
+def mock_registry(login=None):
+    """Yields Confluent's in-memory client and a URL that serves its schemas. `login` is the required Authorization."""
+    client = SchemaRegistryClient.new_client({"url": "mock://"})
+
+    def lookup(_prefix, kind, name, number, version=None):
+        if kind == "schemas":
+            return client.get_schema(int(number)).to_dict()
+        found = client.get_latest_version(name) if version == "latest" else client.get_version(name, int(version))
+        return {**found.schema.to_dict(), "id": found.schema_id}
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self):
+            try:
+                status, body = 200, lookup(*map(unquote, urlsplit(self.path).path.split("/")[1:]))
+            except SchemaRegistryError:
+                status, body = 404, {"error_code": 40403, "message": "Not found"}
+            if login not in (None, self.headers["Authorization"]):
+                status, body = 401, {"error_code": 401}
+            self.send_response(status)
+            self.end_headers()
+            self.wfile.write(json.dumps(body, indent=1).encode())
+
+        def log_message(self, *_):
+            pass
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True)
+        thread.start()
+        try:
+            # The registry client caches by URL, and a port may be used again.
+            yield client, f"http://127.0.0.1:{server.server_address[1]}/{uuid.uuid4().hex}"
+        finally:
+            server.shutdown()
+            thread.join()
