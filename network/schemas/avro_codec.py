@@ -61,14 +61,13 @@ class AvroCodec:
             return self._union(avro, value, path, is_default)
         if len(path) >= MAX_DEPTH:
             raise RecordError(TOO_DEEP)
-        expected: type = list if avro.kind == "array" else dict
-        if not isinstance(value, expected):
+        if avro.kind == "array" and isinstance(value, list):
+            return [self._from_json(avro.children[0], each, (*path, at), is_default) for at, each in enumerate(value)]
+        if avro.kind == "array" or not isinstance(value, dict):
             raise _mismatch(path, f"expected {avro.name}, got {shown(value)}")
         if avro.kind == "record":
             return self._record(avro, value, path, is_default)
         element = avro.children[0]
-        if avro.kind == "array":
-            return [self._from_json(element, each, (*path, at), is_default) for at, each in enumerate(value)]
         return {
             self._from_json(_STRING, key, path, is_default): self._from_json(element, each, (*path, key), is_default)
             for key, each in value.items()
