@@ -45,7 +45,10 @@ class AvroCodec:
 
         stream = io.BytesIO()
         datum = self._from_json(self._root, value, (), is_default=False)
-        fastavro.schemaless_writer(stream, self._writing.parsed, {"value": datum})
+        try:
+            fastavro.schemaless_writer(stream, self._writing.parsed, {"value": datum})
+        except Exception as error:  # fastavro parses some invalid schemas, such as a union inside a union
+            raise RecordError(f"{type(error).__name__} {error}") from None
         return stream.getvalue()
 
     def _from_json(self, avro: AvroType, value: Any, path: Path, is_default: bool) -> Any:
@@ -58,13 +61,13 @@ class AvroCodec:
             return self._union(avro, value, path, is_default)
         if len(path) >= MAX_DEPTH:
             raise RecordError(TOO_DEEP)
-        if not isinstance(value, list if avro.kind == "array" else dict):
+        if avro.kind == "array" and isinstance(value, list):
+            return [self._from_json(avro.children[0], each, (*path, at), is_default) for at, each in enumerate(value)]
+        if avro.kind == "array" or not isinstance(value, dict):
             raise _mismatch(path, f"expected {avro.name}, got {shown(value)}")
         if avro.kind == "record":
             return self._record(avro, value, path, is_default)
         element = avro.children[0]
-        if avro.kind == "array":
-            return [self._from_json(element, each, (*path, at), is_default) for at, each in enumerate(value)]
         return {
             self._from_json(_STRING, key, path, is_default): self._from_json(element, each, (*path, key), is_default)
             for key, each in value.items()

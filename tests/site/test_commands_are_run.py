@@ -34,6 +34,7 @@ RUN = {
     "docs/operations/unclean-shutdown.md": GUIDE,
     "docs/operations/upgrading.md": GUIDE,
     "docs/produce-and-consume.md": "tests/operations/test_command_line_pages.py::test_produce_and_consume",
+    "docs/schemas.md": "tests/clients/test_schemas_page.py::test_the_page",
     "docs/security.md": SECURITY,
     "docs/security/acls.md": REFERENCE,
     "docs/security/quotas.md": REFERENCE,
