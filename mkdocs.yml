@@ -56,6 +56,9 @@ nav:
       - With pytest: start/pytest.md
       - In containers: start/compose.md
       - With Spark: start/spark.md
+  - Command line:
+      - Producing and consuming: produce-and-consume.md
+      - Coming from kcat and rpk: kcat-and-rpk.md
   - Concepts:
       - concepts/README.md
       - A request: concepts/requests.md
@@ -113,6 +116,7 @@ nav:
   - Reference:
       - Configuration: configuration.md
       - Commands: commands.md
+      - Schema registries: schemas.md
       - Requests: apis.md
       - Python: python.md
       - Moving from testcontainers: testcontainers.md

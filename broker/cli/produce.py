@@ -6,26 +6,31 @@ import contextlib
 import os
 import signal
 import sys
-import threading
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import BinaryIO
 
 import click
 
 from odradek.broker.admin.times import timestamp_ms
 from odradek.broker.cli.client import bootstrap_option, cluster
+from odradek.broker.cli.option_types import Milliseconds
 from odradek.broker.cli.output import is_for_people, say
 from odradek.broker.cli.produce_input import (
     MAX_LINE_BYTES,
     BadLine,
+    Encode,
     Headers,
     LineReader,
     Parsed,
     TextFormat,
+    encoded,
     parse_json,
 )
+from odradek.broker.cli.schema_options import encoders, encoding_options
 from odradek.broker.cli.sender import CREATION_TIMEOUT_MS, MAX_BATCH_BYTES, Sender, murmur2, partitions_of
+from odradek.broker.cli.signals import Interrupts
 from odradek.broker.errors import CommandError
 from odradek.log.records.compression import codec_named
 from odradek.timer.clock import SystemClock
@@ -36,7 +41,6 @@ __all__ = [
 ]  # fmt: skip
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
-_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _SIGNAL_CHECK_MS = 100
 
 Line = tuple[bytes | None, bytes | None]
@@ -65,9 +69,10 @@ Line = tuple[bytes | None, bytes | None]
 @click.option("--compression", default="none", type=click.Choice(CODECS), show_default=True)
 @click.option("--acks", default="all", type=click.Choice(["all", "1", "0"]), show_default=True)
 @click.option(
-    "--linger-ms", default=20, type=click.IntRange(0), show_default=True,
+    "--linger-ms", default=20, type=Milliseconds(0), show_default=True,
     help="How long a line from a pipe or terminal waits for others to share its batch.",
 )  # fmt: skip
+@encoding_options
 def command(
     topic: str,
     bootstrap_server: str,
@@ -91,11 +96,14 @@ def command(
     The lines before a bad line or a signal are still sent. After any failure, the message says how many records were
     stored and at which line the command stopped.
     """
-    parse = _parser(input_format, key_separator, null_marker)
-    if key is not None and key_separator is not None:
-        raise CommandError("--key cannot be combined with --key-separator", exit_code=2)
+    _check(input_format, key, key_separator, null_marker)
+    encode_key, encode_value = encoders(topic)
+    text_format = TextFormat(_bytes(key_separator), _bytes(null_marker), encode_key, encode_value)
+    is_json = input_format == "json"
+    parse = partial(parse_json, encode_key=encode_key, encode_value=encode_value) if is_json else text_format.parse
+    is_plain = not is_json and text_format == TextFormat() and key is None and not headers
     stamp = None if timestamp is None else timestamp_ms(timestamp, "--timestamp")
-    feed = _Feed(parse, _bytes(key), tuple(map(_header, headers)), stamp, linger_ms)
+    feed = _Feed(None if is_plain else parse, _key(key, encode_key), tuple(map(_header, headers)), stamp, linger_ms)
     sender = None
     try:
         with cluster(bootstrap_server) as client:
@@ -111,14 +119,20 @@ def command(
         say("", topic=topic, records=sender.sent)
 
 
-def _parser(input_format: str, separator: str | None, null_marker: str | None) -> Callable[[bytes], Parsed | None]:
+def _check(input_format: str, key: str | None, separator: str | None, null_marker: str | None) -> None:
     if separator == "":
         raise CommandError("--key-separator cannot be empty", exit_code=2)
-    if input_format != "json":
-        return TextFormat(_bytes(separator), _bytes(null_marker)).parse
-    if separator is not None or null_marker is not None:
+    if input_format == "json" and (separator is not None or null_marker is not None):
         raise CommandError("--input json cannot be combined with --key-separator or --null-marker", exit_code=2)
-    return parse_json
+    if key is not None and separator is not None:
+        raise CommandError("--key cannot be combined with --key-separator", exit_code=2)
+
+
+def _key(argument: str | None, encode: Encode | None) -> bytes | None:
+    try:
+        return None if argument is None else encoded(os.fsencode(argument), encode, "key")
+    except BadLine as error:
+        raise CommandError(f"--key {error}", exit_code=2) from None
 
 
 def _bytes(argument: str | None) -> bytes | None:
@@ -133,11 +147,11 @@ def _header(text: str) -> tuple[str, bytes]:
 
 
 class _Feed:
-    """Passes the input to a sender. Lines are numbered through all files."""
+    """Passes the input to a sender. Lines are numbered through all files. Without `parse`, each is a value."""
 
     def __init__(
         self,
-        parse: Callable[[bytes], Parsed | None],
+        parse: Callable[[bytes], Parsed | None] | None,
         key: bytes | None,
         headers: Headers,
         timestamp: int | None,
@@ -151,11 +165,12 @@ class _Feed:
         """Of the last line that was passed on or skipped."""
         self._files: list[tuple[int, Path]] = []
         """Each with the number of the line before its first."""
-        self._signal: int | None = None
+        self._interrupts = Interrupts()
+        """The first signal ends the input. A second one gives up on what is not acknowledged yet."""
 
     def run(self, sender: Sender, files: tuple[Path, ...]) -> None:
         """Send all of the input. Raises CommandError after sending what came before a bad line or a signal."""
-        with self._catching_signals():
+        with self._interrupts.caught(), self._interrupts.deferred():
             try:
                 try:
                     self._read_all(sender, files)
@@ -164,9 +179,9 @@ class _Feed:
                     raise CommandError(f"{self._place(self._number + 1)} {error}") from None
                 sender.flush()
             except KeyboardInterrupt:
-                self._signal = self._signal or signal.SIGINT
-        if self._signal is not None:
-            raise CommandError(f"received {signal.Signals(self._signal).name}", exit_code=128 + self._signal)
+                self._interrupts.number = self._interrupts.number or signal.SIGINT
+        if (number := self._interrupts.number) is not None:
+            raise CommandError(f"received {signal.Signals(number).name}", exit_code=128 + number)
 
     def stopped(self, error: CommandError, topic: str, sender: Sender, *, is_acknowledged: bool) -> CommandError:
         """The error, with what was stored before it."""
@@ -189,7 +204,7 @@ class _Feed:
         if not files:
             self._read(sender, LineReader(sys.stdin.buffer), lambda done: None)
         for path in files:
-            if self._signal is not None:
+            if self._interrupts.number is not None:
                 return
             self._files.append((self._number, path))
             with contextlib.ExitStack() as stack:
@@ -202,7 +217,7 @@ class _Feed:
 
     def _read(self, sender: Sender, reader: LineReader, show: Callable[[int], None]) -> None:
         due_ms = None
-        while not reader.is_finished and self._signal is None:
+        while not reader.is_finished and self._interrupts.number is None:
             wait_ms = _SIGNAL_CHECK_MS if due_ms is None else max(0, due_ms - self._clock.monotonic_ms())
             found = self._next_lines(sender, reader, min(wait_ms, _SIGNAL_CHECK_MS))
             self._add(sender, found)
@@ -226,6 +241,10 @@ class _Feed:
         parse, add, now = self._parse, sender.add, self._clock.wall_ms()
         default_key, more_headers, default_timestamp = self._defaults
         now = now if default_timestamp is None else default_timestamp
+        if parse is None:
+            sender.add_values(found, now, self._number + 1)
+            self._number += len(found)
+            return
         for number, line in enumerate(found, self._number + 1):
             record = parse(line)
             if record is not None:
@@ -233,24 +252,6 @@ class _Feed:
                 key = default_key if key is None else key
                 add(key, value, headers + more_headers, now if timestamp is None else timestamp, number)
             self._number = number
-
-    @contextlib.contextmanager
-    def _catching_signals(self) -> Iterator[None]:
-        """The first signal ends the input. A second one gives up on what is not acknowledged yet."""
-
-        def on_signal(number: int, _: Any) -> None:
-            if self._signal is not None:
-                raise KeyboardInterrupt
-            self._signal = number
-
-        is_main = threading.current_thread() is threading.main_thread()
-        caught = [each for each in _SIGNALS if is_main and signal.getsignal(each) is not signal.SIG_IGN]
-        before = {each: signal.signal(each, on_signal) for each in caught}
-        try:
-            yield
-        finally:
-            for each, handler in before.items():
-                signal.signal(each, handler)
 
 
 @contextlib.contextmanager
