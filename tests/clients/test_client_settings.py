@@ -173,3 +173,11 @@ def test_short_options_and_durations(broker: Cluster) -> None:
 def test_a_mistyped_command_gets_a_suggestion(typed: str, meant: str) -> None:
     done = run(*typed.split())
     assert (done.code, f"(did you mean `odradek {meant}`?);" in done.err) == (2, True), done.err
+
+
+def test_a_group_id_makes_consume_commit(broker: Cluster) -> None:
+    broker.create_topic("grouped")
+    assert as_admin(broker, "produce", "grouped", stdin=b"one\ntwo\n").code == 0
+    group = settings({"group.id": "by-x", "auto.offset.reset": "earliest"})
+    for expected in ("one\n", "two\n"):
+        assert as_admin(broker, "consume", "grouped", "--max", "1", "--timeout-ms", "1m", *group).out == expected
