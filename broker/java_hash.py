@@ -1,4 +1,4 @@
-"""Java's hash of a string, by which Kafka spreads groups over partitions and partitions over fetchers."""
+"""The hashes by which Kafka spreads groups and keys over partitions, and partitions over fetchers."""
 
 from __future__ import annotations
 
@@ -17,3 +17,19 @@ def absolute(value: int) -> int:
     if value == 0x80000000:
         return 0
     return value if value < 0x80000000 else 0x100000000 - value
+
+
+def murmur2(data: bytes) -> int:
+    """The hash by which Kafka's clients place keys (MurmurHash2, seed 0x9747b28c), as an unsigned int32."""
+    m = 0x5BD1E995
+    h = (0x9747B28C ^ len(data)) & 0xFFFFFFFF
+    whole = len(data) & ~3
+    for i in range(0, whole, 4):
+        k = int.from_bytes(data[i : i + 4], "little") * m & 0xFFFFFFFF
+        k = (k ^ k >> 24) * m & 0xFFFFFFFF
+        h = (h * m & 0xFFFFFFFF) ^ k
+    rest = data[whole:]
+    if rest:
+        h = (h ^ int.from_bytes(rest, "little")) * m & 0xFFFFFFFF
+    h = (h ^ h >> 13) * m & 0xFFFFFFFF
+    return h ^ h >> 15

@@ -10,6 +10,7 @@ from odradek.broker.admin.cures import describe
 from odradek.broker.cli.produce_input import Headers
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
+from odradek.broker.java_hash import murmur2 as murmur2
 from odradek.log.records.batch import HEADER_SIZE, NO_SEQUENCE, increment_sequence
 from odradek.log.records.record import BatchBuilder, encode_record
 from odradek.log.records.varint import encode_varint, encode_varlong
@@ -202,19 +203,3 @@ def partitions_of(client: ClusterClient, topic: str) -> int:
     if code:
         raise ApiError(ErrorCode.of(code), topic)
     return len(client.topic(topic, refresh=True).partitions)
-
-
-def murmur2(data: bytes) -> int:
-    """The hash by which Kafka's clients place keys (MurmurHash2, seed 0x9747b28c), as an unsigned int32."""
-    m = 0x5BD1E995
-    h = (0x9747B28C ^ len(data)) & 0xFFFFFFFF
-    whole = len(data) & ~3
-    for i in range(0, whole, 4):
-        k = int.from_bytes(data[i : i + 4], "little") * m & 0xFFFFFFFF
-        k = (k ^ k >> 24) * m & 0xFFFFFFFF
-        h = (h * m & 0xFFFFFFFF) ^ k
-    rest = data[whole:]
-    if rest:
-        h = (h ^ int.from_bytes(rest, "little")) * m & 0xFFFFFFFF
-    h = (h ^ h >> 13) * m & 0xFFFFFFFF
-    return h ^ h >> 15
