@@ -20,8 +20,8 @@ from tests.support.cluster import Cluster
 
 @pytest.fixture
 def load(cluster: Cluster) -> Iterator[None]:
-    """Somebody writes and reads all the time, whose client id means harm. His reads of a topic in which nothing comes
-    take longer than any follower's, so they are among the slowest requests of every sample."""
+    """Somebody writes and reads all the time, whose client id means harm. The reads are idle long polls on an empty
+    topic; the writes wait for the followers, so they are among the slowest requests."""
     stop = threading.Event()
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     if "quiet" not in admin.list_topics(timeout=30).topics:
@@ -60,6 +60,22 @@ class TestUnderLoad:
         expect(page.locator(".apis").last).to_contain_text(HARM)
         assert page.locator("#app img[src], #app script").count() == 0
         expect(page.locator(".step", has_text="Handlers")).to_contain_text(re.compile(r"\d+ % busy"))
+
+    def test_idle_long_polls_are_not_among_the_slowest(self, visit: Visit) -> None:
+        samples = visit.open().evaluate(
+            """() => new Promise((done) => {
+                const source = new EventSource("api/internals");
+                const samples = [];
+                source.onmessage = (event) => {
+                    samples.push(JSON.parse(event.data).requests);
+                    if (!(samples.at(-1).apis.Fetch?.max >= 800)) return;
+                    source.close();
+                    done(samples);
+                };
+            })"""
+        )
+        fetches = [one["parts"] for sample in samples for one in sample["slowest"] if one["api"] == "Fetch"]
+        assert [parts for parts in fetches if parts[2] >= 800 and sum(parts) - parts[2] < 90] == []
 
     def test_wheels_turn_and_hold_what_waits(self, visit: Visit) -> None:
         page = visit.open("/internals/waiting")

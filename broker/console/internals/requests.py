@@ -22,6 +22,8 @@ SLOWEST = 8
 """Single requests that are kept of each sample."""
 _MAX_CLIENT_ID = 120
 _MS = 1_000_000
+SLOW_FETCH_NS = 100 * _MS
+"""A Fetch that took this long apart from its wait for records is slow, however long it waited."""
 
 
 class RequestWatch:
@@ -71,6 +73,8 @@ class RequestWatch:
             sums[1] = max(sums[1], total)
             for place, part in enumerate(parts, 2):
                 sums[place] += part
+            if is_idle_poll(name, total, parts[PARTS.index("remote")]):
+                return
             self._number += 1
             if len(self._slowest) < SLOWEST:
                 heappush(self._slowest, (total, self._number, _one(request, parts)))
@@ -89,6 +93,11 @@ class RequestWatch:
             },
             "slowest": [one for _, _, one in sorted(slowest, reverse=True)],
         }
+
+
+def is_idle_poll(api: str, total_ns: int, remote_ns: int) -> bool:
+    """Whether a request is a Fetch whose time is the wait for records that its client asked for (`max_wait_ms`)."""
+    return api == "Fetch" and total_ns - remote_ns < min(remote_ns, SLOW_FETCH_NS)
 
 
 def _one(request: Request, parts: tuple[int, ...]) -> dict[str, Any]:

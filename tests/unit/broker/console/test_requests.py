@@ -66,6 +66,20 @@ def test_keeps_a_few_of_the_slowest() -> None:
     assert max(len(one["client"]) for one in slowest) == 120
 
 
+def test_idle_long_polls_are_counted_but_not_among_the_slowest() -> None:
+    watch = RequestWatch(lambda: None)
+    watch.look(True)
+    waited = {"response_ready_ns": 504 * MS, "response_dequeued_ns": 505 * MS}
+    for _ in range(2 * SLOWEST):
+        watch.note(request(client_id="idle", **waited), 506 * MS)
+    watch.note(request(client_id="slow to send", **waited), 700 * MS)
+    watch.note(request(client_id="waits for followers", api="Produce", **waited), 506 * MS)
+    watch.note(request(client_id="did not wait", local_done_ns=8 * MS), 12 * MS)
+    taken = watch.take()
+    assert [one["client"] for one in taken["slowest"]] == ["slow to send", "waits for followers", "did not wait"]
+    assert taken["apis"]["Fetch"]["count"] == 2 * SLOWEST + 2
+
+
 def test_the_request_log_goes_on() -> None:
     logged: list[int] = []
     watch = RequestWatch(lambda: lambda _request, done: logged.append(done))
