@@ -54,6 +54,20 @@ def view(client: ClusterClient, group_id: str) -> GroupView:
     return _classic_view(found)
 
 
+def views_at(client: ClusterClient, coordinator: int, types: dict[str, str], timeout_ms: int) -> list[GroupView]:
+    """Many groups of one coordinator, given with their types. Groups that it does not describe are left out."""
+    classic = [name for name, kind in types.items() if kind != "consumer"]
+    others = [name for name, kind in types.items() if kind == "consumer"]
+    found: list[GroupView] = []
+    if classic:
+        response = client.call_broker(coordinator, DescribeGroupsRequest(groups=classic), timeout_ms)
+        found += [_classic_view(group) for group in response.groups if not group.error_code]
+    if others:
+        response = client.call_broker(coordinator, consumer.ConsumerGroupDescribeRequest(group_ids=others), timeout_ms)
+        found += [_described_view(group) for group in response.groups if not group.error_code]
+    return found
+
+
 def _classic_view(group: DescribedGroup) -> GroupView:
     members = [
         MemberView(
@@ -89,6 +103,10 @@ def _consumer_view(client: ClusterClient, group_id: str) -> GroupView | None:
         return None
     if group.error_code:
         raise CommandError(f"{group_id}: {describe(group.error_code, group.error_message)}")
+    return _described_view(group)
+
+
+def _described_view(group: consumer.DescribedGroup) -> GroupView:
     members = [
         MemberView(
             member.member_id,
@@ -103,4 +121,4 @@ def _consumer_view(client: ClusterClient, group_id: str) -> GroupView | None:
         )
         for member in group.members
     ]
-    return GroupView(group_id, "consumer", group.group_state, group.assignor_name, members)
+    return GroupView(group.group_id, "consumer", group.group_state, group.assignor_name, members)

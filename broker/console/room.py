@@ -11,7 +11,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.access import SAFE_HEADERS, Doorkeeper, Problem, check_post
-from odradek.broker.console.api import brokers, groups, topics, transactions
+from odradek.broker.console.api import acls, brokers, consumers, groups, quotas, topics, transactions
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.sessions import Failures, Session, Sessions, cookie_name, cookie_of, set_cookie
 from odradek.broker.console.static_files import StaticFiles
@@ -42,6 +42,7 @@ READERS: dict[str, Reader] = {
     "broker": brokers.broker,
     "topics": topics.topics,
     "topic": topics.topic,
+    "consumers": consumers.consumers,
     "partitions": topics.partitions,
     "sizes": topics.sizes,
     "groups": groups.groups,
@@ -49,6 +50,8 @@ READERS: dict[str, Reader] = {
     "lags": groups.lags,
     "transactions": transactions.transactions,
     "transaction": transactions.transaction,
+    "acls": acls.acls,
+    "quotas": quotas.quotas,
 }
 """What is asked with GET."""
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.console.access import Doorkeeper
 from odradek.broker.console.api.changes import CHANGES
+from odradek.broker.console.api.produce import MAX_RECORD_BYTES, RecordProducer
 from odradek.broker.console.calls import Calls
 from odradek.broker.console.clients import Clients
 from odradek.broker.console.internals.controller_trail import ControllerTrail
@@ -53,11 +54,17 @@ def make_console(parts: Parts) -> Console:
     writes = config.get_bool("odradek.console.write")
 
     def facts() -> dict[str, Any]:
-        return {"broker": config.broker_id, "version": VERSION, "write": writes, "peers": others}
+        return {
+            "broker": config.broker_id,
+            "version": VERSION,
+            "write": writes,
+            "peers": others,
+            "max_record_bytes": MAX_RECORD_BYTES,
+        }
 
     posts: dict[str, Reader] = {"records": RecordBrowser(context.clock).browse}
     if writes:
-        posts |= CHANGES
+        posts |= {**CHANGES, "produce-record": RecordProducer(context.clock, context.chance).produce}
     console = Console(
         Doorkeeper(config.get_str("odradek.console.access"), hosts),
         Clients(config, context.clock, parts.client_endpoints),

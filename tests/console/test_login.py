@@ -7,10 +7,13 @@ import json
 from collections.abc import Iterator
 
 import pytest
+from confluent_kafka import Consumer, TopicPartition
 from playwright.sync_api import Browser, Page, expect
 
 from odradek.broker.dev.processes import free_ports
+from odradek.network.protocol.messages import alter_client_quotas as quotas
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
+from tests.console.content import HARM
 from tests.console.test_views import rows
 from tests.console.visit import Visit
 from tests.support import wire
@@ -19,6 +22,7 @@ from tests.support.sasl import USERS, sasl_settings
 
 TOPIC, GROUP, CLUSTER = 2, 3, 4
 DESCRIBE, READ, ANY_HOST, ALLOW, LITERAL = 8, 3, "*", 3, 3
+DENY, PREFIXED = 2, 4
 
 
 @pytest.fixture(scope="module")
@@ -80,11 +84,14 @@ def log_in(visit: Visit, name: str, password: str) -> Page:
 
 def test_nothing_is_told_without_a_login(guarded: Cluster) -> None:
     connection = http.client.HTTPConnection(HOST, int(guarded.brokers[0].settings["odradek.http.port"]), timeout=30)
-    for question in ("overview", "topics", "partitions", "sizes", "groups", "transactions", "internals", "broker?id=0"):
+    for question in (
+        "overview", "topics", "partitions", "sizes", "groups", "transactions", "internals", "broker?id=0", "acls",
+        "quotas", "consumers?topic=seen",
+    ):  # fmt: skip
         connection.request("GET", f"/console/api/{question}")
         answer = connection.getresponse()
         assert (answer.status, json.loads(answer.read())["error"]) == (401, "login"), question
-    for question in ("records", "create-topic"):
+    for question in ("records", "create-topic", "produce-record"):
         connection.request("POST", f"/console/api/{question}", json.dumps({"topic": "seen"}))
         answer = connection.getresponse()
         assert (answer.status, json.loads(answer.read())["error"]) == (401, "login"), question
@@ -137,3 +144,84 @@ def test_who_may_everything_sees_everything(guarded_visit: Visit) -> None:
     assert cookie["sameSite"] == "Strict"
     assert cookie["path"] == "/console"
     assert page.evaluate("() => document.cookie") == ""
+
+
+def logged_in(visit: Visit, name: str, password: str) -> Page:
+    page = log_in(visit, name, password)
+    page.wait_for_selector('body[data-shown="/topics"]', state="attached")
+    return page
+
+
+def add_acls(cluster: Cluster, *acls: tuple[str, int, int, int, str, int]) -> None:
+    """Each is principal, permission, operation, resource type, resource name, pattern type."""
+    fields = ("principal", "permission_type", "operation", "resource_type", "resource_name", "resource_pattern_type")
+    creations = [AclCreation(host=ANY_HOST, **dict(zip(fields, acl, strict=True))) for acl in acls]
+    results = wire.call(cluster.brokers[0], CreateAclsRequest(creations=creations), 3).results
+    assert {result.error_code for result in results} == {0}
+
+
+@pytest.mark.parametrize(
+    ("user", "password", "outcome"),
+    [("alice", USERS["alice"], "TOPIC_AUTHORIZATION_FAILED"), ("admin", "admin-secret", "partition 0 at offset 0")],
+)
+def test_a_record_is_produced_as_the_user(guarded_visit: Visit, user: str, password: str, outcome: str) -> None:
+    page = logged_in(guarded_visit, user, password)
+    guarded_visit.open("/topics/seen")
+    page.get_by_role("button", name="Produce record").click()
+    page.get_by_role("dialog").get_by_role("button", name="Produce").click()
+    expect(page.get_by_text(outcome)).to_be_visible()
+
+
+def test_acls_quotas_and_consumers_need_the_users_rights(guarded_visit: Visit, guarded: Cluster) -> None:
+    add_acls(guarded, ("User:alice", ALLOW, DESCRIBE, GROUP, "hers", LITERAL))
+    for group in ("hers", "theirs"):
+        consumer = Consumer({"bootstrap.servers": guarded.bootstrap, "group.id": group})
+        consumer.commit(offsets=[TopicPartition("seen", 0, 0)], asynchronous=False)
+        consumer.close()
+    page = logged_in(guarded_visit, "alice", USERS["alice"])
+    guarded_visit.open("/acls")
+    expect(page.get_by_text("Listing ACLs requires Describe on the cluster.")).to_be_visible()
+    guarded_visit.open("/quotas")
+    expect(page.get_by_text("Listing quotas requires DescribeConfigs on the cluster.")).to_be_visible()
+    guarded_visit.open("/topics/seen?tab=consumers")
+    assert [row[0] for row in rows(page, "Consumers")] == ["hers"]
+    expect(page.locator(".throughput .stat").last).to_contain_text("needs Describe on the cluster")
+
+
+def test_thousands_of_acls_are_listed_and_filtered(guarded_visit: Visit, guarded: Cluster) -> None:
+    many = [(f"User:app-{number:04}", ALLOW, READ, TOPIC, f"team-{number % 20}.", PREFIXED) for number in range(3000)]
+    add_acls(guarded, *many, (f"User:{HARM}", DENY, DESCRIBE, GROUP, "*", LITERAL))
+    page = logged_in(guarded_visit, "admin", "admin-secret")
+    guarded_visit.open("/acls?q=app-")
+    expect(page.locator(".tfoot")).to_contain_text("3,000 of 3,00")
+    assert page.locator(".tbody .row").count() < 40
+    page.get_by_role("searchbox").fill("team-19 app-2999")
+    expect(page.locator(".tbody .row")).to_have_count(1)
+    assert page.locator(".tbody .td").all_inner_texts() == [
+        "User:app-2999", "●\nAllow", "Read", "Topic", "team-19.", "prefixed", "*",
+    ]  # fmt: skip
+    guarded_visit.open("/acls?kind=Group&q=deny")
+    expect(page.locator(".tbody .name")).to_have_text([f"User:{HARM}"])
+
+
+def test_quotas_are_listed_with_their_units(guarded_visit: Visit, guarded: Cluster) -> None:
+    entries = [
+        quotas.EntryDataRequest(
+            entity=[quotas.EntityData(entity_type=kind, entity_name=name) for kind, name in entity.items()],
+            ops=[quotas.OpData(key=key, value=value)],
+        )
+        for entity, key, value in (
+            ({"user": "bob", "client-id": None}, "producer_byte_rate", 1024 * 1024),
+            ({"client-id": HARM}, "request_percentage", 12.5),
+            ({"ip": "192.0.2.1"}, "connection_creation_rate", 20),
+        )
+    ]
+    results = wire.call(guarded.brokers[0], quotas.AlterClientQuotasRequest(entries=entries), 1).entries
+    assert {result.error_code for result in results} == {0}
+    page = logged_in(guarded_visit, "admin", "admin-secret")
+    guarded_visit.open("/quotas")
+    assert page.locator(".tbody .td").all_inner_texts() == [
+        "IP 192.0.2.1", "connection_creation_rate", "20 connections/s",
+        f"client id {HARM}", "request_percentage", "12.5 %",
+        "user bob, default client id", "producer_byte_rate", "1.0 MiB/s",
+    ]  # fmt: skip

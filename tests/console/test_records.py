@@ -8,10 +8,12 @@ from pathlib import Path
 from confluent_kafka import Producer
 from playwright.sync_api import Browser, Page, expect
 
+from odradek.broker.console.records.fetching import PARTITION_BYTES
 from tests.console.content import HARM, OPEN_TRANSACTION, RECORDS, SECRET
 from tests.console.test_views import rows
 from tests.console.visit import PHONE, Visit
-from tests.support.cluster import Cluster
+from tests.support import wire
+from tests.support.cluster import Broker, Cluster
 
 SCHEMA = """{"type": "record", "name": "Order", "fields": [
     {"name": "id", "type": "long"}, {"name": "who", "type": "string"}]}"""
@@ -98,6 +100,58 @@ class TestBrowser:
         page.get_by_label("Committed only").check()
         page.wait_for_selector("body[data-records='2 anew']", state="attached")
         assert "payment 1" not in {row[4] for row in shown(page)}, f"{OPEN_TRANSACTION} is open"
+
+
+class TestTransactions:
+    @staticmethod
+    def begun(cluster: Cluster, name: str, topic: str, *values: str) -> Producer:
+        settings = {"transactional.id": name, "transaction.timeout.ms": 600_000}
+        producer = Producer({"bootstrap.servers": cluster.bootstrap, **settings})
+        producer.init_transactions(60)
+        producer.begin_transaction()
+        for value in values:
+            producer.produce(topic, value=value)
+        assert producer.flush(60) == 0
+        return producer
+
+    def test_aborted_and_pending_records_are_marked(self, visit: Visit, cluster: Cluster) -> None:
+        topic = wire.create_topic(cluster, "outcomes")
+        first = self.begun(cluster, "first", topic, "dropped")
+        first.abort_transaction(60)
+        first.begin_transaction()
+        first.produce(topic, value="kept")
+        first.commit_transaction(60)
+        still_open = self.begun(cluster, "second", topic, "open")
+        first.begin_transaction()
+        first.produce(topic, value="dropped later")
+        assert first.flush(60) == 0
+        first.abort_transaction(60)
+        wire.wait_for_end(leader_of(cluster, topic), topic, 7)
+        page = visit.open(f"/records?topic={topic}&start=first&live=1")
+        assert [row[4] for row in shown(page)] == ["aborteddropped", "kept", "pendingopen", "aborteddropped later"]
+        page.locator('.tbody .row[data-index="2"]').click()
+        detail = page.get_by_role("complementary", name="Record")
+        expect(detail).to_contain_text("is still open")
+        still_open.abort_transaction(60)
+        expect(page.locator(".tbody .tag")).to_have_text(["aborted"] * 3, timeout=30_000)
+        expect(detail).to_contain_text("The transaction was aborted.")
+        visit.open(f"/records?topic={topic}&start=first&committed=1")
+        assert [row[4] for row in shown(page)] == ["kept"]
+
+    def test_also_where_the_marker_is_beyond_the_fetch(self, visit: Visit, cluster: Cluster) -> None:
+        topic = wire.create_topic(cluster, "long-transaction")
+        producer = self.begun(cluster, "long", topic, "small")
+        producer.produce(topic, value="x" * PARTITION_BYTES)
+        assert producer.flush(60) == 0
+        producer.abort_transaction(60)
+        wire.wait_for_end(leader_of(cluster, topic), topic, 3)
+        page = visit.open(f"/records?topic={topic}&start=first")
+        assert shown(page)[0][4] == "abortedsmall"
+
+
+def leader_of(cluster: Cluster, topic: str) -> Broker:
+    with cluster.client() as client:
+        return cluster.brokers[client.topic(topic).partitions[0].leader]
 
 
 class TestForms:

@@ -14,7 +14,7 @@ from tests.support.cluster import Cluster
 
 VIEWS = (
     "/", "/brokers/0", "/topics", "/topics/orders", "/partitions", "/groups", "/groups/billing", "/transactions",
-    f"/transactions/{OPEN_TRANSACTION}",
+    f"/transactions/{OPEN_TRANSACTION}", "/topics/orders?tab=consumers", "/acls", "/quotas",
 )  # fmt: skip
 
 
@@ -44,6 +44,11 @@ class TestOverview:
             assert stat(page, "Brokers") == "3"
             assert stat(page, "Topics") == str(len(TOPICS) + 3)  # and a hostile one, and two internal ones
             expect(page.get_by_text(f"Served by broker {broker}")).to_be_visible()
+
+    def test_the_controller_reads_as_an_id(self, visit: Visit, cluster: Cluster) -> None:
+        with cluster.client() as client:
+            controller = client.metadata([]).controller_id
+        assert stat(visit.open(), "Controller") == f"Broker {controller}"
 
     def test_other_brokers_consoles_are_a_click_away(self, visit: Visit, cluster: Cluster) -> None:
         page = visit.open()
@@ -122,6 +127,60 @@ def test_transactions(visit: Visit) -> None:
     assert found == {"payments-writer-1": "Committed", OPEN_TRANSACTION: "Ongoing", HARM: "Committed"}
     page = visit.open(f"/transactions/{OPEN_TRANSACTION}")
     assert rows(page, "Partitions in the transaction") == [["payments", "1"]]
+
+
+def test_without_an_authorizer_the_acls_page_says_so(visit: Visit) -> None:
+    page = visit.open("/acls")
+    expect(page.get_by_text("This cluster has no authorizer")).to_be_visible()
+    page.get_by_role("link", name="Quotas").click()
+    expect(page.get_by_text("There are no client quotas")).to_be_visible()
+
+
+class TestChangedAddress:
+    def test_records_follow_the_link_and_back_and_forward(self, visit: Visit) -> None:
+        page = visit.open("/records?topic=orders&partition=3&start=offset&value=10&record=3-10")
+        first, detail = page.locator('.tbody .row[data-index="0"]'), page.get_by_role("complementary", name="Record")
+        expect(detail).to_be_visible()
+        visit.open("/records?topic=clicks")
+        expect(first).to_contain_text("clicks-")
+        expect(page.get_by_label("Topic")).to_have_value("clicks")
+        expect(detail).to_be_hidden()
+        page.go_back()
+        expect(detail.get_by_role("heading", name="Offset 10")).to_be_visible()
+        expect(first).to_contain_text("orders-")
+        page.go_forward()
+        expect(first).to_contain_text("clicks-")
+
+    def test_filters_and_order_follow_the_link(self, visit: Visit) -> None:
+        page = visit.open("/topics?q=orders")
+        visit.open("/topics?q=c&sort=-name")
+        expect(page.get_by_role("searchbox")).to_have_value("c")
+        assert [row[0] for row in rows(page, "Topics")][:2] == ["inventory.changes", "clicks"]
+        page.get_by_role("navigation", name="Views").get_by_role("link", name="Topics").click()
+        expect(page.locator(".tfoot")).to_have_text("7 topics")
+        visit.open("/transactions?kind=Ongoing")
+        visit.open("/transactions?kind=CompleteCommit")
+        assert len(rows(page, "Transactions")) == 2
+
+    def test_a_dialog_does_not_outlive_its_view(self, visit: Visit) -> None:
+        page = visit.open("/topics/orders")
+        page.get_by_role("button", name="Delete topic").click()
+        expect(page.get_by_role("dialog")).to_be_visible()
+        visit.open("/topics/clicks")
+        expect(page.get_by_role("dialog")).to_have_count(0)
+
+    def test_the_skip_link_keeps_the_view(self, visit: Visit) -> None:
+        page = visit.open("/topics")
+        page.get_by_role("link", name="Skip to the content").press("Enter")
+        expect(page.locator("main")).to_be_focused()
+        assert page.url.endswith("#/topics")
+
+    def test_a_topic_that_cannot_be_read_clears_the_previous_records(self, visit: Visit) -> None:
+        page = visit.open("/records?topic=orders")
+        page.get_by_label("Topic").fill("absent")
+        page.get_by_role("button", name="Show").click()
+        expect(page.get_by_text("Nothing to show")).to_be_visible()
+        expect(page.locator(".tbody .row")).to_have_count(0)
 
 
 class TestEverywhere:

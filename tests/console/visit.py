@@ -10,6 +10,13 @@ from playwright.sync_api import Browser, ConsoleMessage, Page
 
 LAPTOP, PHONE = (1280, 800), (390, 844)
 TIMEOUT_MS = 30_000
+_GO = """address => new Promise((done) => {
+    const before = location.href;
+    addEventListener("hashchange", () => done(), { once: true });
+    location.hash = address;
+    if (location.href === before) done();
+})"""
+"""Resolves once the page has dropped the previous view, which may have the same path."""
 
 
 class Visit:
@@ -32,7 +39,7 @@ class Visit:
         """A view, once it is shown."""
         path = address.partition("?")[0]
         if self.page.url.startswith(self.console):
-            self.page.evaluate("address => { location.hash = address; }", f"#{address}")
+            self.page.evaluate(_GO, f"#{address}")
         else:
             self.page.goto(f"{self.console}#{address}")
         self.page.wait_for_selector(f'body[data-shown="{path}"]', state="attached")

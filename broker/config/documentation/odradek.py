@@ -15,7 +15,7 @@ KEYS: dict[str, str] = {
     "login by name and password, or the first in plain text where there is no authorizer.",
     "odradek.console.peers": "Where the consoles of other brokers are, for links to them: ID=URL items.",
     "odradek.console.write": "Whether the console may change things: create and delete topics, alter configurations, "
-    "delete records and reset offsets.",
+    "produce and delete records, and reset offsets.",
     "odradek.http.host": "Address on which metrics, health and the console are served over HTTP. Encryption is not "
     "there, nor a login for metrics, so anything but loopback shows them to everybody who can reach it.",
     "odradek.http.port": "Port on which /metrics, /health/live, /health/ready and /console/ are served over HTTP; "

@@ -62,6 +62,17 @@ class Question:
             raise refused(f"{name} has to be a list of at most {maximum} texts")
         return list(value)
 
+    def objects(self, name: str, maximum: int) -> list[Question]:
+        """A list of objects, empty if there is none."""
+        value = self._values.get(name, [])
+        if not isinstance(value, list) or len(value) > maximum or not all(isinstance(item, dict) for item in value):
+            raise refused(f"{name} has to be a list of at most {maximum} objects")
+        return [Question(item) for item in value]
+
+    def is_null(self, name: str) -> bool:
+        """Whether a parameter is null or missing."""
+        return self._values.get(name) is None
+
     def map(self, name: str, maximum: int) -> dict[str, Any]:
         """An object, empty if there is none."""
         value = self._values.get(name) or {}

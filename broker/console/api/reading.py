@@ -18,6 +18,8 @@ from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition,
 EARLIEST, LATEST = -2, -1
 BROKER_TIMEOUT_MS = 1_500
 """For one broker of many: a page is not held up by one that is away."""
+LISTING_TIMEOUT_MS = 30_000
+"""For all ACLs or all quotas, of which there may be thousands."""
 
 
 def ask_each(client: ClusterClient, brokers: Iterable[int], request: Request) -> tuple[dict[int, Any], dict[int, str]]:

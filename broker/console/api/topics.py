@@ -12,6 +12,7 @@ from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import EARLIEST, LATEST, log_dirs, offsets, replica_sizes
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.cluster_metadata import ClusterMetadata, TopicMetadata
 from odradek.network.protocol.errors import ErrorCode
 
 
@@ -63,9 +64,8 @@ def sizes(client: ClusterClient, _question: Question) -> Any:
     return {"topics": by_topic, "brokers": by_broker, "silent": silent}
 
 
-def topic(client: ClusterClient, question: Question) -> Any:
-    """One topic: partitions with offsets, copies with their sizes, configuration."""
-    name = question.text("name")
+def visible_topic(client: ClusterClient, name: str) -> tuple[ClusterMetadata, TopicMetadata]:
+    """Fresh metadata of a topic. Raises `Problem` if it does not exist or the user may not describe it."""
     seen = client.metadata([name])
     found = seen.topics.get(name)
     if found is None or found.error is not ErrorCode.NONE:
@@ -74,6 +74,13 @@ def topic(client: ClusterClient, question: Question) -> Any:
         status = HTTPStatus.FORBIDDEN if hidden else HTTPStatus.NOT_FOUND
         text = "You may not see this topic." if hidden else "There is no such topic."
         raise Problem(status, error.name, text)
+    return seen, found
+
+
+def topic(client: ClusterClient, question: Question) -> Any:
+    """One topic: partitions with offsets, copies with their sizes, configuration."""
+    name = question.text("name")
+    seen, found = visible_topic(client, name)
     names = [TopicPartition(name, number) for number in found.partitions]
     first, end = (offsets(client, seen, names, mark) for mark in (EARLIEST, LATEST))
     answers, silent = log_dirs(client, seen.brokers)

@@ -165,6 +165,7 @@ class RecordBrowser:
             page.scanned += 1
             if fits(record, wish.texts, wish.key, wish.value):
                 row = shown(record, tp.partition, wish.key, wish.value, wish.shown)
+                row["transaction"] = answer.outcomes.of(record.offset)
                 page.rows.append(row)
                 page.size += _size(row)
                 share -= 1

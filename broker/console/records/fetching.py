@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.api.reading import BROKER_TIMEOUT_MS
+from odradek.broker.console.records.outcomes import Outcomes
 from odradek.log.errors import LogError
 from odradek.log.records.record import Record, iter_records
 from odradek.log.records.visibility import with_visibility
@@ -16,8 +18,11 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 
 if TYPE_CHECKING:
+    from odradek.log.records.batch import RecordBatch
+    from odradek.log.records.old_formats import LegacyBatch
     from odradek.network.client.cluster_client import ClusterClient
 
+READ_COMMITTED = 1
 MAX_VERSION = 12
 """The last that names topics; later ones have their ids."""
 PARTITION_BYTES = 256 * 1024
@@ -33,6 +38,7 @@ class Fetched:
     records: list[Record] = field(default_factory=list)
     next_offset: int = -1
     problem: str | None = None
+    outcomes: Outcomes = field(default_factory=Outcomes)
 
 
 def fetch(
@@ -60,6 +66,21 @@ def fetch(
 def _from_leader(
     client: ClusterClient, leader: int, positions: Mapping[TopicPartition, int], isolation: int
 ) -> dict[TopicPartition, Fetched]:
+    answers = _request(client, leader, positions, isolation)
+    found = {tp: _read(answer, positions[tp], isolation) for tp, answer in answers.items()}
+    # From the same offsets, so that the response covers the same batches.
+    undecided = {tp: positions[tp] for tp, fetched in found.items() if fetched.outcomes.has_pending}
+    if undecided:
+        for tp, answer in _request(client, leader, undecided, READ_COMMITTED).items():
+            with contextlib.suppress(LogError):  # the first read has reported it
+                for batch, is_visible in _batches(answer):
+                    found[tp].outcomes.decide(batch, is_visible)
+    return found
+
+
+def _request(
+    client: ClusterClient, leader: int, positions: Mapping[TopicPartition, int], isolation: int
+) -> dict[TopicPartition, Any]:
     topics: dict[str, list[FetchPartition]] = {}
     for tp, position in positions.items():
         wanted = FetchPartition(
@@ -81,27 +102,30 @@ def _from_leader(
         for answer in topic.partitions:
             tp = TopicPartition(topic.topic, answer.partition_index)
             if tp in positions:
-                found[tp] = _read(answer, positions[tp])
+                found[tp] = answer
     return found
 
 
-def _read(answer: Any, position: int) -> Fetched:
+def _read(answer: Any, position: int, isolation: int) -> Fetched:
     if answer.error_code:
         error = ErrorCode.of(answer.error_code)
         return Fetched(next_offset=position, problem=f"{error.message} ({error.name})")
     fetched = Fetched(next_offset=position)
     try:
-        for next_offset, records in _batches(answer):
+        for batch, is_visible in _batches(answer):
+            records = list(iter_records(batch, BATCH_BYTES)) if is_visible else []
+            fetched.outcomes.add(batch, (record.offset for record in records))
+            if isolation == READ_COMMITTED:
+                fetched.outcomes.decide(batch, is_visible)
             fetched.records.extend(record for record in records if record.offset >= position)
-            fetched.next_offset = next_offset
+            fetched.next_offset = batch.last_offset + 1
     except LogError as error:
         fetched.problem = f"what follows offset {fetched.next_offset} cannot be read: {error}"
     return fetched
 
 
-def _batches(answer: Any) -> Iterator[tuple[int, list[Record]]]:
-    """Each batch: the offset behind it, and its records; none of control batches and of aborted transactions, where
+def _batches(answer: Any) -> Iterator[tuple[RecordBatch | LegacyBatch, bool]]:
+    """Each batch, and whether to show its records: not those of control batches, nor of aborted transactions where
     the answer says which were."""
     aborted = ((each.first_offset, each.producer_id) for each in answer.aborted_transactions or ())
-    for batch, is_visible in with_visibility(answer.records or b"", aborted):
-        yield batch.last_offset + 1, list(iter_records(batch, BATCH_BYTES)) if is_visible else []
+    return with_visibility(answer.records or b"", aborted)

@@ -17,25 +17,25 @@ route("/groups/:id", () => import("./views/group.js"));
 route("/transactions", () => import("./views/transactions.js"));
 route("/transactions/:id", () => import("./views/transaction.js"));
 route("/records", () => import("./views/records.js"));
+route("/acls", () => import("./views/acls.js"));
+route("/quotas", () => import("./views/quotas.js"));
 route("/internals", () => import("./views/internals.js"));
 route("/internals/:tab", () => import("./views/internals.js"));
 
 applyTheme();
 const root = document.getElementById("app");
 let life = new Life();
-let shown = "";
 
 function up() {
   const parts = current().path.split("/").filter(Boolean);
   location.hash = parts.length > 1 ? `#/${parts[0]}` : "#/";
 }
 
+// Every change of the address builds the view again. A view's own `setParameters` fires no hashchange.
 async function show(frame, facts) {
-  const { path, parameters } = current();
-  const place = `${path} ${parameters.get("tab") ?? ""}`;
-  if (place === shown) return;
-  shown = place;
+  const { path } = current();
   life.end();
+  for (const dialog of document.querySelectorAll("dialog[open]")) dialog.close();
   life = new Life();
   const mine = life;
   frame.mark();
@@ -44,6 +44,7 @@ async function show(frame, facts) {
   frame.main.className = "";
   frame.main.scrollTop = 0;
   document.body.dataset.shown = "";
+  delete document.body.dataset.records;
   if (!view) {
     replace(page, empty("There is no such view", h("a", { href: "#/" }, "To the overview")));
     replace(frame.main, page);
@@ -75,6 +76,11 @@ async function begin() {
   const frame = shell(facts);
   replace(root, frame.element);
   startKeyboard({ theme: toggleTheme, up });
+  // Following this link would replace the view's address with #main.
+  document.querySelector(".skip").addEventListener("click", (event) => {
+    event.preventDefault();
+    frame.main.focus();
+  });
   addEventListener("hashchange", () => show(frame, facts));
   await show(frame, facts);
 }

@@ -17,6 +17,7 @@ async function answer(response) {
   try {
     value = await response.json();
   } catch {
+    if (response.status === 413) throw new ApiError(413, "size", "The request is larger than the broker's HTTP server accepts.");
     throw new ApiError(response.status, "form", "The broker's answer cannot be read.");
   }
   if (response.ok) return value;

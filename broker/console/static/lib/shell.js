@@ -12,6 +12,7 @@ const ICONS = {
   groups: "M7 9a3 3 0 1 0 0-6 3 3 0 0 0 0 6zM2 17c0-3 2-5 5-5s5 2 5 5M13 9.2a2.6 2.6 0 1 0-1-5M14.500 12.300c2.100.5 3.500 2.200 3.500 4.700",
   records: "M4 3h12v14H4zM7 7h6M7 10h6M7 13h4",
   internals: "M10 3v3M10 14v3M3 10h3M14 10h3M5 5l2 2M13 13l2 2M15 5l-2 2M7 13l-2 2M10 12a2 2 0 1 0 0-4 2 2 0 0 0 0 4z",
+  access: "M5 9h10v8H5zM7 9V6a3 3 0 0 1 6 0v3M10 12v2",
   transactions: "M4 7h11l-3-3M16 13H5l3 3",
 };
 const NAV = [
@@ -20,6 +21,7 @@ const NAV = [
   ["groups", "Groups", "#/groups"],
   ["transactions", "Transactions", "#/transactions"],
   ["records", "Records", "#/records"],
+  ["access", "Access", "#/acls"],
   ["internals", "Internals", "#/internals"],
 ];
 
@@ -65,7 +67,7 @@ export function shell(session) {
 
 function mark(links) {
   const first = current().path.split("/")[1] || "overview";
-  const key = { brokers: "overview", partitions: "topics" }[first] ?? first;
+  const key = { brokers: "overview", partitions: "topics", acls: "access", quotas: "access" }[first] ?? first;
   for (const link of links) {
     if (link.dataset.key === key) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");

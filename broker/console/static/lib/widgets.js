@@ -1,6 +1,6 @@
 // The small parts that views share.
 
-import { h, replace } from "./dom.js";
+import { h, replace, s } from "./dom.js";
 import { setParameters, current } from "./router.js";
 
 const MARKS = { good: "●", warn: "▲", bad: "■", idle: "○" };
@@ -15,6 +15,13 @@ export const tag = (text) => h("span", { class: "tag" }, text);
 export function stats(items) {
   return h("dl", { class: "stats" }, items.filter(Boolean).map(([label, value, note, kind]) =>
     h("div", { class: "stat" }, h("dt", null, label), h("dd", { class: kind ?? null, title: String(value) }, value), note ? h("small", null, note) : null)));
+}
+
+// The last values of a series as a line with room for `length` of them, the newest at the right.
+export function spark(values, length) {
+  const most = Math.max(...values, 1);
+  const points = values.map((value, index) => `${((index + length - values.length) / (length - 1)) * 100},${20 - (value / most) * 18}`).join(" ");
+  return s("svg", { class: "spark", viewBox: "0 0 100 20", preserveAspectRatio: "none", "aria-hidden": "true" }, s("polyline", { points }));
 }
 
 export function facts(items) {
@@ -82,6 +89,7 @@ export function filter(life, label, changed, name = "q") {
       changed(input.value);
     }, 60);
   });
+  life.signal.addEventListener("abort", () => clearTimeout(timer));
   return input;
 }
 

@@ -2,7 +2,7 @@
 
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
-import { count, NONE, plural } from "../lib/format.js";
+import { brokerName, count, NONE, plural } from "../lib/format.js";
 import { topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { empty, head, Notices, stats } from "../lib/widgets.js";
@@ -71,7 +71,7 @@ export async function show({ page, life, args, facts }) {
       ["Lag", known.length ? count(known.reduce((sum, row) => sum + row.lag, 0)) : NONE, "records still to read"],
       ["Furthest behind", known.length ? count(worst) : NONE, "one partition"],
       ["Members", count(latest.members.length), latest.type === "consumer" ? "consumer protocol" : "classic protocol"],
-      ["Coordinator", latest.coordinator, "broker"],
+      ["Coordinator", brokerName(latest.coordinator)],
       ["Assignor", strategy ?? NONE, strategy ? null : "nobody to assign to", "text"],
     ]));
     members.setRows(latest.members);

@@ -1,7 +1,7 @@
 // The controller's queue, its events, and partitions and replicas that change their state.
 
 import { h, replace } from "../lib/dom.js";
-import { count, duration, NONE, time } from "../lib/format.js";
+import { brokerName, count, duration, time } from "../lib/format.js";
 import { empty, note, stats } from "../lib/widgets.js";
 
 const KEPT = 200;
@@ -35,7 +35,7 @@ export function make(facts) {
         url ? h("a", { href: `${url}#/internals/controller` }, "To its console") : null));
     }
     replace(numbers, stats([
-      ["Controller", controller.controller < 0 ? NONE : controller.controller, controller.active ? "this broker" : "another broker"],
+      ["Controller", brokerName(controller.controller), controller.active ? "this broker" : "another broker"],
       ["Epoch", count(controller.epoch), controller.active ? null : "known here"],
       ["At work on", controller.state === "IDLE" ? "nothing" : controller.state.toLowerCase().replaceAll("_", " "), null, "text"],
       ["Queued", count(controller.queued), "events", controller.queued > 20 ? "warn" : null],

@@ -1,8 +1,8 @@
 // The way of a request through the broker, and the six parts of its time.
 
 import { h, replace, s } from "../lib/dom.js";
-import { count, duration } from "../lib/format.js";
-import { empty } from "../lib/widgets.js";
+import { count, duration, rate } from "../lib/format.js";
+import { empty, spark } from "../lib/widgets.js";
 
 const PARTS = [["Request queue", 1], ["Local", 2], ["Remote", 3], ["Throttle", 4], ["Response queue", 5], ["Send", 6]];
 const HISTORY = 60;
@@ -18,7 +18,8 @@ export function make() {
     way,
     h("div", { class: "section-head" }, h("h2", null, "Where the time goes"), legend()),
     table,
-    h("h2", null, "Slowest of the last minute"), slow);
+    h("div", { class: "section-head" }, h("h2", null, "Slowest of the last minute"), h("span", { class: "muted small" }, "Without fetches that only waited for records")),
+    slow);
 
   function draw(sample) {
     const { reactor, requests, interval } = sample;
@@ -55,7 +56,7 @@ function apiHead() {
 function apiRow(api, scale) {
   return h("div", { class: "api" }, h("span", { class: "name clip" }, api.name), bar(api.parts, scale),
     h("span", { class: "num" }, duration(total(api.parts))), h("span", { class: "num wide" }, duration(api.max)),
-    h("span", { class: "num" }, api.rate >= 10 ? count(Math.round(api.rate)) : api.rate.toFixed(1)));
+    h("span", { class: "num" }, rate(api.rate)));
 }
 
 function bar(parts, scale) {
@@ -78,7 +79,7 @@ function drawWay(reactor, rates) {
   const busy = (idle) => (idle === null ? "–" : `${Math.round((1 - idle) * 100)} %`);
   const fullness = reactor.queue / reactor.capacity;
   return [
-    step("Connections", count(connections), spark(rates), `${count(Math.round(rates.at(-1)))} requests a second`),
+    step("Connections", count(connections), spark(rates, HISTORY), `${count(Math.round(rates.at(-1)))} requests a second`),
     step("Network threads", count(reactor.processors.length),
       h("span", { class: "lamps" }, reactor.processors.map((each) => h("i", { title: `${each.listener} ${each.id}: ${each.connections} connections, ${busy(each.idle)} busy`, vars: { "--busy": String(1 - each.idle) } }))),
       `${busy(reactor.processors.reduce((sum, each) => sum + each.idle, 0) / Math.max(1, reactor.processors.length))} busy`),
@@ -93,9 +94,3 @@ function step(label, number, picture, text, kind) {
 }
 
 const gauge = (share) => h("span", { class: "bar" }, h("b", { vars: { width: `${(Math.max(0, Math.min(1, share)) * 100).toFixed(1)}%` } }));
-
-function spark(values) {
-  const most = Math.max(...values, 1);
-  const points = values.map((value, index) => `${((index + HISTORY - values.length) / (HISTORY - 1)) * 100},${20 - (value / most) * 18}`).join(" ");
-  return s("svg", { class: "spark", viewBox: "0 0 100 20", preserveAspectRatio: "none", "aria-hidden": "true" }, s("polyline", { points }));
-}

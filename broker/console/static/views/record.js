@@ -2,7 +2,14 @@
 
 import { h, replace } from "../lib/dom.js";
 import { bytes, count, plural, time } from "../lib/format.js";
-import { say } from "../lib/widgets.js";
+import { note, say } from "../lib/widgets.js";
+
+const OUTCOMES = {
+  aborted: ["bad", "The transaction was aborted. Consumers with isolation.level=read_committed skip this record."],
+  pending: ["warn", "This transaction, or an earlier one in the partition, is still open. Consumers with isolation.level=read_committed do not see this record yet."],
+};
+
+export const outcomeTag = ({ transaction }) => (OUTCOMES[transaction] ? h("span", { class: `tag ${OUTCOMES[transaction][0]}`, title: OUTCOMES[transaction][1] }, transaction) : null);
 
 export function detail(aside, row, load, close) {
   const draw = (record) => replace(aside,
@@ -11,7 +18,8 @@ export function detail(aside, row, load, close) {
       h("div", { class: "tools" },
         h("button", { type: "button", class: "quiet", onclick: copyLink }, "Copy link"),
         h("button", { type: "button", class: "quiet icon", onclick: close, "aria-label": "Close" }, "✕")),
-      h("div", { class: "muted" }, `Partition ${record.partition} · ${time(record.time)}`)),
+      h("div", { class: "muted" }, `Partition ${record.partition} · ${time(record.time)}`, record.transaction === "committed" ? " · committed transaction" : null)),
+    OUTCOMES[record.transaction] ? note(...OUTCOMES[record.transaction]) : null,
     part("Key", record.key), part("Value", record.value), headers(record));
   draw(row);
   aside.hidden = false;

@@ -97,6 +97,7 @@ export function form(life, { names, ask }) {
   life.on(element, "change", async (event) => {
     if (event.target === topic) listPartitions();
     if (event.target === file) await keepSchema(file.files[0]);
+    if (life.signal.aborted) return;
     arrange();
     if (event.target.matches("select, input[type=checkbox], input[type=file]") && topic.value && (place.hidden || value.value)) {
       write();

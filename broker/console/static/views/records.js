@@ -6,7 +6,7 @@ import { count, NONE, plural, time } from "../lib/format.js";
 import { current, setParameters } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { empty, head, Notices } from "../lib/widgets.js";
-import { detail } from "./record.js";
+import { detail, outcomeTag } from "./record.js";
 import { form, question } from "./record_form.js";
 
 export const title = "Records";
@@ -14,7 +14,7 @@ const LIMIT = 100;
 const KEPT = 2000;
 const TAIL_MS = 1000;
 
-export async function show({ page, main, life }) {
+export async function show({ page, main, life, facts }) {
   main.className = "fixed";
   const notices = new Notices();
   const found = { rows: [], answer: null, scanned: 0 };
@@ -28,7 +28,7 @@ export async function show({ page, main, life }) {
       { key: "partition", label: "Part.", width: "44px", phoneWidth: "36px", num: true },
       { key: "offset", label: "Offset", width: "84px", phoneWidth: "64px", num: true, cell: (row) => count(row.offset) },
       { key: "key", label: "Key", width: "minmax(0, 1fr)", cell: (row) => preview(row.key) },
-      { key: "value", label: "Value", width: "minmax(0, 3fr)", phoneWidth: "minmax(0, 1.6fr)", cell: (row) => preview(row.value) },
+      { key: "value", label: "Value", width: "minmax(0, 3fr)", phoneWidth: "minmax(0, 1.6fr)", cell: valueCell },
     ],
     empty: h("div"),
   });
@@ -36,13 +36,39 @@ export async function show({ page, main, life }) {
   const newer = h("button", { type: "button", onclick: () => turn("newer") }, "Newer");
   const live = h("button", { type: "button", class: "live", "aria-pressed": "false", onclick: () => setLive(!isLive()) }, h("i", { "aria-hidden": "true" }), "Live");
   const said = h("span", { class: "muted said-found", role: "status" });
-  const controls = form(life, { names: topicNames, ask: () => ask("anew") });
+  const controls = form(life, { names: topicNames, ask: () => (hideRecord(), ask("anew")) });
+  const produce = facts.write ? h("button", { type: "button", class: "push", disabled: true, onclick: openProduce }, "Produce record") : null;
   replace(page, head({ title: "Records" }), controls.element, notices.element,
-    h("div", { class: "tools" }, live, older, newer, said),
+    h("div", { class: "tools" }, live, older, newer, said, produce),
     h("div", { class: "records" }, table.element, aside));
 
   async function topicNames() {
     return (await get("topics", null, life.signal)).topics.map(([name, , partitions]) => [name, partitions]);
+  }
+
+  async function openProduce() {
+    const { topic, partition } = question(LIMIT);
+    (await import("./produce.js")).produceRecord({ topic, partition, maxBytes: facts.max_record_bytes, done: () => ask(isLive() ? "tail" : "anew") });
+  }
+
+  // Live keeps its rows, so those of open transactions are read again until their outcome is known.
+  async function settlePending() {
+    const pending = found.rows.filter((row) => row.transaction === "pending");
+    if (!pending.length) return;
+    const cursors = {};
+    for (const row of pending) cursors[row.partition] = Math.min(row.offset, cursors[row.partition] ?? Infinity);
+    try {
+      const answer = await post("records", { ...question(LIMIT), start: "cursors", cursors }, life.signal);
+      const outcomes = new Map(answer.records.map((row) => [idOf(row), row.transaction]));
+      const settled = pending.filter((row) => (outcomes.get(idOf(row)) ?? "pending") !== "pending");
+      for (const row of settled) {
+        row.transaction = outcomes.get(idOf(row));
+        if (!aside.hidden && aside.dataset.record === idOf(row) && found.rows.includes(row)) openRecord(row);
+      }
+      if (settled.length) table.refresh();
+    } catch (error) {
+      if (error.name !== "AbortError") notices.show([["bad", error.message]]);
+    }
   }
 
   const isLive = () => current().parameters.get("live") === "1";
@@ -58,7 +84,9 @@ export async function show({ page, main, life }) {
   }
 
   async function ask(how) {
+    if (life.signal.aborted) return;
     const wanted = question(LIMIT);
+    if (produce) produce.disabled = !wanted.topic;
     if (!wanted.topic) {
       blank("Choose a topic", "Its records appear here: the newest first, or from an offset or a time on.");
       return;
@@ -80,7 +108,13 @@ export async function show({ page, main, life }) {
       if (error.name === "AbortError") return;
       if (error.status === 401) location.reload();
       notices.show([["bad", error.message]]);
-      if (how === "anew") blank("Nothing to show", error.message);
+      if (how === "anew") {
+        // The rows of the previous topic must not stay under the new one's name.
+        Object.assign(found, { rows: [], answer: null, scanned: 0 });
+        older.disabled = newer.disabled = true;
+        said.textContent = "";
+        blank("Nothing to show", error.message);
+      }
     } finally {
       if (asked === mine) controls.busy(false);
     }
@@ -133,24 +167,31 @@ export async function show({ page, main, life }) {
     if (matchMedia("(max-width: 720px)").matches) aside.focus();
   }
 
-  function close() {
+  function hideRecord() {
     aside.hidden = true;
     aside.parentElement.classList.remove("open");
     table.setNarrow(false);
+  }
+
+  function close() {
+    hideRecord();
     setParameters({ record: "" });
     table.body.focus();
   }
 
-  life.on(document, "keydown", (event) => event.key === "Escape" && !aside.hidden && !event.target.closest("input, select, textarea") && close());
+  life.on(document, "keydown", (event) => event.key === "Escape" && !aside.hidden && !event.target.closest("input, select, textarea, dialog") && close());
   older.disabled = newer.disabled = true;
   live.setAttribute("aria-pressed", String(isLive()));
   await controls.load();
   await ask("anew");
+  if (life.signal.aborted) return;
   const wanted = current().parameters.get("record");
   const row = found.rows.find((each) => idOf(each) === wanted);
   if (row) openRecord(row);
   life.every(TAIL_MS, async () => {
-    if (isLive() && found.answer && question(LIMIT).topic) await ask("tail");
+    if (!isLive() || !found.answer || !question(LIMIT).topic) return;
+    await ask("tail");
+    await settlePending();
   });
 }
 
@@ -161,6 +202,11 @@ function before(answer) {
   const partitions = Object.keys(answer.begins);
   const step = Math.ceil(LIMIT / Math.max(1, partitions.length));
   return Object.fromEntries(partitions.map((each) => [each, Math.max(answer.firsts[each] ?? 0, answer.begins[each] - step)]));
+}
+
+function valueCell(row) {
+  const mark = outcomeTag(row);
+  return mark ? h("span", { class: `outcome-${row.transaction}` }, mark, preview(row.value)) : preview(row.value);
 }
 
 function preview(part) {

@@ -7,7 +7,9 @@ import { address, current, topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { empty, head, leader, Notices, replicas, stats, tabs } from "../lib/widgets.js";
 import { configTable } from "./configs.js";
+import { consumerTable } from "./consumers.js";
 import { partitionState } from "./partitions.js";
+import { throughput } from "./throughput.js";
 
 export const title = "Topic";
 
@@ -33,16 +35,21 @@ export async function show({ page, life, args, facts }) {
     empty: empty("This topic has no partitions"),
   });
   const configs = configTable(life, () => latest?.configs, facts.write ? async (row) => (await import("./actions.js")).alterConfig(name, row, load) : null);
+  const consumers = tab === "consumers" ? consumerTable(life, name) : null;
+  const rates = throughput();
+  const produce = facts.write ? h("button", { type: "button", onclick: async () => (await import("./produce.js")).produceRecord({ topic: name, maxBytes: facts.max_record_bytes, done: load }) }, "Produce record") : null;
   const tools = [
     h("a", { class: "button", href: address("/records", { topic: name, start: "end" }) }, "Records"),
+    produce,
     facts.write ? h("button", { type: "button", onclick: async () => (await import("./actions.js")).deleteRecords(name, latest, load) }, "Delete records") : null,
     facts.write ? h("button", { type: "button", class: "danger", onclick: async () => (await import("./actions.js")).deleteTopic(name) }, "Delete topic") : null,
   ];
   const sub = h("span", { class: "mono faint" });
-  replace(page, head({ crumb: ["Topics", "#/topics"], title: name, sub, tools }), notices.element, numbers,
-    tabs([["partitions", "Partitions", topicAddress(name)], ["configs", "Configuration", topicAddress(name, { tab: "configs" })]], tab),
-    tab === "configs" ? configs.element : table.element);
+  replace(page, head({ crumb: ["Topics", "#/topics"], title: name, sub, tools }), notices.element, numbers, rates.element,
+    tabs([["partitions", "Partitions", topicAddress(name)], ["consumers", "Consumers", topicAddress(name, { tab: "consumers" })], ["configs", "Configuration", topicAddress(name, { tab: "configs" })]], tab),
+    tab === "configs" ? configs.element : (consumers ?? table).element);
   async function load() {
+    const askedAt = performance.now();
     try {
       latest = await get("topic", { name }, life.signal);
     } catch (error) {
@@ -67,11 +74,14 @@ export async function show({ page, life, args, facts }) {
       ["Size", isSized ? bytes(sum(sizeOf)) : NONE, isSized ? "of one copy" : "needs Describe on the cluster"],
       ["In sync", count(partitions.length - behind), behind ? `${count(behind)} behind` : "all partitions", behind ? "warn" : null],
     ]));
+    if (produce) produce.hidden = latest.internal;
+    rates.add(latest, askedAt);
     table.setRows(partitions);
     configs.draw();
   }
 
   await life.every(4000, load);
+  if (consumers) await life.every(10000, consumers.load);
 }
 
 const copyOf = (row, id) => row.copies.find(([broker]) => broker === id);

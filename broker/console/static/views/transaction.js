@@ -2,7 +2,7 @@
 
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
-import { count, duration, NONE, time } from "../lib/format.js";
+import { brokerName, count, duration, NONE, time } from "../lib/format.js";
 import { topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { empty, head, Notices, stats } from "../lib/widgets.js";
@@ -36,7 +36,7 @@ export async function show({ page, life, args }) {
         ["Open for", isOpen ? duration(Date.now() - found.started_ms) : NONE, isOpen ? `since ${time(found.started_ms)}` : null],
         ["Ends at the latest after", duration(found.timeout_ms), null],
         ["Partitions", count(found.partitions.length), null],
-        ["Coordinator", found.coordinator, "broker"],
+        ["Coordinator", brokerName(found.coordinator)],
       ]));
       table.setRows(found.partitions);
     } catch (error) {

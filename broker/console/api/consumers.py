@@ -1,0 +1,120 @@
+"""The groups that consume a topic: those with a committed offset in it, or a member assigned to it.
+
+Kafka has no request for that, so each coordinator is asked about its groups in batches.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from odradek.broker.admin.group_view import views_at
+from odradek.broker.console.api.question import Question
+from odradek.broker.console.api.reading import LATEST, ask_each, offsets
+from odradek.broker.console.api.topics import visible_topic
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.cluster_metadata import TopicMetadata
+from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
+from odradek.network.client.connection_pool import UnsupportedVersion
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.list_groups import ListGroupsRequest
+from odradek.network.protocol.messages.offset_fetch import (
+    OffsetFetchRequest,
+    OffsetFetchRequestGroup,
+    OffsetFetchRequestTopics,
+)
+
+MAX_GROUPS = 2_000
+"""Of each coordinator; the rest are counted as left out."""
+GROUPS_AT_ONCE = 100
+_NAMED_PARTITIONS = 32
+"""For a topic with more, a group's own offsets are fewer on average than an entry for each partition."""
+_TIMEOUT_MS = 5_000
+
+
+@dataclass(frozen=True, slots=True)
+class _Consumer:
+    id: str
+    state: str
+    members: int
+    committed: dict[int, int]
+
+
+def consumers(client: ClusterClient, question: Question) -> Any:
+    """Each group with its state, its members on this topic, and its lag in the partitions where it has committed."""
+    seen, topic = visible_topic(client, question.text("topic"))
+    listings, silent = ask_each(client, seen.brokers, ListGroupsRequest())
+    found: dict[str, _Consumer] = {}
+    left_out = 0
+    for broker_id, listing in listings.items():
+        groups = sorted(listing.groups, key=lambda group: group.group_id)
+        left_out += len(groups[MAX_GROUPS:])
+        groups = groups[:MAX_GROUPS]
+        try:
+            for start in range(0, len(groups), GROUPS_AT_ONCE):
+                batch = groups[start : start + GROUPS_AT_ONCE]
+                found |= {each.id: each for each in _consumers_among(client, broker_id, batch, topic)}
+        except AuthenticationFailed:
+            raise
+        except (ConnectionFailed, ApiError, UnsupportedVersion) as error:
+            silent[broker_id] = str(error)
+    # After the commits, so that no end offset is older than a committed one.
+    partitions = [TopicPartition(topic.name, number) for number in topic.partitions]
+    ends = {tp.partition: end for tp, end in offsets(client, seen, partitions, LATEST).items()}
+    return {
+        "consumers": [_row(each, ends) for _, each in sorted(found.items())],
+        "partitions": len(partitions),
+        "without_end": len(partitions) - len(ends),
+        "silent": silent,
+        "left_out": left_out,
+    }
+
+
+def _consumers_among(
+    client: ClusterClient, coordinator: int, groups: list[Any], topic: TopicMetadata
+) -> Iterator[_Consumer]:
+    committed = _committed(client, coordinator, [group.group_id for group in groups], topic)
+    active = {group.group_id: group.group_type for group in groups if group.group_state != "Empty"}
+    members = {
+        view.group_id: sum(any(tp.topic == topic.name for tp in member.partitions) for member in view.members)
+        for view in views_at(client, coordinator, active, _TIMEOUT_MS)
+    }
+    for group in groups:
+        name = group.group_id
+        if committed.get(name) or members.get(name):
+            yield _Consumer(name, group.group_state, members.get(name, 0), committed.get(name, {}))
+
+
+def _committed(
+    client: ClusterClient, coordinator: int, groups: list[str], topic: TopicMetadata
+) -> dict[str, dict[int, int]]:
+    """Offsets by group and partition. Raises `ApiError`, except for groups that the user may not describe."""
+    wanted = None
+    if len(topic.partitions) <= _NAMED_PARTITIONS:
+        wanted = [OffsetFetchRequestTopics(name=topic.name, partition_indexes=list(topic.partitions))]
+    request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=name, topics=wanted) for name in groups])
+    found = {}
+    for group in client.call_broker(coordinator, request, _TIMEOUT_MS).groups:
+        if group.error_code not in (ErrorCode.NONE, ErrorCode.GROUP_AUTHORIZATION_FAILED):
+            raise ApiError(ErrorCode.of(group.error_code), None)
+        found[group.group_id] = {
+            each.partition_index: each.committed_offset
+            for entry in group.topics
+            if entry.name == topic.name
+            for each in entry.partitions
+            if each.committed_offset >= 0
+        }
+    return found
+
+
+def _row(consumer: _Consumer, ends: dict[int, int]) -> dict[str, Any]:
+    lags = [max(0, ends[number] - offset) for number, offset in consumer.committed.items() if number in ends]
+    return {
+        "id": consumer.id,
+        "state": consumer.state,
+        "members": consumer.members,
+        "partitions": len(consumer.committed),
+        "lag": sum(lags) if lags else None,
+    }

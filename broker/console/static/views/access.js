@@ -1,0 +1,60 @@
+// What the lists of ACLs and quotas share: tabs, a filter over every column, and loading.
+
+import { get } from "../lib/api.js";
+import { h, replace } from "../lib/dom.js";
+import { count, plural } from "../lib/format.js";
+import { current } from "../lib/router.js";
+import { Table } from "../lib/table.js";
+import { choice, empty, filter, head, Notices, tabs } from "../lib/widgets.js";
+
+const TABS = [["acls", "ACLs", "#/acls"], ["quotas", "Quotas", "#/quotas"]];
+// Rarely: to list quotas, a broker reads each entity from ZooKeeper.
+const REFRESH_MS = 60_000;
+
+// `rowsOf(response)` gives rows with a `kind` and a `text` to search; `instead(response)` may replace the table.
+export async function showList({ page, main, life }, { name, label, noun, columns, kinds, none, rowsOf, instead }) {
+  main.className = "fixed";
+  const notices = new Notices();
+  const message = h("div", null, h("p", { class: "loading" }, "Loading …"));
+  let all = [];
+  const table = new Table({
+    label, life, columns, all: () => all.length, empty: none,
+    foot: (rows) => (rows.length === all.length ? plural(rows.length, noun) : `${count(rows.length)} of ${plural(all.length, noun)}`),
+  });
+  const draw = () => table.setRows(chosen(all));
+  const tools = h("div", { class: "tools" }, filter(life, `Filter ${noun}s`, draw), choice(life, "Which kind", "kind", kinds, draw));
+  table.element.hidden = tools.hidden = true;
+  replace(page, head({ title: "Access" }), tabs(TABS, name), notices.element, tools, message, table.element);
+
+  function explain(reason) {
+    replace(message, reason);
+    message.hidden = !reason;
+    table.element.hidden = tools.hidden = Boolean(reason);
+  }
+
+  await life.every(REFRESH_MS, async () => {
+    try {
+      const response = await get(name, null, life.signal);
+      all = rowsOf(response);
+      notices.show([]);
+      explain(instead?.(response));
+      draw();
+    } catch (error) {
+      if (error.status === 403) explain(empty(`You may not list ${noun}s`, error.message));
+      else {
+        message.querySelector(".loading")?.remove();
+        notices.failed(error);
+      }
+    }
+  });
+}
+
+function chosen(rows) {
+  const { parameters } = current();
+  const words = (parameters.get("q") ?? "").toLowerCase().split(/\s+/);
+  const kind = parameters.get("kind");
+  return rows.filter((row) => (!kind || row.kind === kind) && words.every((word) => row.text.includes(word)));
+}
+
+// A phone has room for two columns, so a cell there carries a second line.
+export const twoLines = (first, second) => h("span", { class: "two-lines" }, first, h("span", { class: "second" }, second));
