@@ -81,6 +81,7 @@ class Console:
         self._sessions = Sessions(clock, chance, lambda client: calls.submit(client.close))
         self._failures = Failures(clock)
         self._shared: Session | None = None
+        self._closers: list[Callable[[], None]] = []
         self._specials: dict[str, Callable[[HttpRequest], Awaitable[HttpResponse]]] = {
             "session": self._session,
             "login": self._login,
@@ -90,6 +91,10 @@ class Console:
     def add(self, name: str, handler: Callable[[HttpRequest], Awaitable[HttpResponse]]) -> None:
         """Answer `GET /console/api/NAME` with a handler that looks after sessions itself, by `session_of`."""
         self._specials[name] = handler
+
+    def on_close(self, close: Callable[[], None]) -> None:
+        """Call this in `close`, before waiting for the calls that still run."""
+        self._closers.append(close)
 
     async def handle(self, request: HttpRequest) -> HttpResponse:
         """Any path that is no route of the server."""
@@ -108,6 +113,8 @@ class Console:
         self._sessions.close()
         if self._shared is not None:
             self._shared.client.close()
+        for close in self._closers:
+            close()
         self._calls.close()
 
     def session_of(self, request: HttpRequest) -> Session:

@@ -14,6 +14,7 @@ from odradek.broker.console.internals.controller_trail import ControllerTrail
 from odradek.broker.console.internals.sampling import Sampler, Sources
 from odradek.broker.console.internals.stream import Internals
 from odradek.broker.console.records.browse import RecordBrowser
+from odradek.broker.console.records.registry_config import configured_worker
 from odradek.broker.console.room import Console, Reader
 from odradek.network.version import VERSION
 
@@ -52,6 +53,7 @@ def make_console(parts: Parts) -> Console:
     if listener is not None and listener.upper() not in {each.listener_name for each in config.advertised_listeners}:
         raise ConfigError(f"odradek.console.listener: {listener} is none of the advertised listeners")
     writes = config.get_bool("odradek.console.write")
+    schemas = configured_worker(config)
 
     def facts() -> dict[str, Any]:
         return {
@@ -60,9 +62,10 @@ def make_console(parts: Parts) -> Console:
             "write": writes,
             "peers": others,
             "max_record_bytes": MAX_RECORD_BYTES,
+            "schema_registry": schemas is not None,
         }
 
-    posts: dict[str, Reader] = {"records": RecordBrowser(context.clock).browse}
+    posts: dict[str, Reader] = {"records": RecordBrowser(context.clock, schemas).browse}
     if writes:
         posts |= {**CHANGES, "produce-record": RecordProducer(context.clock, context.chance).produce}
     console = Console(
@@ -74,6 +77,8 @@ def make_console(parts: Parts) -> Console:
         facts,
         posts,
     )
+    if schemas is not None:
+        console.on_close(schemas.close)
     internals = Internals(console, lambda: _sampler(parts), context.clock)
     console.add("internals", internals.handle)
     console.add("internals-allowed", internals.allowed)

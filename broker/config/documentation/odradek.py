@@ -14,6 +14,13 @@ KEYS: dict[str, str] = {
     "odradek.console.listener": "The listener through which the console asks the cluster. Not set, the first with a "
     "login by name and password, or the first in plain text where there is no authorizer.",
     "odradek.console.peers": "Where the consoles of other brokers are, for links to them: ID=URL items.",
+    "odradek.console.schema.registry.ca.location": "PEM file with the CA certificates that verify the schema registry. "
+    "Default: the system's.",
+    "odradek.console.schema.registry.password": "Password for HTTP basic authentication at the schema registry.",
+    "odradek.console.schema.registry.url": "URL of the schema registry with which the console decodes Avro, Protobuf "
+    "and JSON Schema records; several are separated by commas. Requires odradek[schemas].",
+    "odradek.console.schema.registry.user": "User name or API key for HTTP basic authentication at the schema "
+    "registry.",
     "odradek.console.write": "Whether the console may change things: create and delete topics, alter configurations, "
     "produce and delete records, and reset offsets.",
     "odradek.http.host": "Address on which metrics, health and the console are served over HTTP. Encryption is not "

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
@@ -11,12 +12,15 @@ from odradek.broker.console.api.question import Question, refused
 from odradek.broker.console.api.reading import EARLIEST, LATEST, offsets
 from odradek.broker.console.records.avro import AvroError, AvroSchema
 from odradek.broker.console.records.fetching import Fetched, fetch
-from odradek.broker.console.records.values import AVRO, FORMATS, Decoder
+from odradek.broker.console.records.registry_config import URL
+from odradek.broker.console.records.registry_values import REGISTRY, RegistryDecoder, RegistryLookups
+from odradek.broker.console.records.values import AUTO, AVRO, FORMATS, Decoder
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
 if TYPE_CHECKING:
+    from odradek.broker.console.records.schema_worker import SchemaWorker
     from odradek.network.client.cluster_client import ClusterClient
     from odradek.timer.clock import Clock
 
@@ -47,6 +51,7 @@ class _Wish:
     texts: tuple[str, str, str]
     """What has to be in key, value and a header; empty for whatever."""
     shown: int
+    lookups: RegistryLookups | None = None
 
 
 @dataclass(slots=True)
@@ -70,8 +75,9 @@ class _Page:
 class RecordBrowser:
     """Answers `POST records`."""
 
-    def __init__(self, clock: Clock) -> None:
+    def __init__(self, clock: Clock, schemas: SchemaWorker | None = None) -> None:
         self._clock = clock
+        self._schemas = schemas
 
     def browse(self, client: ClusterClient, question: Question) -> Any:
         """Records in order, where each partition goes on, and how many were looked at."""
@@ -79,7 +85,7 @@ class RecordBrowser:
         partition = question.number("partition", -1, low=-1, high=2**31 - 1)
         limit = question.number("limit", 50, low=1, high=MAX_RECORDS)
         committed = bool(question.number("committed", 0, high=1))
-        wish = _wish(question, limit)
+        wish = _wish(question, limit, self._schemas)
         seen = client.metadata([topic])
         found = seen.topics.get(topic)
         if found is None or found.error is not ErrorCode.NONE:
@@ -109,6 +115,7 @@ class RecordBrowser:
             "more": bool(page.open()),
             "left_out": max(0, len(numbers) - MAX_PARTITIONS),
             "problems": page.problems,
+            "schema_problem": None if wish.lookups is None else wish.lookups.failure,
         }
 
     def _positions(
@@ -147,6 +154,8 @@ class RecordBrowser:
             before = dict(page.positions)
             share = -(-left // len(is_open))
             fetched = fetch(client, is_open, isolation)
+            if wish.lookups is not None:
+                wish.lookups.prepare(_framed(fetched.values(), wish, share))
             stop_ms = self._clock.monotonic_ms() + DECODE_MS
             for tp, answer in fetched.items():
                 self._take(page, tp, answer, wish, min(share, wish.limit - len(page.rows)), stop_ms)
@@ -174,17 +183,34 @@ class RecordBrowser:
         page.positions[tp] = max(page.positions[tp], answer.next_offset)
 
 
-def _wish(question: Question, limit: int) -> _Wish:
+def _framed(answers: Iterable[Fetched], wish: _Wish, share: int) -> Iterator[bytes]:
+    """The keys and values that need the registry, of the records that a page without a filter shows."""
+    for answer in answers:
+        for record in answer.records[:share]:
+            for data, decoder in ((record.key, wish.key), (record.value, wish.value)):
+                if data is not None and decoder.needs_schema(data):
+                    yield data
+
+
+def _wish(question: Question, limit: int, schemas: SchemaWorker | None) -> _Wish:
     schema = None
-    forms = [question.one_of(f"{part}_format", FORMATS, "auto") for part in ("key", "value")]
+    forms = [question.one_of(f"{part}_format", (*FORMATS, REGISTRY), "auto") for part in ("key", "value")]
     if AVRO in forms:
         try:
             schema = AvroSchema(question.text("schema", "", MAX_SCHEMA))
         except AvroError as error:
             raise refused(str(error)) from None
-    key, value = (Decoder(form, schema) for form in forms)
+    if REGISTRY in forms and schemas is None:
+        raise refused(f"This broker has no schema registry: set {URL}.")
+    lookups = None if schemas is None else RegistryLookups(schemas)
+    key, value = (
+        RegistryDecoder(lookups, is_explicit=form == REGISTRY)
+        if lookups is not None and form in (AUTO, REGISTRY)
+        else Decoder(form, schema)
+        for form in forms
+    )
     texts = question.text("key", ""), question.text("text", ""), question.text("header", "")
-    return _Wish(limit, key, value, texts, WHOLE_BYTES if limit == 1 else SHOWN_BYTES)
+    return _Wish(limit, key, value, texts, WHOLE_BYTES if limit == 1 else SHOWN_BYTES, lookups)
 
 
 def _cursor(cursors: dict[str, Any], partition: int, default: int) -> int:
@@ -212,11 +238,7 @@ def fits(record: Record, texts: tuple[str, str, str], key: Decoder, value: Decod
 
 
 def _holds(data: bytes | None, text: str, decoder: Decoder) -> bool:
-    if data is None:
-        return False
-    if decoder.reads_bytes:
-        return text in decoder.decode(data)[1]
-    return text.encode("utf-8", "replace") in data
+    return data is not None and decoder.contains(data, text)
 
 
 def shown(record: Record, partition: int, key: Decoder, value: Decoder, limit: int) -> dict[str, Any]:
@@ -234,17 +256,8 @@ def shown(record: Record, partition: int, key: Decoder, value: Decoder, limit: i
 
 
 def _part(data: bytes | None, decoder: Decoder, limit: int) -> dict[str, Any] | None:
-    """None for null. A part that is too large is decoded whole, where it takes that, and its text cut."""
-    if data is None:
-        return None
-    whole = data if decoder.reads_bytes else data[:limit]
-    form, text, problem = decoder.decode(whole)
-    part: dict[str, Any] = {"form": form, "text": text[: 4 * limit], "size": len(data)}
-    if len(data) > len(whole) or len(text) > 4 * limit:
-        part["cut"] = True
-    if problem is not None:
-        part["problem"] = problem
-    return part
+    """None for null."""
+    return None if data is None else decoder.part(data, limit)
 
 
 def in_order(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:

@@ -41,6 +41,34 @@ class Decoder:
             return form, text, str(error)
         return form, text, None
 
+    def needs_schema(self, data: bytes) -> bool:
+        """Whether the data is decoded with a schema from the registry."""
+        return False
+
+    def contains(self, data: bytes, text: str) -> bool:
+        """Whether a search for the text finds the data."""
+        if self.reads_bytes:
+            return text in self.decode(data)[1]
+        return text.encode("utf-8", "replace") in data
+
+    def part(self, data: bytes, limit: int) -> dict[str, Any]:
+        """Data as the page gets it. Data that is too large is decoded whole, where it takes that, and its text cut."""
+        whole = data if self.reads_bytes else data[:limit]
+        form, text, problem = self.decode(whole)
+        part = self._part(form, text, len(data), limit)
+        if len(data) > len(whole):
+            part["cut"] = True
+        if problem is not None:
+            part["problem"] = problem
+        return part
+
+    @staticmethod
+    def _part(form: str, text: str, size: int, limit: int) -> dict[str, Any]:
+        part: dict[str, Any] = {"form": form, "text": text[: 4 * limit], "size": size}
+        if len(text) > 4 * limit:
+            part["cut"] = True
+        return part
+
 
 def guess(data: bytes) -> tuple[str, str]:
     """JSON where it is an object or a list, text where it can be read, hex otherwise."""

@@ -35,7 +35,7 @@ export function detail(aside, row, load, close) {
 function part(label, content) {
   if (content === null) return h("section", null, h("h3", null, label), h("p", { class: "faint" }, "null"));
   return h("section", null,
-    h("div", { class: "detail-label" }, h("h3", null, label), h("span", { class: "faint" }, `${content.form} · ${bytes(content.size)}`)),
+    h("div", { class: "detail-label" }, h("h3", null, label), h("span", { class: "faint" }, content.form, "schema_id" in content ? ` · schema ${content.schema_id}` : null, ` · ${bytes(content.size)}`)),
     content.problem ? h("p", { class: "warn" }, content.problem) : null,
     content.size === 0 ? h("p", { class: "faint" }, "empty") : h("pre", { class: "content", tabindex: "0" }, shown(content)),
     content.cut ? h("p", { class: "faint" }, "Only the beginning is shown.") : null);
@@ -51,7 +51,7 @@ function headers(record) {
 
 // JSON with its lines, as long as a number in it keeps its digits that way.
 function shown(content) {
-  if (!["json", "msgpack", "avro"].includes(content.form) || content.cut) return content.text;
+  if (!["json", "msgpack", "avro", "protobuf"].includes(content.form) || content.cut) return content.text;
   try {
     const spread = JSON.stringify(JSON.parse(content.text), null, 2);
     return spread.replace(/\s/g, "").length === content.text.replace(/\s/g, "").length ? spread : content.text;

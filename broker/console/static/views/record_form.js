@@ -25,7 +25,9 @@ export function question(limit) {
   return wanted;
 }
 
-export function form(life, { names, ask }) {
+export function form(life, { names, ask, hasRegistry }) {
+  // A shared link may name the registry on a broker that has none; the response then says so.
+  const formatsOf = (name) => (hasRegistry || get(name) === "registry" ? [...FORMATS, ["registry", "Schema registry"]] : FORMATS);
   const select = (name, options, fallback, attributes) => {
     const element = h("select", { name, ...attributes }, options.map(([key, label]) => h("option", { value: key, selected: key === get(name, fallback) }, label)));
     return element;
@@ -45,8 +47,8 @@ export function form(life, { names, ask }) {
       h("label", null, "Key contains", text("key")),
       h("label", null, "Value contains", text("text")),
       h("label", null, "Header", text("header", { placeholder: "name=text, or text" })),
-      h("label", null, "Keys are", select("keys", FORMATS, "auto")),
-      h("label", null, "Values are", select("values", FORMATS, "auto")),
+      h("label", null, "Keys are", select("keys", formatsOf("keys"), "auto")),
+      h("label", null, "Values are", select("values", formatsOf("values"), "auto")),
       h("label", { class: "check" }, h("input", { type: "checkbox", name: "committed", checked: get("committed") === "1" }), "Committed only"),
       schemaLine));
   more.open = ["key", "text", "header", "keys", "values", "committed"].some((name) => get(name));

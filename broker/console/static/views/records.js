@@ -36,7 +36,7 @@ export async function show({ page, main, life, facts }) {
   const newer = h("button", { type: "button", onclick: () => turn("newer") }, "Newer");
   const live = h("button", { type: "button", class: "live", "aria-pressed": "false", onclick: () => setLive(!isLive()) }, h("i", { "aria-hidden": "true" }), "Live");
   const said = h("span", { class: "muted said-found", role: "status" });
-  const controls = form(life, { names: topicNames, ask: () => (hideRecord(), ask("anew")) });
+  const controls = form(life, { names: topicNames, hasRegistry: facts.schema_registry, ask: () => (hideRecord(), ask("anew")) });
   const produce = facts.write ? h("button", { type: "button", class: "push", disabled: true, onclick: openProduce }, "Produce record") : null;
   replace(page, head({ title: "Records" }), controls.element, notices.element,
     h("div", { class: "tools" }, live, older, newer, said, produce),
@@ -128,6 +128,8 @@ export async function show({ page, main, life, facts }) {
     if (!adds) found.rows = fresh;
     else if (fresh.length) found.rows = isBackwards() ? [...fresh, ...found.rows].slice(0, KEPT) : [...found.rows, ...fresh].slice(-KEPT);
     const problems = Object.entries(answer.problems).map(([partition, text]) => ["warn", `Partition ${partition}: ${text}`]);
+    found.schemaProblem = answer.schema_problem ?? (adds ? found.schemaProblem : null);
+    if (found.schemaProblem) problems.push(["warn", `Some keys or values could not be decoded with the schema registry and are shown as bytes: ${found.schemaProblem}`]);
     notices.show([...problems, answer.left_out ? ["warn", `${plural(answer.left_out, "partition")} more: choose one to see its records.`] : null]);
     const hasOlder = Object.entries(found.answer.begins).some(([partition, offset]) => offset > (answer.firsts[partition] ?? 0));
     older.disabled = !hasOlder;

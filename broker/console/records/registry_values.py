@@ -1,0 +1,78 @@
+"""Keys and values decoded with the schemas of a registry, for one page of records."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any
+
+from odradek.broker.console.records.values import AUTO, Decoder, as_json
+from odradek.network.schemas.framing import NOT_FRAMED, is_framed, schema_id
+
+if TYPE_CHECKING:
+    from odradek.broker.console.records.schema_worker import SchemaWorker
+    from odradek.network.schemas.values import Decoded
+
+REGISTRY = "registry"
+
+
+class RegistryLookups:
+    """The worker's results for the keys and values of one fetch at a time."""
+
+    def __init__(self, worker: SchemaWorker) -> None:
+        self._worker = worker
+        self._prepared: dict[bytes, Decoded | str] = {}
+        self._last: tuple[bytes, Decoded | str] | None = None
+        self.failure: str | None = None
+        """The first reason why data that was shown or searched could not be decoded."""
+
+    def prepare(self, datas: Iterable[bytes]) -> None:
+        """Decode in one call, which has one time limit and asks a failing registry once for each schema."""
+        unique = list(dict.fromkeys(datas))
+        self._prepared = dict(zip(unique, self._worker.decode_many(unique), strict=True))
+
+    def result(self, data: bytes) -> Decoded | str:
+        """The decoded data, or the reason for the failure."""
+        found = self._prepared.get(data)
+        if found is None:
+            if self._last is None or self._last[0] != data:
+                self._last = data, self._worker.decode_many([data])[0]
+            found = self._last[1]
+        if isinstance(found, str) and self.failure is None:
+            self.failure = found
+        return found
+
+
+class RegistryDecoder(Decoder):
+    """Decodes framed data by its schema, and treats the rest as the format `auto` does.
+
+    `is_explicit` means that the user chose the registry, so data without a frame is reported as a problem.
+    """
+
+    def __init__(self, lookups: RegistryLookups, *, is_explicit: bool) -> None:
+        super().__init__(AUTO)
+        self._lookups = lookups
+        self._is_explicit = is_explicit
+
+    def needs_schema(self, data: bytes) -> bool:
+        # Registries count ids from 1, and every small big-endian long looks like a frame with id 0.
+        return is_framed(data) and (self._is_explicit or schema_id(data) != 0)
+
+    def contains(self, data: bytes, text: str) -> bool:
+        found = self._result(data)
+        if found is None or isinstance(found, str):
+            return super().contains(data, text)
+        return text in as_json(found.value)
+
+    def part(self, data: bytes, limit: int) -> dict[str, Any]:
+        found = self._result(data)
+        if found is None:
+            return super().part(data, limit)
+        if isinstance(found, str):
+            return {**super().part(data, limit), "problem": found}
+        part = self._part(found.kind.lower(), as_json(found.value), len(data), limit)
+        return {**part, "schema_id": found.schema_id}
+
+    def _result(self, data: bytes) -> Decoded | str | None:
+        if self.needs_schema(data):
+            return self._lookups.result(data)
+        return NOT_FRAMED if self._is_explicit else None
