@@ -169,6 +169,10 @@ class TestForms:
         expect(page.locator(".tbody .row").first).to_contain_text('{"id": 42, "who": "alice"}')
         assert shown(page)[0][3] == '{"a": 1, "b": true}'
 
+    def test_the_registry_format_needs_a_configured_registry(self, visit: Visit) -> None:
+        page = visit.open("/records?topic=orders&values=registry")
+        expect(page.locator(".note")).to_contain_text("set odradek.console.schema.registry.url")
+
     def test_bytes_as_hex(self, visit: Visit) -> None:
         page = visit.open("/records?topic=hostile&start=offset&value=3")
         page.locator(".tbody .row").first.click()

@@ -1,0 +1,115 @@
+"""The record browser with a schema registry: Confluent's mock registry serves the schemas."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+
+import pytest
+from confluent_kafka import Producer
+from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
+from confluent_kafka.schema_registry.avro import AvroSerializer
+from confluent_kafka.serialization import MessageField, SerializationContext
+from playwright.sync_api import expect
+
+from odradek.broker.dev.processes import free_ports
+from odradek.network.http_client import basic_credentials
+from tests.console.content import HARM
+from tests.console.test_records import SCHEMA, shown
+from tests.console.visit import Visit
+from tests.support import wire
+from tests.support.cluster import Cluster, running_cluster
+from tests.support.schema_registries import framed, mock_registry
+
+USER, PASSWORD = "console-key", "console-secret"
+ORDERS = 150
+PROTO = 'syntax = "proto3"; message Click { string page = 1; }'
+
+
+def write_records(cluster: Cluster, registry: SchemaRegistryClient) -> None:
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
+    for topic in ("orders", "mixed"):
+        wire.create_topic(cluster, topic)
+    keys, values = AvroSerializer(registry, '"string"'), AvroSerializer(registry, SCHEMA)
+    for number in range(ORDERS):
+        key = keys(f"order-{number}", SerializationContext("orders", MessageField.KEY))
+        value = values({"id": number, "who": "alice"}, SerializationContext("orders", MessageField.VALUE))
+        producer.produce("orders", key=key, value=value)
+    protobuf = registry.register_schema("clicks-value", Schema(PROTO, "PROTOBUF"))
+    json_schema = registry.register_schema("notes-value", Schema('{"type": "object"}', "JSON"))
+    for data in (
+        framed(protobuf, b"\0\n\5/home"),
+        framed(json_schema, json.dumps({"note": HARM}).encode()),
+        b"plain text",
+        framed(999, b"?"),
+    ):
+        producer.produce("mixed", key=(7).to_bytes(8), value=data)
+    assert producer.flush(60) == 0
+
+
+@pytest.fixture(scope="module")
+def cluster(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """One broker, with a registry that wants a login."""
+    with mock_registry(basic_credentials(USER, PASSWORD)) as (registry, url):
+        settings = {
+            "odradek.http.port": str(free_ports(1)[0]),
+            "odradek.console.schema.registry.url": url,
+            "odradek.console.schema.registry.user": USER,
+            "odradek.console.schema.registry.password": PASSWORD,
+        }
+        directory = tmp_path_factory.mktemp("schemas")
+        with running_cluster(["odradek"], directory, f"{zookeeper}/console-schemas", settings) as made:
+            write_records(made, registry)
+            yield made
+
+
+def decoded(visit: Visit, address: str, text: str) -> list[list[str]]:
+    """The records at an address, once one shows the text. On a loaded machine, starting the decoding process can
+    exceed a request's time limit; the user then presses Show again."""
+    page = visit.open(address)
+    for _ in range(3):
+        if any(text in row[4] for row in shown(page)):
+            break
+        with page.expect_response("**/api/records"):
+            page.get_by_role("button", name="Show").click()
+        expect(page.get_by_role("button", name="Show")).to_be_enabled()
+    return shown(page)
+
+
+def test_avro_keys_and_values_are_decoded_and_searched(visit: Visit) -> None:
+    found = decoded(visit, "/records?topic=orders&start=first", "alice")
+    assert found[1][3:] == ['"order-1"', '{"id": 1, "who": "alice"}']
+    page = visit.open(f'/records?topic=orders&start=first&text="id": {ORDERS - 1},')
+    assert [row[2] for row in shown(page)] == [str(ORDERS - 1)]
+    page.locator(".tbody .row").first.click()
+    expect(page.locator(".detail-label").last).to_contain_text("avro · schema 2")
+
+
+def test_protobuf_json_schema_and_data_without_a_schema(visit: Visit) -> None:
+    found = decoded(visit, "/records?topic=mixed&start=first", '"/home"')
+    assert [row[4] for row in found[:3]] == ['{"page": "/home"}', json.dumps({"note": HARM}), "plain text"]
+    assert found[3][4].startswith("00 00 00 03 e7 3f")
+    assert found[0][3].startswith("00 00 00 00 00 00 00 07")
+    expect(visit.page.locator(".note")).to_contain_text("the registry has no schema 999")
+    assert visit.page.locator("#app img, #app script").count() == 0
+
+
+def test_a_chosen_format_wins(visit: Visit, tmp_path_factory: pytest.TempPathFactory) -> None:
+    page = visit.open("/records?topic=mixed&start=offset&value=2&values=registry&record=0-2")
+    expect(page.get_by_label("Values are")).to_have_value("registry")
+    expect(page.get_by_role("complementary", name="Record")).to_contain_text("does not start with a zero byte")
+    visit.open("/records?topic=orders&start=first&values=hex")
+    assert shown(page)[0][4].startswith("00 00 00 00 02")
+    schema = tmp_path_factory.mktemp("avsc") / "order.avsc"
+    schema.write_text(SCHEMA.replace("who", "name"))
+    page.get_by_label("Values are").select_option("avro")
+    page.get_by_label("Avro schema file").set_input_files(schema)
+    expect(page.locator(".tbody .row").first).to_contain_text('"name": "alice"')
+
+
+def test_the_credentials_never_reach_the_browser(visit: Visit) -> None:
+    for name in ("session", "broker?id=0"):
+        response = visit.page.request.get(f"{visit.console}api/{name}")
+        assert response.ok
+        assert USER not in response.text()
+        assert PASSWORD not in response.text()
