@@ -28,7 +28,7 @@ IMAGES = ROOT / "docs" / "images"
 LOW = (1280, 580)
 SETTLED_MS = 2_500
 CURVE_MS = 20_000
-"""For a curve of requests that looks like one."""
+"""For a curve of requests or of throughput that looks like one."""
 Scheme = Literal["light", "dark"]
 RECORD = "/records?topic=orders&partition=1&start=offset&value=20&record=1-24"
 PICTURES: list[tuple[str, str, tuple[int, int], Scheme]] = [
@@ -72,7 +72,7 @@ def settle(page: Page, path: str) -> None:
     """Until what comes a little later is there too: sizes, samples."""
     if "/internals" in path:
         page.wait_for_selector("body[data-sample]", state="attached")
-    page.wait_for_timeout(SETTLED_MS if "/requests" not in path else CURVE_MS)
+    page.wait_for_timeout(CURVE_MS if "/requests" in path or "/topics/" in path else SETTLED_MS)
 
 
 def take(browser: Browser, cluster: Cluster, name: str, path: str, size: tuple[int, int], scheme: Scheme) -> None:

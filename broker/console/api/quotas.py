@@ -16,7 +16,9 @@ from odradek.network.protocol.messages.describe_client_quotas import DescribeCli
 
 def quotas(client: ClusterClient, _question: Question) -> Any:
     """A row for each quota: entity (names by entity type, null for the default), key, value."""
-    response = client.call_any(DescribeClientQuotasRequest(components=[], strict=False), LISTING_TIMEOUT_MS)
+    # One broker gets all of the time: it reads every entity from ZooKeeper, and another would have to start again.
+    broker_id = min(client.metadata([]).brokers, default=-1)
+    response = client.call_broker(broker_id, DescribeClientQuotasRequest(components=[]), LISTING_TIMEOUT_MS)
     code = ErrorCode.of(response.error_code)
     if code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
         raise Problem(HTTPStatus.FORBIDDEN, code.name, "Listing quotas requires DescribeConfigs on the cluster.")

@@ -21,7 +21,8 @@ export function stats(items) {
 export function spark(values, length) {
   const most = Math.max(...values, 1);
   const points = values.map((value, index) => `${((index + length - values.length) / (length - 1)) * 100},${20 - (value / most) * 18}`).join(" ");
-  return s("svg", { class: "spark", viewBox: "0 0 100 20", preserveAspectRatio: "none", "aria-hidden": "true" }, s("polyline", { points }));
+  return s("svg", { class: "spark", viewBox: "0 0 100 20", preserveAspectRatio: "none", "aria-hidden": "true" },
+    values.length > 1 ? s("polygon", { points: `${((length - values.length) / (length - 1)) * 100},20 ${points} 100,20` }) : null, s("polyline", { points }));
 }
 
 export function facts(items) {

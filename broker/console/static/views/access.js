@@ -8,11 +8,9 @@ import { Table } from "../lib/table.js";
 import { choice, empty, filter, head, Notices, tabs } from "../lib/widgets.js";
 
 const TABS = [["acls", "ACLs", "#/acls"], ["quotas", "Quotas", "#/quotas"]];
-// Rarely: to list quotas, a broker reads each entity from ZooKeeper.
-const REFRESH_MS = 60_000;
 
 // `rowsOf(response)` gives rows with a `kind` and a `text` to search; `instead(response)` may replace the table.
-export async function showList({ page, main, life }, { name, label, noun, columns, kinds, none, rowsOf, instead }) {
+export async function showList({ page, main, life }, { name, label, noun, columns, kinds, none, rowsOf, instead, refreshMs }) {
   main.className = "fixed";
   const notices = new Notices();
   const message = h("div", null, h("p", { class: "loading" }, "Loading …"));
@@ -32,7 +30,7 @@ export async function showList({ page, main, life }, { name, label, noun, column
     table.element.hidden = tools.hidden = Boolean(reason);
   }
 
-  await life.every(REFRESH_MS, async () => {
+  await life.every(refreshMs, async () => {
     try {
       const response = await get(name, null, life.signal);
       all = rowsOf(response);

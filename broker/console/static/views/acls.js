@@ -15,14 +15,14 @@ const COLUMNS = [
     cell: (row) => twoLines(h("span", { class: "name", title: row.principal }, row.principal), [permission(row), ` ${row.operation}`, row.host === "*" ? null : ` from ${row.host}`]) },
   { key: "permission", label: "Permission", width: "92px", phone: false, cell: permission },
   { key: "operation", label: "Operation", width: "minmax(0, 1.1fr)", phone: false },
-  { key: "kind", label: "Resource type", width: "minmax(0, 1.1fr)", phone: false },
+  { key: "kind", label: "Resource type", width: "minmax(116px, 1.1fr)", phone: false },
   { key: "name", label: "Resource", width: "minmax(0, 2fr)", phoneWidth: "minmax(0, 1fr)", cell: (row) => twoLines(h("span", { title: row.name }, row.name), `${row.kind}, ${row.pattern}`) },
   { key: "pattern", label: "Pattern", width: "76px", phone: false, cell: (row) => (row.pattern === "literal" ? h("span", { class: "faint" }, row.pattern) : tag(row.pattern)) },
   { key: "host", label: "Host", width: "minmax(0, 1fr)", phone: false, cell: (row) => h("span", { class: "mono muted", title: row.host }, row.host) },
 ];
 
 export const show = (view) => showList(view, {
-  name: "acls", label: "ACLs", noun: "ACL", columns: COLUMNS, kinds: KINDS,
+  name: "acls", label: "ACLs", noun: "ACL", columns: COLUMNS, kinds: KINDS, refreshMs: 60_000,
   none: empty("There are no ACLs", "Only super users have access, unless allow.everyone.if.no.acl.found is true. Add an ACL with:", h("code", null, "odradek acls add --principal User:alice --operation read --topic orders")),
   instead: (response) => (response.authorizer ? null
     : empty("This cluster has no authorizer", "No ACLs are enforced: every client that can connect may do everything. To use ACLs, set authorizer.class.name on every broker.")),

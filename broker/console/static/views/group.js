@@ -71,7 +71,7 @@ export async function show({ page, life, args, facts }) {
       ["Lag", known.length ? count(known.reduce((sum, row) => sum + row.lag, 0)) : NONE, "records still to read"],
       ["Furthest behind", known.length ? count(worst) : NONE, "one partition"],
       ["Members", count(latest.members.length), latest.type === "consumer" ? "consumer protocol" : "classic protocol"],
-      ["Coordinator", brokerName(latest.coordinator)],
+      ["Coordinator", brokerName(latest.coordinator), null, "text"],
       ["Assignor", strategy ?? NONE, strategy ? null : "nobody to assign to", "text"],
     ]));
     members.setRows(latest.members);

@@ -35,7 +35,7 @@ export function make(facts) {
         url ? h("a", { href: `${url}#/internals/controller` }, "To its console") : null));
     }
     replace(numbers, stats([
-      ["Controller", brokerName(controller.controller), controller.active ? "this broker" : "another broker"],
+      ["Controller", brokerName(controller.controller), controller.active ? "this broker" : "another broker", "text"],
       ["Epoch", count(controller.epoch), controller.active ? null : "known here"],
       ["At work on", controller.state === "IDLE" ? "nothing" : controller.state.toLowerCase().replaceAll("_", " "), null, "text"],
       ["Queued", count(controller.queued), "events", controller.queued > 20 ? "warn" : null],

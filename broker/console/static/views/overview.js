@@ -40,7 +40,7 @@ export async function show({ page, life, facts }) {
       sub.textContent = `Cluster ${seen.cluster_id}`;
       replace(numbers, stats([
         ["Brokers", count(seen.brokers.length - away.length), away.length ? `${away.length} away` : "all there", away.length ? "bad" : null],
-        ["Controller", brokerName(seen.controller), seen.controller < 0 ? "none elected" : null],
+        ["Controller", brokerName(seen.controller), seen.controller < 0 ? "none elected" : null, "text"],
         ["Topics", count(seen.topics), "with internal ones"],
         ["Partitions", count(seen.partitions), `${count(seen.brokers.reduce((sum, broker) => sum + broker.replicas, 0))} replicas`],
         ["Under-replicated", count(seen.under_replicated), seen.under_replicated ? "not all in sync" : "all in sync", seen.under_replicated ? "warn" : null],

@@ -35,6 +35,8 @@ const COLUMNS = [
 
 export const show = (view) => showList(view, {
   name: "quotas", label: "Quotas", noun: "quota", columns: COLUMNS, kinds: KINDS,
+  // Rarely, because the broker reads each entity from ZooKeeper.
+  refreshMs: 300_000,
   none: empty("There are no client quotas", "No user, client id or IP address is throttled. Quotas are set with odradek configs."),
   rowsOf: (response) => response.quotas.map(([entity, kind, value]) => {
     const name = nameOf(entity);

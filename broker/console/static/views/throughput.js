@@ -37,7 +37,7 @@ export function throughput() {
 function figure(label, found, history, format, reason) {
   const isPartial = found.value !== null && found.covered < found.total;
   return h("div", { class: "stat" }, h("dt", null, label), h("dd", null, found.value === null ? NONE : format(found.value)),
-    spark(history, HISTORY), h("small", { class: isPartial ? "warn" : null }, reason ?? coverage(found)));
+    spark(history, Math.max(2, history.length)), h("small", { class: isPartial ? "warn" : null }, reason ?? coverage(found)));
 }
 
 function coverage({ value, covered, total, ms }) {

@@ -36,7 +36,7 @@ export async function show({ page, life, args }) {
         ["Open for", isOpen ? duration(Date.now() - found.started_ms) : NONE, isOpen ? `since ${time(found.started_ms)}` : null],
         ["Ends at the latest after", duration(found.timeout_ms), null],
         ["Partitions", count(found.partitions.length), null],
-        ["Coordinator", brokerName(found.coordinator)],
+        ["Coordinator", brokerName(found.coordinator), null, "text"],
       ]));
       table.setRows(found.partitions);
     } catch (error) {
