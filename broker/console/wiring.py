@@ -62,6 +62,7 @@ def make_console(parts: Parts) -> Console:
             "write": writes,
             "peers": others,
             "max_record_bytes": MAX_RECORD_BYTES,
+            "authorizer": bool(config["authorizer.class.name"]),
             "schema_registry": schemas is not None,
         }
 

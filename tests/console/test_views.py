@@ -136,6 +136,12 @@ def test_without_an_authorizer_the_acls_page_says_so(visit: Visit) -> None:
     expect(page.get_by_text("There are no client quotas")).to_be_visible()
 
 
+def test_a_custom_authorizer_is_not_taken_for_none(visit: Visit) -> None:
+    """With either, DescribeAcls fails with SECURITY_DISABLED; only the session differs."""
+    visit.page.route("**/api/session", lambda route: route.fulfill(json={**route.fetch().json(), "authorizer": True}))
+    expect(visit.open("/acls").get_by_text("This cluster's authorizer keeps no ACLs")).to_be_visible()
+
+
 class TestChangedAddress:
     def test_records_follow_the_link_and_back_and_forward(self, visit: Visit) -> None:
         page = visit.open("/records?topic=orders&partition=3&start=offset&value=10&record=3-10")

@@ -30,7 +30,7 @@ def acls(client: ClusterClient, _question: Question) -> Any:
     response = client.call_any(request, LISTING_TIMEOUT_MS)
     code = ErrorCode.of(response.error_code)
     if code is ErrorCode.SECURITY_DISABLED:
-        return {"authorizer": False, "acls": []}
+        return {"supported": False, "acls": []}
     if code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
         raise Problem(HTTPStatus.FORBIDDEN, code.name, "Listing ACLs requires Describe on the cluster.")
     if code is not ErrorCode.NONE:
@@ -48,4 +48,4 @@ def acls(client: ClusterClient, _question: Question) -> Any:
         for resource in response.resources
         for acl in resource.acls
     ]
-    return {"authorizer": True, "acls": sorted(rows, key=lambda row: (row[0], row[3], row[4], row))}
+    return {"supported": True, "acls": sorted(rows, key=lambda row: (row[0], row[3], row[4], row))}

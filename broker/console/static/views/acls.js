@@ -21,11 +21,15 @@ const COLUMNS = [
   { key: "host", label: "Host", width: "minmax(0, 1fr)", phone: false, cell: (row) => h("span", { class: "mono muted", title: row.host }, row.host) },
 ];
 
+function withoutAcls(facts) {
+  if (facts.authorizer) return empty("This cluster's authorizer keeps no ACLs", "The custom class in authorizer.class.name decides what each client may do. Its rules cannot be listed here.");
+  return empty("This cluster has no authorizer", "No ACLs are enforced: every client that can connect may do everything. To use ACLs, set authorizer.class.name on every broker.");
+}
+
 export const show = (view) => showList(view, {
   name: "acls", label: "ACLs", noun: "ACL", columns: COLUMNS, kinds: KINDS, refreshMs: 60_000,
   none: empty("There are no ACLs", "Only super users have access, unless allow.everyone.if.no.acl.found is true. Add an ACL with:", h("code", null, "odradek acls add --principal User:alice --operation read --topic orders")),
-  instead: (response) => (response.authorizer ? null
-    : empty("This cluster has no authorizer", "No ACLs are enforced: every client that can connect may do everything. To use ACLs, set authorizer.class.name on every broker.")),
+  instead: (response) => (response.supported ? null : withoutAcls(view.facts)),
   rowsOf: (response) => response.acls.map((values) => {
     const [principal, permission, operation, kind, name, pattern, host] = values;
     return { principal, permission, operation, kind, name, pattern, host, text: values.join(" ").toLowerCase() };
