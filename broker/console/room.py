@@ -11,7 +11,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.access import SAFE_HEADERS, Doorkeeper, Problem, check_post
-from odradek.broker.console.api import brokers, groups, topics, transactions
+from odradek.broker.console.api import acls, brokers, consumers, groups, quotas, topics, transactions
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.sessions import Failures, Session, Sessions, cookie_name, cookie_of, set_cookie
 from odradek.broker.console.static_files import StaticFiles
@@ -42,6 +42,7 @@ READERS: dict[str, Reader] = {
     "broker": brokers.broker,
     "topics": topics.topics,
     "topic": topics.topic,
+    "consumers": consumers.consumers,
     "partitions": topics.partitions,
     "sizes": topics.sizes,
     "groups": groups.groups,
@@ -49,6 +50,8 @@ READERS: dict[str, Reader] = {
     "lags": groups.lags,
     "transactions": transactions.transactions,
     "transaction": transactions.transaction,
+    "acls": acls.acls,
+    "quotas": quotas.quotas,
 }
 """What is asked with GET."""
 
@@ -78,6 +81,7 @@ class Console:
         self._sessions = Sessions(clock, chance, lambda client: calls.submit(client.close))
         self._failures = Failures(clock)
         self._shared: Session | None = None
+        self._closers: list[Callable[[], None]] = []
         self._specials: dict[str, Callable[[HttpRequest], Awaitable[HttpResponse]]] = {
             "session": self._session,
             "login": self._login,
@@ -87,6 +91,10 @@ class Console:
     def add(self, name: str, handler: Callable[[HttpRequest], Awaitable[HttpResponse]]) -> None:
         """Answer `GET /console/api/NAME` with a handler that looks after sessions itself, by `session_of`."""
         self._specials[name] = handler
+
+    def on_close(self, close: Callable[[], None]) -> None:
+        """Call this in `close`, before waiting for the calls that still run."""
+        self._closers.append(close)
 
     async def handle(self, request: HttpRequest) -> HttpResponse:
         """Any path that is no route of the server."""
@@ -105,6 +113,8 @@ class Console:
         self._sessions.close()
         if self._shared is not None:
             self._shared.client.close()
+        for close in self._closers:
+            close()
         self._calls.close()
 
     def session_of(self, request: HttpRequest) -> Session:

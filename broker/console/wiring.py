@@ -7,12 +7,14 @@ from typing import TYPE_CHECKING, Any, Protocol
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.console.access import Doorkeeper
 from odradek.broker.console.api.changes import CHANGES
+from odradek.broker.console.api.produce import MAX_RECORD_BYTES, RecordProducer
 from odradek.broker.console.calls import Calls
 from odradek.broker.console.clients import Clients
 from odradek.broker.console.internals.controller_trail import ControllerTrail
 from odradek.broker.console.internals.sampling import Sampler, Sources
 from odradek.broker.console.internals.stream import Internals
 from odradek.broker.console.records.browse import RecordBrowser
+from odradek.broker.console.records.registry_config import configured_worker
 from odradek.broker.console.room import Console, Reader
 from odradek.network.version import VERSION
 
@@ -51,13 +53,22 @@ def make_console(parts: Parts) -> Console:
     if listener is not None and listener.upper() not in {each.listener_name for each in config.advertised_listeners}:
         raise ConfigError(f"odradek.console.listener: {listener} is none of the advertised listeners")
     writes = config.get_bool("odradek.console.write")
+    schemas = configured_worker(config)
 
     def facts() -> dict[str, Any]:
-        return {"broker": config.broker_id, "version": VERSION, "write": writes, "peers": others}
+        return {
+            "broker": config.broker_id,
+            "version": VERSION,
+            "write": writes,
+            "peers": others,
+            "max_record_bytes": MAX_RECORD_BYTES,
+            "authorizer": bool(config["authorizer.class.name"]),
+            "schema_registry": schemas is not None,
+        }
 
-    posts: dict[str, Reader] = {"records": RecordBrowser(context.clock).browse}
+    posts: dict[str, Reader] = {"records": RecordBrowser(context.clock, schemas).browse}
     if writes:
-        posts |= CHANGES
+        posts |= {**CHANGES, "produce-record": RecordProducer(context.clock, context.chance).produce}
     console = Console(
         Doorkeeper(config.get_str("odradek.console.access"), hosts),
         Clients(config, context.clock, parts.client_endpoints),
@@ -67,6 +78,8 @@ def make_console(parts: Parts) -> Console:
         facts,
         posts,
     )
+    if schemas is not None:
+        console.on_close(schemas.close)
     internals = Internals(console, lambda: _sampler(parts), context.clock)
     console.add("internals", internals.handle)
     console.add("internals-allowed", internals.allowed)

@@ -2,7 +2,14 @@
 
 import { h, replace } from "../lib/dom.js";
 import { bytes, count, plural, time } from "../lib/format.js";
-import { say } from "../lib/widgets.js";
+import { note, say } from "../lib/widgets.js";
+
+const OUTCOMES = {
+  aborted: ["bad", "The transaction was aborted. Consumers with isolation.level=read_committed skip this record."],
+  pending: ["warn", "This transaction, or an earlier one in the partition, is still open. Consumers with isolation.level=read_committed do not see this record yet."],
+};
+
+export const outcomeTag = ({ transaction }) => (OUTCOMES[transaction] ? h("span", { class: `tag ${OUTCOMES[transaction][0]}`, title: OUTCOMES[transaction][1] }, transaction) : null);
 
 export function detail(aside, row, load, close) {
   const draw = (record) => replace(aside,
@@ -11,7 +18,8 @@ export function detail(aside, row, load, close) {
       h("div", { class: "tools" },
         h("button", { type: "button", class: "quiet", onclick: copyLink }, "Copy link"),
         h("button", { type: "button", class: "quiet icon", onclick: close, "aria-label": "Close" }, "✕")),
-      h("div", { class: "muted" }, `Partition ${record.partition} · ${time(record.time)}`)),
+      h("div", { class: "muted" }, `Partition ${record.partition} · ${time(record.time)}`, record.transaction === "committed" ? " · committed transaction" : null)),
+    OUTCOMES[record.transaction] ? note(...OUTCOMES[record.transaction]) : null,
     part("Key", record.key), part("Value", record.value), headers(record));
   draw(row);
   aside.hidden = false;
@@ -27,7 +35,7 @@ export function detail(aside, row, load, close) {
 function part(label, content) {
   if (content === null) return h("section", null, h("h3", null, label), h("p", { class: "faint" }, "null"));
   return h("section", null,
-    h("div", { class: "detail-label" }, h("h3", null, label), h("span", { class: "faint" }, `${content.form} · ${bytes(content.size)}`)),
+    h("div", { class: "detail-label" }, h("h3", null, label), h("span", { class: "faint" }, content.form, "schema_id" in content ? ` · schema ${content.schema_id}` : null, ` · ${bytes(content.size)}`)),
     content.problem ? h("p", { class: "warn" }, content.problem) : null,
     content.size === 0 ? h("p", { class: "faint" }, "empty") : h("pre", { class: "content", tabindex: "0" }, shown(content)),
     content.cut ? h("p", { class: "faint" }, "Only the beginning is shown.") : null);
@@ -43,7 +51,7 @@ function headers(record) {
 
 // JSON with its lines, as long as a number in it keeps its digits that way.
 function shown(content) {
-  if (!["json", "msgpack", "avro"].includes(content.form) || content.cut) return content.text;
+  if (!["json", "msgpack", "avro", "protobuf"].includes(content.form) || content.cut) return content.text;
   try {
     const spread = JSON.stringify(JSON.parse(content.text), null, 2);
     return spread.replace(/\s/g, "").length === content.text.replace(/\s/g, "").length ? spread : content.text;
