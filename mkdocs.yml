@@ -95,7 +95,13 @@ nav:
       - Errors and their cures: errors.md
       - The embedded ZooKeeper: zookeeper.md
   - Security:
-      - security.md
+      - Overview: security.md
+      - TLS: security/tls.md
+      - SASL: security/sasl.md
+      - Kerberos: security/kerberos.md
+      - OAuth: security/oauth.md
+      - ZooKeeper: security/zookeeper.md
+      - Enabling security on a running cluster: security/running-cluster.md
       - Configuration files and secrets: security/configuration-files.md
       - ACLs: security/acls.md
       - Quotas: security/quotas.md

@@ -1,4 +1,4 @@
-"""Security is turned on in a running cluster by rolling restarts, as docs/security.md has it, while clients write."""
+"""Security is turned on by rolling restarts, as docs/security/running-cluster.md has it, while clients write."""
 
 from __future__ import annotations
 

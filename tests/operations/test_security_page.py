@@ -1,4 +1,4 @@
-"""The steps of docs/security.md that begin with nothing: TLS, and users who log in by SCRAM.
+"""The steps of docs/security/tls.md and sasl.md that begin with nothing: TLS, and users who log in by SCRAM.
 
 Files, properties and commands are those of the page, but for addresses and directories.
 """
@@ -22,12 +22,12 @@ from odradek.network.tls.client import tls_wrapper
 from odradek.network.tls.settings import read_settings
 from tests.support.cluster import CLOCK, HOST, ROOT, Broker, python_environment
 
-PAGE = (ROOT / "docs" / "security.md").read_text(encoding="utf-8")
+PAGES = ROOT / "docs" / "security"
 
 
-def blocks(section: str) -> list[tuple[str, str]]:
+def blocks(page: str, section: str) -> list[tuple[str, str]]:
     """(language, text) of each block of a section."""
-    text = PAGE.partition(f"\n### {section}\n")[2].partition("\n### ")[0]
+    text = (PAGES / page).read_text(encoding="utf-8").partition(f"\n## {section}\n")[2].partition("\n## ")[0]
     found = re.findall(r"^   ```(\w*)\n(.*?)^   ```", text, re.DOTALL | re.MULTILINE)
     assert found
     return [(language, re.sub("^   ", "", inside, flags=re.MULTILINE)) for language, inside in found]
@@ -85,7 +85,7 @@ class Machine:
 
 
 def test_from_nothing_to_tls(zookeeper: str, tmp_path: Path) -> None:
-    (_, commands), (_, server), _, (_, client) = blocks("From nothing to TLS")
+    (_, commands), (_, server), (_, client) = blocks("tls.md", "Setting up TLS")
     machine = Machine(tmp_path, f"{zookeeper}/tls-page")
     machine.bash(commands)
     (tmp_path / "client.properties").write_text(client)
@@ -99,7 +99,7 @@ def test_from_nothing_to_tls(zookeeper: str, tmp_path: Path) -> None:
 
 
 def test_from_nothing_to_scram(zookeeper: str, tmp_path: Path) -> None:
-    (_, server), (_, client), (_, commands), _ = blocks("From nothing to SCRAM")
+    (_, server), (_, client), (_, commands) = blocks("sasl.md", "Setting up SCRAM")
     machine = Machine(tmp_path, f"{zookeeper}/scram-page")
     (tmp_path / "client.properties").write_text(client)
     set_alice, list_users, delete_alice = commands.splitlines()
