@@ -70,29 +70,31 @@ def _warned(instead: str, names: str) -> dict[str, Unkept]:
     return _rows(False, instead, names)
 
 
-_KRAFT = "the key belongs to KRaft mode and has no effect"
-_SHARE = "share groups are not served"
-_TIERED = "there is no tiered storage, all data stays in the log directories"
-_METRICS = "metrics are kept with fixed windows and given to no reporter class"
+_KRAFT = "this key applies only to KRaft mode and has no effect"
+_SHARE = "share groups are not supported"
+_TIERED = "tiered storage is not supported; all data stays in the log directories"
+_METRICS = "metrics use fixed windows, and reporter classes are not loaded"
 
 NOT_HONOURED: dict[str, Unkept] = {
     # Who may do what.
-    **_refused("policy classes are not run, every request would pass",
+    **_refused("policy classes are not supported, so no request would be checked",
                "alter.config.policy.class.name create.topic.policy.class.name"),
-    **_refused("principals are made as Kafka's default builder makes them", "principal.builder.class"),
+    **_refused("principals are always built as by Kafka's default principal builder", "principal.builder.class"),
     **_refused("Java security providers are not used", "security.providers"),
     # Who can read along.
-    **_refused("TLS is OpenSSL's, other engines are not loaded", "ssl.engine.factory.class ssl.provider"),
-    **_warned("TLS is OpenSSL's, which has no such choice", """
+    **_refused("TLS uses OpenSSL; Java engines and providers cannot be loaded",
+               "ssl.engine.factory.class ssl.provider"),
+    **_warned("TLS uses OpenSSL, which has no equivalent setting", """
         ssl.keymanager.algorithm ssl.secure.random.implementation ssl.trustmanager.algorithm"""),
-    **_warned("which versions are served is said by ssl.enabled.protocols", "ssl.protocol"),
-    **_refused("clients of this broker log in by the options of their login module alone", "sasl.login.class"),
-    **_warned("a key table gives a new ticket after half of the old one's life, a ticket cache is filled by others", """
+    **_warned("use ssl.enabled.protocols to select TLS versions", "ssl.protocol"),
+    **_refused("custom login classes are not supported; logins use only the login module's options",
+               "sasl.login.class"),
+    **_warned("keytab tickets are renewed at half their lifetime; a ticket cache must be renewed externally", """
         sasl.kerberos.kinit.cmd sasl.kerberos.min.time.before.relogin sasl.kerberos.ticket.renew.jitter
         sasl.kerberos.ticket.renew.window.factor"""),
-    **_warned("keys that could not be fetched are asked for again at a steady pace",
+    **_warned("failed JWKS requests are retried at a fixed interval",
               "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"),
-    **_refused("nobody is asked whether ZooKeeper's certificate was revoked",
+    **_refused("ZooKeeper's certificate is not checked for revocation",
                "zookeeper.ssl.crl.enable zookeeper.ssl.ocsp.enable"),
     # Where data is kept.
     **_refused(_TIERED, "remote.log.storage.system.enable"),
@@ -110,9 +112,9 @@ NOT_HONOURED: dict[str, Unkept] = {
         remote.log.metadata.manager.listener.name remote.log.reader.max.pending.tasks remote.log.reader.threads
         remote.log.storage.manager.class.name remote.log.storage.manager.class.path
         remote.log.storage.manager.impl.prefix"""),
-    **_warned("records are kept in the format of Kafka 3.0 and newer", "log.message.format.version"),
+    **_warned("records are always stored in format v2, as in Kafka 3.0 and later", "log.message.format.version"),
     # What the cluster agrees on.
-    **_refused("this broker cannot move to a KRaft cluster", "zookeeper.metadata.migration.enable"),
+    **_refused("migration to KRaft is not supported", "zookeeper.metadata.migration.enable"),
     **_warned(_KRAFT, """
         broker.heartbeat.interval.ms broker.session.timeout.ms controller.listener.names
         controller.quorum.append.linger.ms controller.quorum.bootstrap.servers
@@ -129,7 +131,7 @@ NOT_HONOURED: dict[str, Unkept] = {
     **_warned(_METRICS, """
         auto.include.jmx.reporter kafka.metrics.polling.interval.secs kafka.metrics.reporters metric.reporters
         metrics.num.samples metrics.recording.level metrics.sample.window.ms"""),
-    **_warned("groups are kept by one coordinator that writes at once", """
+    **_warned("there is a single group coordinator implementation, which writes without delay", """
         group.coordinator.append.linger.ms group.coordinator.new.enable group.coordinator.threads"""),
     **_warned(_SHARE, """
         group.share.delivery.count.limit group.share.enable group.share.heartbeat.interval.ms group.share.max.groups
@@ -137,7 +139,7 @@ NOT_HONOURED: dict[str, Unkept] = {
         group.share.max.session.timeout.ms group.share.max.size group.share.min.heartbeat.interval.ms
         group.share.min.record.lock.duration.ms group.share.min.session.timeout.ms
         group.share.partition.max.record.locks group.share.record.lock.duration.ms group.share.session.timeout.ms"""),
-    **_warned("a connection attempt to another broker is given up after 10 seconds",
+    **_warned("connection attempts to other brokers always time out after 10 seconds",
               "socket.connection.setup.timeout.max.ms socket.connection.setup.timeout.ms"),
 }  # fmt: skip
 
@@ -152,10 +154,10 @@ _CLASSES = {
         re.compile(r"org\.apache\.zookeeper\.ClientCnxnSocket(Netty|NIO)"),
         "org.apache.zookeeper.ClientCnxnSocketNetty, or ClientCnxnSocketNIO without TLS",
     ),
-    "client.quota.callback.class": (re.compile(rf"\s*({_OWN_CLASS})?\s*"), "a class of Python as package.module:Class"),
+    "client.quota.callback.class": (re.compile(rf"\s*({_OWN_CLASS})?\s*"), "a Python class as package.module:Class"),
     "authorizer.class.name": (
         re.compile(rf"\s*(kafka\.security\.authorizer\.AclAuthorizer|{_OWN_CLASS})?\s*"),
-        "kafka.security.authorizer.AclAuthorizer, or a class of Python as package.module:Class",
+        "kafka.security.authorizer.AclAuthorizer, or a Python class as package.module:Class",
     ),
 }
 """Keys that name a class, and which of them there are: no Java class is run."""
@@ -198,13 +200,13 @@ def check_honoured(name: str, text: str) -> None:
         )
     classes, accepted = _CLASSES.get(plain_name(name), (None, ""))
     if classes is not None and not classes.fullmatch(text.strip()):
-        raise ConfigError(f"{name} is set, but cannot be honoured: it takes {accepted}")
+        raise ConfigError(f"{name} is set, but cannot be honoured: supported values are {accepted}")
 
 
 def check_no_provider(name: str, text: str) -> None:
     """Raises `ConfigError` for a dynamic config that would let its author read the broker's files or environment."""
     if is_provider_key(name) or has_placeholder(text):
-        raise ConfigError(f"{name}: config providers and placeholders can only be used in the broker's file")
+        raise ConfigError(f"{name}: config providers and placeholders can only be used in the broker's properties file")
 
 
 def check_dynamic(name: str, text: str) -> None:
@@ -224,13 +226,15 @@ def warnings(properties: Mapping[str, str]) -> Iterator[str]:
                 yield f"{name} has no effect without authorizer.class.name"
         elif plain not in BROKER_KEYS:
             close = get_close_matches(plain, BROKER_KEYS, 1, 0.8)
-            yield f"{name} is no key of this broker and has no effect" + (f"; is it {close[0]}?" if close else "")
+            yield f"{name} is not a known broker config and has no effect" + (
+                f"; did you mean {close[0]}?" if close else ""
+            )
         elif name.removesuffix(plain) != name.removesuffix(plain).lower():
             yield f"{name} has no effect: the listener and the mechanism must be in lower case"
         elif plain in OF_MECHANISMS and _lacks_mechanism(name):
             yield f"{name} has no effect without the prefix listener.name.<listener>.<mechanism>."
         elif plain != name and plain not in _OF_LISTENERS:
-            yield f"{name} has no effect: no listener has a value of its own for {plain}"
+            yield f"{name} has no effect: {plain} cannot be set per listener"
         else:
             unkept = _unkept(name, text)
             if unkept is not None and not unkept.refused:

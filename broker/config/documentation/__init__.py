@@ -20,7 +20,7 @@ def _told(texts: Mapping[str, str], unkept: Mapping[str, Unkept]) -> dict[str, s
 
 def _broker() -> dict[str, str]:
     texts = {
-        key.broker_key: f"Default of the topic config {key.name}. {topics.TOPIC[key.name]}"
+        key.broker_key: f"Default for the topic config {key.name}. {topics.TOPIC[key.name]}"
         for key in TOPIC_KEYS.values()
         if key.broker_key is not None
     }

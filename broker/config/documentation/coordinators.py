@@ -1,77 +1,80 @@
 """What the keys of groups, offsets, transactions, metrics and telemetry do."""
 
 KEYS: dict[str, str] = {
-    "group.coordinator.rebalance.protocols": "Group protocols that are served: classic, and consumer (KIP-848).",
-    "group.coordinator.new.enable": "Kafka's switch to its newer coordinator.",
-    "group.coordinator.threads": "Threads of Kafka's newer coordinator.",
-    "group.coordinator.append.linger.ms": "Time for which Kafka's newer coordinator gathers writes, in ms.",
-    "group.initial.rebalance.delay.ms": "Time the first rebalance of an empty group waits for more members, in ms.",
-    "group.max.session.timeout.ms": "Longest session timeout that a member may ask for, in ms.",
-    "group.min.session.timeout.ms": "Shortest session timeout that a member may ask for, in ms.",
-    "group.max.size": "Most members of a classic group.",
-    "group.consumer.assignors": "Assignors for groups of the consumer protocol; the first is for groups that name "
-    "none.",
-    "group.consumer.max.size": "Most members of a group of the consumer protocol.",
-    "group.consumer.migration.policy": "Which way a group with members may change between the protocols: disabled, "
-    "upgrade, downgrade or bidirectional.",
-    "group.consumer.session.timeout.ms": "Time without a heartbeat after which a member of the consumer protocol is "
-    "removed, in ms, in groups without a value of their own.",
-    "group.consumer.min.session.timeout.ms": "Shortest session timeout that a group of the consumer protocol may set, "
-    "in ms.",
-    "group.consumer.max.session.timeout.ms": "Longest session timeout that a group of the consumer protocol may set, "
-    "in ms.",
-    "group.consumer.heartbeat.interval.ms": "Time between two heartbeats that members of the consumer protocol are "
-    "told, in ms, in groups without a value of their own.",
-    "group.consumer.min.heartbeat.interval.ms": "Shortest heartbeat interval that a group of the consumer protocol may "
-    "set, in ms.",
-    "group.consumer.max.heartbeat.interval.ms": "Longest heartbeat interval that a group of the consumer protocol may "
-    "set, in ms.",
-    "offset.metadata.max.bytes": "Longest text that a commit may carry beside an offset.",
-    "offsets.commit.required.acks": "Acknowledgements that a commit needs before it is answered: -1 is all in-sync "
+    "group.coordinator.rebalance.protocols": "Enabled group rebalance protocols: classic, consumer (KIP-848), or both.",
+    "group.coordinator.new.enable": "Whether Kafka's new group coordinator is enabled.",
+    "group.coordinator.threads": "Number of threads in Kafka's new group coordinator.",
+    "group.coordinator.append.linger.ms": "How long Kafka's new group coordinator accumulates writes before flushing "
+    "them, in ms.",
+    "group.initial.rebalance.delay.ms": "How long the first rebalance of an empty group waits for more members, in ms.",
+    "group.max.session.timeout.ms": "Maximum session timeout that a member of a classic group can request, in ms.",
+    "group.min.session.timeout.ms": "Minimum session timeout that a member of a classic group can request, in ms.",
+    "group.max.size": "Maximum number of members in a classic group.",
+    "group.consumer.assignors": "Server-side assignors for groups that use the consumer protocol. The first is the "
+    "default.",
+    "group.consumer.max.size": "Maximum number of members in a group that uses the consumer protocol.",
+    "group.consumer.migration.policy": "Direction in which a non-empty group can migrate between protocols: upgrade "
+    "(classic to consumer), downgrade, bidirectional or disabled.",
+    "group.consumer.session.timeout.ms": "Default session timeout for groups that use the consumer protocol, in ms. A "
+    "member that sends no heartbeat for this long is removed.",
+    "group.consumer.min.session.timeout.ms": "Minimum value of the group config consumer.session.timeout.ms.",
+    "group.consumer.max.session.timeout.ms": "Maximum value of the group config consumer.session.timeout.ms.",
+    "group.consumer.heartbeat.interval.ms": "Default heartbeat interval for groups that use the consumer protocol, in "
+    "ms.",
+    "group.consumer.min.heartbeat.interval.ms": "Minimum value of the group config consumer.heartbeat.interval.ms.",
+    "group.consumer.max.heartbeat.interval.ms": "Maximum value of the group config consumer.heartbeat.interval.ms.",
+    "offset.metadata.max.bytes": "Maximum size of the metadata string in an offset commit.",
+    "offsets.commit.required.acks": "Acknowledgements required before an offset commit succeeds; -1 means all in-sync "
     "replicas.",
-    "offsets.commit.timeout.ms": "Time the acknowledgements of a commit may take, in ms.",
-    "offsets.load.buffer.size": "Bytes read at a time when a coordinator loads its groups.",
-    "offsets.retention.check.interval.ms": "How often is looked for offsets to forget, in ms.",
-    "offsets.retention.minutes": "Time after which offsets of an empty group are forgotten, in minutes.",
-    "offsets.topic.compression.codec": "Codec of __consumer_offsets by its number: 0 is none.",
-    "offsets.topic.num.partitions": "Partitions of __consumer_offsets when it is made; never change it later.",
-    "offsets.topic.replication.factor": "Replicas of __consumer_offsets; it is not made while there are fewer brokers.",
+    "offsets.commit.timeout.ms": "How long an offset commit waits for the required acknowledgements, in ms.",
+    "offsets.load.buffer.size": "Read buffer size for loading groups and offsets from __consumer_offsets, in bytes.",
+    "offsets.retention.check.interval.ms": "How often the coordinator checks for expired offsets, in ms.",
+    "offsets.retention.minutes": "How long the committed offsets of an empty group are retained, in minutes.",
+    "offsets.topic.compression.codec": "Numeric ID of the compression codec for __consumer_offsets; 0 means no "
+    "compression.",
+    "offsets.topic.num.partitions": "Number of partitions that __consumer_offsets is created with. Do not change it "
+    "afterwards.",
+    "offsets.topic.replication.factor": "Replication factor of __consumer_offsets. The topic is not created until "
+    "this many brokers are running.",
     "offsets.topic.segment.bytes": "Segment size of __consumer_offsets in bytes.",
-    "transaction.max.timeout.ms": "Longest transaction timeout that a producer may ask for, in ms.",
-    "transactional.id.expiration.ms": "Time without a transaction after which a transactional id is forgotten, in ms.",
-    "transaction.abort.timed.out.transaction.cleanup.interval.ms": "How often is looked for transactions to abort "
-    "because they have timed out, in ms.",
-    "transaction.remove.expired.transaction.cleanup.interval.ms": "How often is looked for transactional ids to "
-    "forget, in ms.",
-    "transaction.partition.verification.enable": "Whether a transactional write is taken only when the coordinator "
-    "knows the partition as part of the transaction.",
-    "transaction.state.log.load.buffer.size": "Bytes read at a time when a coordinator loads its transactions.",
+    "transaction.max.timeout.ms": "Maximum transaction timeout that a producer can request, in ms.",
+    "transactional.id.expiration.ms": "Time without transaction activity after which a transactional ID expires, in "
+    "ms.",
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms": "How often the coordinator aborts transactions "
+    "that have timed out, in ms.",
+    "transaction.remove.expired.transaction.cleanup.interval.ms": "How often the coordinator removes expired "
+    "transactional IDs, in ms.",
+    "transaction.partition.verification.enable": "Whether the broker verifies with the coordinator that a partition "
+    "is part of the transaction before it accepts a transactional write.",
+    "transaction.state.log.load.buffer.size": "Read buffer size for loading transactions from __transaction_state, in "
+    "bytes.",
     "transaction.state.log.min.isr": "min.insync.replicas of __transaction_state.",
-    "transaction.state.log.num.partitions": "Partitions of __transaction_state when it is made; never change it later.",
-    "transaction.state.log.replication.factor": "Replicas of __transaction_state; it is not made while there are fewer "
-    "brokers.",
+    "transaction.state.log.num.partitions": "Number of partitions that __transaction_state is created with. Do not "
+    "change it afterwards.",
+    "transaction.state.log.replication.factor": "Replication factor of __transaction_state. The topic is not created "
+    "until this many brokers are running.",
     "transaction.state.log.segment.bytes": "Segment size of __transaction_state in bytes.",
-    "group.share.enable": "Share groups: whether they are served.",
-    "group.share.delivery.count.limit": "Share groups: deliveries of a record before it is given up.",
-    "group.share.heartbeat.interval.ms": "Share groups: time between two heartbeats, in ms.",
-    "group.share.min.heartbeat.interval.ms": "Share groups: shortest heartbeat interval, in ms.",
-    "group.share.max.heartbeat.interval.ms": "Share groups: longest heartbeat interval, in ms.",
+    "group.share.enable": "Whether share groups are enabled.",
+    "group.share.delivery.count.limit": "Share groups: maximum number of delivery attempts for a record.",
+    "group.share.heartbeat.interval.ms": "Share groups: heartbeat interval, in ms.",
+    "group.share.min.heartbeat.interval.ms": "Share groups: minimum heartbeat interval, in ms.",
+    "group.share.max.heartbeat.interval.ms": "Share groups: maximum heartbeat interval, in ms.",
     "group.share.session.timeout.ms": "Share groups: time without a heartbeat after which a member is removed, in ms.",
-    "group.share.min.session.timeout.ms": "Share groups: shortest session timeout, in ms.",
-    "group.share.max.session.timeout.ms": "Share groups: longest session timeout, in ms.",
-    "group.share.record.lock.duration.ms": "Share groups: time a member holds a record, in ms.",
-    "group.share.min.record.lock.duration.ms": "Share groups: shortest time a member holds a record, in ms.",
-    "group.share.max.record.lock.duration.ms": "Share groups: longest time a member holds a record, in ms.",
-    "group.share.partition.max.record.locks": "Share groups: records of a partition held at a time.",
-    "group.share.max.groups": "Share groups: most groups.",
-    "group.share.max.size": "Share groups: most members of a group.",
-    "auto.include.jmx.reporter": "Whether metrics appear in JMX although metric.reporters does not say so.",
-    "kafka.metrics.polling.interval.secs": "How often the classes of kafka.metrics.reporters are run, in seconds.",
-    "kafka.metrics.reporters": "Classes that report the broker's own metrics.",
-    "metric.reporters": "Classes that report metrics.",
-    "metrics.num.samples": "Samples of which a metric is worked out.",
+    "group.share.min.session.timeout.ms": "Share groups: minimum session timeout, in ms.",
+    "group.share.max.session.timeout.ms": "Share groups: maximum session timeout, in ms.",
+    "group.share.record.lock.duration.ms": "Share groups: how long a member holds the lock on a record, in ms.",
+    "group.share.min.record.lock.duration.ms": "Share groups: minimum record lock duration, in ms.",
+    "group.share.max.record.lock.duration.ms": "Share groups: maximum record lock duration, in ms.",
+    "group.share.partition.max.record.locks": "Share groups: maximum number of locked records per partition.",
+    "group.share.max.groups": "Share groups: maximum number of groups.",
+    "group.share.max.size": "Share groups: maximum number of members in a group.",
+    "auto.include.jmx.reporter": "Whether the JMX reporter is enabled even if metric.reporters does not list it.",
+    "kafka.metrics.polling.interval.secs": "Polling interval for the reporters in kafka.metrics.reporters, in seconds.",
+    "kafka.metrics.reporters": "Reporter classes for the broker's Yammer metrics.",
+    "metric.reporters": "Metrics reporter classes.",
+    "metrics.num.samples": "Number of samples used to compute a metric.",
     "metrics.recording.level": "Highest level of metrics that are recorded: INFO, DEBUG or TRACE.",
-    "metrics.sample.window.ms": "Time over which a sample is taken, in ms.",
-    "telemetry.max.bytes": "Largest size of the metrics that a client may push, in bytes, as they "
-    "come; decompressed eight times as much. Of use with odradek.client.telemetry.enable.",
+    "metrics.sample.window.ms": "Length of a metrics sample window, in ms.",
+    "telemetry.max.bytes": "Maximum size of a client metrics push as sent, in bytes. The decompressed limit is eight "
+    "times this value. Applies only with odradek.client.telemetry.enable.",
 }

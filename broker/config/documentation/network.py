@@ -3,8 +3,8 @@
 from odradek.broker.config.broker_keys import BROKER_KEYS
 
 _ONE_INTERPRETER = (
-    "Kafka's default is {kafka}; here it is {here}, since one thread runs Python at a time and more of them cost "
-    "switches without running in parallel."
+    "Kafka's default is {kafka}; here it is {here}, because only one thread runs Python code at a time, so more "
+    "threads add context switches but no parallelism."
 )
 
 
@@ -13,48 +13,55 @@ def _threads(name: str, kafka: int) -> str:
 
 
 KEYS: dict[str, str] = {
-    "listeners": "Addresses to bind, as NAME://host:port separated by commas. An empty host binds all interfaces, "
-    "port 0 takes a free one. Kafka's default binds all interfaces; here it is the loopback address only.",
-    "advertised.listeners": "Addresses that clients and other brokers are told, one a listener; those of listeners "
-    "when it is not set.",
+    "listeners": "Comma-separated addresses to listen on, as NAME://host:port. An empty host binds all interfaces, "
+    "and port 0 selects a free port. The default binds only the loopback address, whereas Kafka's binds all "
+    "interfaces.",
+    "advertised.listeners": "Addresses that clients and other brokers use to connect, one per listener. Defaults to "
+    "listeners.",
     "listener.security.protocol.map": "Security protocol of each listener name, as NAME:PROTOCOL pairs.",
-    "inter.broker.listener.name": "Listener that brokers use among themselves; else the one named as "
+    "inter.broker.listener.name": "Listener used for communication between brokers. Defaults to the listener named by "
     "security.inter.broker.protocol.",
-    "control.plane.listener.name": "Listener for the controller's requests alone, with a queue and threads of its own.",
-    "num.network.threads": "Threads that read requests from sockets and write responses, for each listener. "
+    "control.plane.listener.name": "Listener dedicated to controller requests, with its own queue and threads.",
+    "num.network.threads": "Number of threads per listener that read requests and write responses. "
     + _threads("num.network.threads", 3),
-    "num.io.threads": "Threads that handle requests. " + _threads("num.io.threads", 8),
-    "background.threads": "Threads for timed tasks such as retention, flushing and checkpoints.",
-    "queued.max.requests": "Requests that may wait for a handler; when there are so many, nothing more is read.",
-    "queued.max.request.bytes": "Bytes of requests that may wait for a handler; when there are so many, nothing more "
-    "is read. -1 is no bound.",
-    "request.timeout.ms": "Time a request to another broker may take, in ms.",
+    "num.io.threads": "Number of threads that handle requests. " + _threads("num.io.threads", 8),
+    "background.threads": "Number of threads for background tasks such as retention, flushing and checkpoints.",
+    "queued.max.requests": "Maximum number of requests queued for the handler threads. The broker stops reading "
+    "requests while the queue is full.",
+    "queued.max.request.bytes": "Maximum total size of queued requests, in bytes. The broker stops reading requests "
+    "at this limit; -1 means no limit.",
+    "request.timeout.ms": "Timeout for requests to other brokers, in ms.",
     "connections.max.idle.ms": "Time after which an idle connection is closed, in ms.",
-    "max.connections": "Connections this broker has at a time; more wait, and on the inter-broker listener the least "
-    "recently used one of another listener is closed for it. Can be set for a listener too.",
-    "max.connections.per.ip": "Connections from one address at a time; more are closed at once.",
-    "max.connections.per.ip.overrides": "Other bounds for some addresses, as address:count pairs.",
-    "max.connection.creation.rate": "New connections a second; more have to wait. Can be set for a listener too.",
-    "socket.listen.backlog.size": "Connections that the system keeps waiting to be accepted.",
-    "socket.receive.buffer.bytes": "Receive buffer of a socket in bytes; -1 leaves it to the system. Kafka's default "
-    "is 102400; here it is -1, and the buffer grows while a peer sends much: else a large request comes in ten pieces.",
-    "socket.send.buffer.bytes": "Send buffer of a socket in bytes; -1 leaves it to the system.",
-    "socket.request.max.bytes": "Largest request in bytes; a larger one closes its connection.",
-    "socket.connection.setup.timeout.ms": "Time an attempt to connect to another broker may take, in ms.",
-    "socket.connection.setup.timeout.max.ms": "Longest time an attempt to connect to another broker may take, reached "
-    "after failures, in ms.",
-    "quota.window.num": "Windows over which rates of quotas are measured.",
-    "quota.window.size.seconds": "Length of a window over which rates of quotas are measured, in seconds.",
-    "controller.quota.window.num": "Windows over which the rate of topic and partition changes is measured.",
-    "controller.quota.window.size.seconds": "Length of a window over which the rate of topic changes is measured, in "
-    "seconds.",
-    "client.quota.callback.class": "Class of Python that decides on quotas of clients, as package.module:Class.",
-    "fetch.max.bytes": "Most bytes in the answer to a fetch, unless its first batch is larger.",
-    "max.incremental.fetch.session.cache.slots": "Fetch sessions that are kept; with more, older ones are evicted.",
-    "fetch.purgatory.purge.interval.requests": "Completed fetches that may lie in the purgatory's watch lists before "
-    "they are cleared out.",
-    "producer.purgatory.purge.interval.requests": "Completed produce requests that may lie in the purgatory's watch "
-    "lists before they are cleared out.",
-    "delete.records.purgatory.purge.interval.requests": "Completed delete-records requests that may lie in the "
-    "purgatory's watch lists before they are cleared out.",
+    "max.connections": "Maximum number of connections to this broker. At the limit new connections wait, except on "
+    "the inter-broker listener, where the least recently used connection of another listener is closed to make room. "
+    "Can also be set per listener.",
+    "max.connections.per.ip": "Maximum number of connections from one IP address. Further connections are closed "
+    "immediately.",
+    "max.connections.per.ip.overrides": "Per-address overrides of max.connections.per.ip, as address:count pairs.",
+    "max.connection.creation.rate": "Maximum number of new connections per second. Further connections are delayed. "
+    "Can also be set per listener.",
+    "socket.listen.backlog.size": "Maximum number of pending connections in a listening socket's backlog.",
+    "socket.receive.buffer.bytes": "Socket receive buffer size in bytes; -1 uses the operating system's default. "
+    "Kafka's default is 102400; here it is -1, so that the buffer grows with the traffic and large requests need "
+    "fewer reads.",
+    "socket.send.buffer.bytes": "Socket send buffer size in bytes; -1 uses the operating system's default.",
+    "socket.request.max.bytes": "Maximum request size in bytes. A larger request causes the broker to close the "
+    "connection.",
+    "socket.connection.setup.timeout.ms": "Timeout for establishing a connection to another broker, in ms.",
+    "socket.connection.setup.timeout.max.ms": "Upper limit of the connection setup timeout, which grows after each "
+    "failure, in ms.",
+    "quota.window.num": "Number of sample windows used to measure rates for client quotas.",
+    "quota.window.size.seconds": "Length of each sample window for client quotas, in seconds.",
+    "controller.quota.window.num": "Number of sample windows used to measure rates for controller mutation quotas.",
+    "controller.quota.window.size.seconds": "Length of each sample window for controller mutation quotas, in seconds.",
+    "client.quota.callback.class": "Python class that determines client quotas, as package.module:Class.",
+    "fetch.max.bytes": "Maximum size of a fetch response in bytes. The first batch is returned even if it is larger.",
+    "max.incremental.fetch.session.cache.slots": "Maximum number of cached incremental fetch sessions. When the cache "
+    "is full, older sessions are evicted.",
+    "fetch.purgatory.purge.interval.requests": "Number of completed fetch requests that can accumulate in the "
+    "purgatory before it is purged.",
+    "producer.purgatory.purge.interval.requests": "Number of completed produce requests that can accumulate in the "
+    "purgatory before it is purged.",
+    "delete.records.purgatory.purge.interval.requests": "Number of completed DeleteRecords requests that can "
+    "accumulate in the purgatory before it is purged.",
 }

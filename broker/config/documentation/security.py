@@ -1,99 +1,121 @@
 """What the keys of authentication, authorization and encryption do."""
 
 KEYS: dict[str, str] = {
-    "authorizer.class.name": "Class that decides who may do what: kafka.security.authorizer.AclAuthorizer, or one of "
-    "Python as package.module:Class; empty allows everything to everybody.",
-    "principal.builder.class": "Class that makes a principal of an authenticated connection.",
-    "connection.failed.authentication.delay.ms": "Time a connection is held back after its authentication failed, in "
+    "authorizer.class.name": "Authorizer class: kafka.security.authorizer.AclAuthorizer, or a Python class as "
+    "package.module:Class. If empty, all requests are allowed.",
+    "principal.builder.class": "Class that builds the principal of an authenticated connection.",
+    "connection.failed.authentication.delay.ms": "Delay before a connection is closed after failed authentication, in "
     "ms.",
-    "connections.max.reauth.ms": "Time after which a SASL connection must authenticate again, in ms; 0 is never.",
-    "security.inter.broker.protocol": "Security protocol, and name, of the listener that brokers use among themselves, "
-    "when inter.broker.listener.name is not set.",
+    "connections.max.reauth.ms": "Time after which a SASL connection must re-authenticate, in ms; 0 disables "
+    "re-authentication.",
+    "security.inter.broker.protocol": "Security protocol used between brokers, which is also the name of their "
+    "listener. Applies only if inter.broker.listener.name is not set.",
     "security.providers": "Java security providers to register.",
-    "delegation.token.expiry.check.interval.ms": "How often is looked for expired delegation tokens, in ms.",
+    "delegation.token.expiry.check.interval.ms": "How often expired delegation tokens are removed, in ms.",
     "delegation.token.expiry.time.ms": "Time after which a delegation token must be renewed, in ms.",
-    "delegation.token.master.key": "Old name of delegation.token.secret.key.",
-    "delegation.token.max.lifetime.ms": "Time after which a delegation token cannot be renewed any more, in ms.",
-    "delegation.token.secret.key": "Secret by which delegation tokens are made and checked; the same on all brokers.",
-    "password.encoder.secret": "Secret by which dynamic passwords are encrypted in ZooKeeper.",
-    "password.encoder.old.secret": "Secret by which dynamic passwords were encrypted before password.encoder.secret "
-    "replaced it.",
-    "password.encoder.cipher.algorithm": "Cipher by which dynamic passwords are encrypted.",
-    "password.encoder.iterations": "Iterations by which the key for dynamic passwords is derived.",
-    "password.encoder.key.length": "Length of the key for dynamic passwords in bits.",
-    "password.encoder.keyfactory.algorithm": "How the key for dynamic passwords is derived.",
-    "sasl.enabled.mechanisms": "SASL mechanisms that a listener takes.",
-    "sasl.jaas.config": "JAAS login of a SASL mechanism, set for a listener and mechanism by its prefix.",
-    "sasl.mechanism.inter.broker.protocol": "SASL mechanism that brokers use among themselves.",
-    "sasl.mechanism.controller.protocol": "KRaft: SASL mechanism that brokers use towards controllers.",
-    "sasl.server.callback.handler.class": "Class that answers a mechanism's questions on the server's side.",
-    "sasl.client.callback.handler.class": "Class that answers a mechanism's questions on the client's side.",
-    "sasl.login.callback.handler.class": "Class that answers a login's questions.",
-    "sasl.login.class": "Class that logs in.",
-    "sasl.server.max.receive.size": "Largest message of an authentication in bytes.",
-    "sasl.kerberos.kinit.cmd": "Path of Kerberos' kinit.",
-    "sasl.kerberos.min.time.before.relogin": "Least time between two refreshes of a ticket, in ms.",
-    "sasl.kerberos.principal.to.local.rules": "Rules by which Kerberos principals become short names.",
-    "sasl.kerberos.service.name": "Kerberos name of this service.",
-    "sasl.kerberos.ticket.renew.jitter": "Share by which the time of a ticket's renewal varies.",
-    "sasl.kerberos.ticket.renew.window.factor": "Share of a ticket's life after which it is renewed.",
-    "sasl.login.connect.timeout.ms": "OAUTHBEARER: time a connection to the provider may take, in ms.",
-    "sasl.login.read.timeout.ms": "OAUTHBEARER: time the provider's answer may take, in ms.",
-    "sasl.login.refresh.buffer.seconds": "Time before its end by which a credential is refreshed, in seconds.",
-    "sasl.login.refresh.min.period.seconds": "Least time between two refreshes of a credential, in seconds.",
-    "sasl.login.refresh.window.factor": "Share of a credential's life after which it is refreshed.",
-    "sasl.login.refresh.window.jitter": "Share by which the time of a credential's refresh varies.",
-    "sasl.login.retry.backoff.ms": "OAUTHBEARER: first pause before the provider is asked again, in ms.",
-    "sasl.login.retry.backoff.max.ms": "OAUTHBEARER: longest pause before the provider is asked again, in ms.",
-    "sasl.oauthbearer.clock.skew.seconds": "OAUTHBEARER: difference of clocks that is forgiven, in seconds.",
-    "sasl.oauthbearer.expected.audience": "OAUTHBEARER: audiences of which a token must have one.",
-    "sasl.oauthbearer.expected.issuer": "OAUTHBEARER: issuer that a token must have.",
-    "sasl.oauthbearer.jwks.endpoint.url": "OAUTHBEARER: where the provider's keys are.",
-    "sasl.oauthbearer.jwks.endpoint.refresh.ms": "OAUTHBEARER: how often the provider's keys are read, in ms.",
-    "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms": "OAUTHBEARER: first pause before the provider's keys are asked "
-    "for again, in ms.",
-    "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": "OAUTHBEARER: longest pause before the provider's keys are "
-    "asked for again, in ms.",
+    "delegation.token.master.key": "Deprecated alias for delegation.token.secret.key.",
+    "delegation.token.max.lifetime.ms": "Maximum lifetime of a delegation token, after which it cannot be renewed, in "
+    "ms.",
+    "delegation.token.secret.key": "Secret used to generate and verify delegation tokens. It must be the same on all "
+    "brokers.",
+    "password.encoder.secret": "Secret used to encrypt dynamically configured passwords in ZooKeeper.",
+    "password.encoder.old.secret": "Previous value of password.encoder.secret. Set it when you change the secret, so "
+    "that the broker re-encrypts stored passwords at startup.",
+    "password.encoder.cipher.algorithm": "Cipher used to encrypt dynamically configured passwords.",
+    "password.encoder.iterations": "Iteration count for deriving the key that encrypts dynamically configured "
+    "passwords.",
+    "password.encoder.key.length": "Length of the key that encrypts dynamically configured passwords, in bits.",
+    "password.encoder.keyfactory.algorithm": "Algorithm for deriving the key that encrypts dynamically configured "
+    "passwords.",
+    "sasl.enabled.mechanisms": "SASL mechanisms that the broker accepts. Can be set per listener.",
+    "sasl.jaas.config": "JAAS login module and options for a SASL mechanism. Requires the prefix "
+    "listener.name.LISTENER.MECHANISM, in lower case.",
+    "sasl.mechanism.inter.broker.protocol": "SASL mechanism used between brokers.",
+    "sasl.mechanism.controller.protocol": "KRaft: SASL mechanism used for communication with controllers.",
+    "sasl.server.callback.handler.class": "Class that verifies client credentials for a SASL mechanism: a Python "
+    "class as package.module:Class, or Kafka's OAuthBearerValidatorCallbackHandler. Requires the listener and "
+    "mechanism prefix.",
+    "sasl.client.callback.handler.class": "Python class that supplies the PLAIN or SCRAM user name and password for "
+    "connections to other brokers, as package.module:Class.",
+    "sasl.login.callback.handler.class": "Class that supplies OAUTHBEARER tokens for connections to other brokers: a "
+    "Python class as package.module:Class, or Kafka's OAuthBearerLoginCallbackHandler. Requires the listener and "
+    "mechanism prefix.",
+    "sasl.login.class": "Class that implements Kafka's Login interface.",
+    "sasl.server.max.receive.size": "Maximum size of a request before and during SASL authentication, in bytes.",
+    "sasl.kerberos.kinit.cmd": "Path of the Kerberos kinit command.",
+    "sasl.kerberos.min.time.before.relogin": "Minimum time between Kerberos ticket refresh attempts, in ms.",
+    "sasl.kerberos.principal.to.local.rules": "Rules that map Kerberos principals to short names, in auth_to_local "
+    "syntax.",
+    "sasl.kerberos.service.name": "Kerberos service name that the brokers run as, such as kafka.",
+    "sasl.kerberos.ticket.renew.jitter": "Random jitter added to the Kerberos ticket renewal time, as a fraction.",
+    "sasl.kerberos.ticket.renew.window.factor": "Fraction of a Kerberos ticket's lifetime after which it is renewed.",
+    "sasl.login.connect.timeout.ms": "OAUTHBEARER: timeout for connecting to the identity provider, in ms.",
+    "sasl.login.read.timeout.ms": "OAUTHBEARER: timeout for reading the identity provider's response, in ms.",
+    "sasl.login.refresh.buffer.seconds": "OAUTHBEARER: minimum time to leave between a token's refresh and its "
+    "expiry, in seconds.",
+    "sasl.login.refresh.min.period.seconds": "OAUTHBEARER: minimum time to wait before refreshing a token, in seconds.",
+    "sasl.login.refresh.window.factor": "OAUTHBEARER: fraction of a token's lifetime after which it is refreshed.",
+    "sasl.login.refresh.window.jitter": "OAUTHBEARER: maximum random jitter added to the refresh time, as a fraction "
+    "of the token's lifetime.",
+    "sasl.login.retry.backoff.ms": "OAUTHBEARER: initial delay before a failed token request is retried, in ms.",
+    "sasl.login.retry.backoff.max.ms": "OAUTHBEARER: maximum time spent retrying a failed token request, in ms.",
+    "sasl.oauthbearer.clock.skew.seconds": "OAUTHBEARER: allowed clock difference between the broker and the identity "
+    "provider, in seconds.",
+    "sasl.oauthbearer.expected.audience": "OAUTHBEARER: accepted audiences. A token's aud claim must contain one of "
+    "them.",
+    "sasl.oauthbearer.expected.issuer": "OAUTHBEARER: required value of a token's iss claim.",
+    "sasl.oauthbearer.jwks.endpoint.url": "OAUTHBEARER: URL of the identity provider's JSON Web Key Set (JWKS), which "
+    "is used to verify token signatures.",
+    "sasl.oauthbearer.jwks.endpoint.refresh.ms": "OAUTHBEARER: how often the JWKS is refreshed, in ms.",
+    "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms": "OAUTHBEARER: delay before a failed JWKS request is retried, "
+    "in ms.",
+    "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": "OAUTHBEARER: maximum delay before a failed JWKS request "
+    "is retried, in ms.",
     "sasl.oauthbearer.scope.claim.name": "OAUTHBEARER: claim that holds a token's scope.",
     "sasl.oauthbearer.sub.claim.name": "OAUTHBEARER: claim that holds a token's subject.",
-    "sasl.oauthbearer.token.endpoint.url": "OAUTHBEARER: where the provider gives tokens.",
-    "ssl.allow.dn.changes": "Whether a new certificate may have another distinguished name.",
-    "ssl.allow.san.changes": "Whether a new certificate may have other alternative names.",
-    "ssl.cipher.suites": "Cipher suites that TLS may use; empty leaves it to the library.",
-    "ssl.client.auth": "Whether clients must (required), may (requested) or need not (none) show a certificate.",
-    "ssl.enabled.protocols": "Versions of TLS that may be used.",
-    "ssl.endpoint.identification.algorithm": "How a server's name is compared with its certificate; empty is not "
-    "at all.",
-    "ssl.engine.factory.class": "Class that makes TLS engines.",
+    "sasl.oauthbearer.token.endpoint.url": "OAUTHBEARER: URL of the identity provider's token endpoint, or a file: "
+    "URL of a file that contains the token.",
+    "ssl.allow.dn.changes": "Whether a dynamically updated certificate can have a different distinguished name.",
+    "ssl.allow.san.changes": "Whether a dynamically updated certificate can omit subject alternative names of the "
+    "current one.",
+    "ssl.cipher.suites": "Enabled TLS cipher suites, by Java or OpenSSL name. If empty, the TLS library's defaults "
+    "apply.",
+    "ssl.client.auth": "Whether clients must present a certificate: required, requested (optional) or none.",
+    "ssl.enabled.protocols": "Enabled TLS versions.",
+    "ssl.endpoint.identification.algorithm": "With https, a server's host name is verified against its certificate. "
+    "An empty value disables the check.",
+    "ssl.engine.factory.class": "Java class that creates TLS engines.",
     "ssl.key.password": "Password of the private key.",
-    "ssl.keymanager.algorithm": "Algorithm of Java's key managers.",
-    "ssl.keystore.certificate.chain": "Certificate chain in PEM.",
-    "ssl.keystore.key": "Private key in PEM.",
-    "ssl.keystore.location": "File of the key store.",
+    "ssl.keymanager.algorithm": "Java key manager algorithm.",
+    "ssl.keystore.certificate.chain": "Certificate chain in PEM format, used with ssl.keystore.key.",
+    "ssl.keystore.key": "Private key in PEM format (PKCS #8), as an alternative to a key store file.",
+    "ssl.keystore.location": "Path of the key store file.",
     "ssl.keystore.password": "Password of the key store.",
-    "ssl.keystore.type": "Format of the key store.",
-    "ssl.principal.mapping.rules": "Rules by which a certificate's distinguished name becomes a principal.",
-    "ssl.protocol": "Version of TLS that contexts are made for.",
-    "ssl.provider": "Java security provider of TLS.",
-    "ssl.secure.random.implementation": "Java's generator of random numbers for TLS.",
-    "ssl.trustmanager.algorithm": "Algorithm of Java's trust managers.",
-    "ssl.truststore.certificates": "Trusted certificates in PEM.",
-    "ssl.truststore.location": "File of the trust store.",
+    "ssl.keystore.type": "Format of the key store: JKS, PKCS12 or PEM.",
+    "ssl.principal.mapping.rules": "Rules that map a client certificate's distinguished name to a principal name.",
+    "ssl.protocol": "TLS version used to create Java's SSLContext.",
+    "ssl.provider": "Java security provider for TLS.",
+    "ssl.secure.random.implementation": "Java SecureRandom implementation for TLS.",
+    "ssl.trustmanager.algorithm": "Java trust manager algorithm.",
+    "ssl.truststore.certificates": "Trusted certificates in PEM format, as an alternative to a trust store file.",
+    "ssl.truststore.location": "Path of the trust store file.",
     "ssl.truststore.password": "Password of the trust store.",
-    "ssl.truststore.type": "Format of the trust store.",
-    "zookeeper.clientCnxnSocket": "Class of ZooKeeper's connection: Netty's for TLS.",
-    "zookeeper.ssl.client.enable": "Whether ZooKeeper is reached by TLS.",
-    "zookeeper.ssl.cipher.suites": "Cipher suites of the connection to ZooKeeper.",
-    "zookeeper.ssl.crl.enable": "Whether revocation lists are looked at for ZooKeeper's certificate.",
-    "zookeeper.ssl.enabled.protocols": "Versions of TLS for the connection to ZooKeeper.",
-    "zookeeper.ssl.endpoint.identification.algorithm": "How ZooKeeper's name is compared with its certificate; empty "
-    "is not at all.",
-    "zookeeper.ssl.keystore.location": "File of the key store for the connection to ZooKeeper.",
+    "ssl.truststore.type": "Format of the trust store: JKS, PKCS12 or PEM.",
+    "zookeeper.clientCnxnSocket": "ZooKeeper client socket class. TLS requires "
+    "org.apache.zookeeper.ClientCnxnSocketNetty.",
+    "zookeeper.ssl.client.enable": "Whether the broker connects to ZooKeeper over TLS.",
+    "zookeeper.ssl.cipher.suites": "Enabled cipher suites for the ZooKeeper connection.",
+    "zookeeper.ssl.crl.enable": "Whether ZooKeeper's certificate is checked against certificate revocation lists.",
+    "zookeeper.ssl.enabled.protocols": "Enabled TLS versions for the ZooKeeper connection. Defaults to "
+    "zookeeper.ssl.protocol.",
+    "zookeeper.ssl.endpoint.identification.algorithm": "With https, ZooKeeper's host name is verified against its "
+    "certificate. An empty value disables the check.",
+    "zookeeper.ssl.keystore.location": "Path of the key store file for the ZooKeeper connection.",
     "zookeeper.ssl.keystore.password": "Password of the key store for the connection to ZooKeeper.",
     "zookeeper.ssl.keystore.type": "Format of the key store for the connection to ZooKeeper.",
-    "zookeeper.ssl.ocsp.enable": "Whether revocation of ZooKeeper's certificate is asked for by OCSP.",
-    "zookeeper.ssl.protocol": "Version of TLS with which the connection to ZooKeeper begins.",
-    "zookeeper.ssl.truststore.location": "File of the trust store for the connection to ZooKeeper.",
+    "zookeeper.ssl.ocsp.enable": "Whether ZooKeeper's certificate is checked for revocation with OCSP.",
+    "zookeeper.ssl.protocol": "TLS version for the ZooKeeper connection if zookeeper.ssl.enabled.protocols is not set.",
+    "zookeeper.ssl.truststore.location": "Path of the trust store file for the ZooKeeper connection.",
     "zookeeper.ssl.truststore.password": "Password of the trust store for the connection to ZooKeeper.",
     "zookeeper.ssl.truststore.type": "Format of the trust store for the connection to ZooKeeper.",
 }

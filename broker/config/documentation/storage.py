@@ -2,91 +2,104 @@
 config are described there."""
 
 KEYS: dict[str, str] = {
-    "log.dir": "Directory of the logs, when log.dirs is not set.",
-    "log.dirs": "Directories of the logs, separated by commas: a new replica goes to the one with the fewest replicas.",
-    "log.dir.failure.timeout.ms": "KRaft: time after which a broker stops that cannot tell of a failed directory, in "
+    "log.dir": "Directory for partition data, used if log.dirs is not set.",
+    "log.dirs": "Comma-separated directories for partition data. A new replica is placed in the directory with the "
+    "fewest replicas.",
+    "log.dir.failure.timeout.ms": "KRaft: time after which a broker shuts down if it cannot report a failed log "
+    "directory to the controller, in ms.",
+    "log.flush.scheduler.interval.ms": "How often the broker checks for logs that need to be flushed to disk, in ms.",
+    "log.flush.offset.checkpoint.interval.ms": "How often the recovery points (the offsets up to which logs are "
+    "flushed) are checkpointed, in ms.",
+    "log.flush.start.offset.checkpoint.interval.ms": "How often log start offsets are checkpointed, in ms.",
+    "log.initial.task.delay.ms": "Delay after startup before background log tasks first run, in ms.",
+    "log.retention.check.interval.ms": "How often the broker checks for segments that are eligible for deletion, in "
     "ms.",
-    "log.flush.scheduler.interval.ms": "How often is looked for logs to force to disk, in ms.",
-    "log.flush.offset.checkpoint.interval.ms": "How often the offsets up to which logs are on disk are written down, "
-    "in ms.",
-    "log.flush.start.offset.checkpoint.interval.ms": "How often the first offsets of logs are written down, in ms.",
-    "log.initial.task.delay.ms": "Time after the start before background tasks of logs run, in ms.",
-    "log.retention.check.interval.ms": "How often is looked for segments to delete, in ms.",
-    "log.retention.hours": "log.retention.ms in hours, when neither ms nor minutes are set.",
-    "log.retention.minutes": "log.retention.ms in minutes, when ms are not set.",
-    "log.roll.hours": "log.roll.ms in hours, when ms are not set.",
-    "log.roll.jitter.hours": "log.roll.jitter.ms in hours, when ms are not set.",
+    "log.retention.hours": "Log retention time in hours, used if neither log.retention.ms nor log.retention.minutes "
+    "is set.",
+    "log.retention.minutes": "Log retention time in minutes, used if log.retention.ms is not set.",
+    "log.roll.hours": "Maximum time before a new segment is rolled, in hours, used if log.roll.ms is not set.",
+    "log.roll.jitter.hours": "Maximum random jitter subtracted from the segment roll time, in hours, used if "
+    "log.roll.jitter.ms is not set.",
     "log.cleaner.enable": "Whether logs with the compact policy are compacted.",
-    "log.cleaner.threads": "Threads that compact logs.",
-    "log.cleaner.dedupe.buffer.size": "Memory for the tables of keys of all cleaner threads, in bytes; at least 1 MB "
-    "each.",
-    "log.cleaner.io.buffer.size": "Memory for reading and writing of all cleaner threads, in bytes.",
-    "log.cleaner.io.buffer.load.factor": "How full a table of keys may become, 0 to 1.",
-    "log.cleaner.io.max.bytes.per.second": "Bytes a second that all cleaner threads together read and write.",
-    "log.cleaner.backoff.ms": "Pause of a cleaner thread when no log needs it, in ms.",
-    "num.recovery.threads.per.data.dir": "Threads a log directory that load logs at the start and flush them at the "
-    "end.",
-    "num.replica.alter.log.dirs.threads": "Threads that copy replicas between log directories; one a directory when "
-    "it is not set.",
-    "replica.alter.log.dirs.io.max.bytes.per.second": "Bytes a second at which replicas are copied between log "
-    "directories.",
-    "alter.log.dirs.replication.quota.window.num": "Windows over which the rate of copying between log directories is "
-    "measured.",
-    "alter.log.dirs.replication.quota.window.size.seconds": "Length of a window over which the rate of copying between "
-    "log directories is measured, in seconds.",
-    "producer.id.expiration.ms": "Time without a write after which an idempotent producer is forgotten, in ms.",
-    "producer.id.expiration.check.interval.ms": "How often is looked for such producers, in ms.",
-    "num.replica.fetchers": "Threads that fetch from each other broker.",
-    "replica.fetch.backoff.ms": "Pause of a fetcher after an error, in ms.",
-    "replica.fetch.max.bytes": "Bytes that a follower asks for of one partition; a larger first batch comes anyway.",
-    "replica.fetch.min.bytes": "Bytes that a leader waits for before it answers a follower.",
-    "replica.fetch.response.max.bytes": "Bytes that a follower asks for in one answer.",
-    "replica.fetch.wait.max.ms": "Longest time a leader lets a follower's fetch wait, in ms.",
-    "replica.high.watermark.checkpoint.interval.ms": "How often high watermarks are written down, in ms.",
-    "replica.lag.time.max.ms": "Time after which a follower that has not caught up leaves the in-sync replicas, in ms.",
-    "replica.selector.class": "How the replica is chosen that a consumer is told to fetch from: "
-    "org.apache.kafka.common.replica.RackAwareReplicaSelector picks one in its rack, else the leader.",
-    "replica.socket.receive.buffer.bytes": "Receive buffer of a fetcher's socket in bytes.",
-    "replica.socket.timeout.ms": "Socket timeout of a fetcher, in ms; at least replica.fetch.wait.max.ms.",
-    "leader.replication.throttled.rate": "Bytes a second at which this broker, as leader, serves throttled replicas.",
-    "follower.replication.throttled.rate": "Bytes a second at which this broker fetches throttled replicas.",
-    "replication.quota.window.num": "Windows over which the rate of throttled replication is measured.",
-    "replication.quota.window.size.seconds": "Length of a window over which the rate of throttled replication is "
-    "measured, in seconds.",
+    "log.cleaner.threads": "Number of log cleaner threads, which compact logs.",
+    "log.cleaner.dedupe.buffer.size": "Total memory for key deduplication across all cleaner threads, in bytes. Each "
+    "thread needs at least 1 MB.",
+    "log.cleaner.io.buffer.size": "Total memory for I/O buffers across all cleaner threads, in bytes.",
+    "log.cleaner.io.buffer.load.factor": "Maximum load factor of the cleaner's deduplication buffer, from 0 to 1.",
+    "log.cleaner.io.max.bytes.per.second": "Limit on the combined read and write rate of all cleaner threads, in "
+    "bytes per second.",
+    "log.cleaner.backoff.ms": "How long a cleaner thread sleeps when there is no log to compact, in ms.",
+    "num.recovery.threads.per.data.dir": "Number of threads per log directory that load logs at startup and flush "
+    "them at shutdown.",
+    "num.replica.alter.log.dirs.threads": "Number of threads that move replicas between log directories. Defaults to "
+    "one per directory.",
+    "replica.alter.log.dirs.io.max.bytes.per.second": "Rate limit for moving replicas between log directories, in "
+    "bytes per second.",
+    "alter.log.dirs.replication.quota.window.num": "Number of sample windows used to measure the rate of moves "
+    "between log directories.",
+    "alter.log.dirs.replication.quota.window.size.seconds": "Length of each sample window for moves between log "
+    "directories, in seconds.",
+    "producer.id.expiration.ms": "Time without a write after which a producer ID expires, in ms.",
+    "producer.id.expiration.check.interval.ms": "How often expired producer IDs are removed, in ms.",
+    "num.replica.fetchers": "Number of fetcher threads that replicate from each source broker.",
+    "replica.fetch.backoff.ms": "How long a replica fetcher waits after an error, in ms.",
+    "replica.fetch.max.bytes": "Maximum number of bytes that a follower fetches per partition. The first batch is "
+    "returned even if it is larger.",
+    "replica.fetch.min.bytes": "Minimum number of bytes that a leader waits for before it responds to a follower's "
+    "fetch.",
+    "replica.fetch.response.max.bytes": "Maximum number of bytes that a follower requests in one fetch response.",
+    "replica.fetch.wait.max.ms": "Maximum time that a follower's fetch waits on the leader, in ms.",
+    "replica.high.watermark.checkpoint.interval.ms": "How often high watermarks are checkpointed to disk, in ms.",
+    "replica.lag.time.max.ms": "Time after which a follower that has not caught up is removed from the in-sync "
+    "replicas, in ms.",
+    "replica.selector.class": "Class that selects the replica a consumer fetches from. "
+    "org.apache.kafka.common.replica.RackAwareReplicaSelector prefers a replica in the consumer's rack. By default "
+    "consumers fetch from the leader.",
+    "replica.socket.receive.buffer.bytes": "Socket receive buffer size for replica fetchers, in bytes.",
+    "replica.socket.timeout.ms": "Socket timeout for replica fetchers, in ms. Must be at least "
+    "replica.fetch.wait.max.ms.",
+    "leader.replication.throttled.rate": "Rate limit for sending data to throttled replicas as leader, in bytes per "
+    "second.",
+    "follower.replication.throttled.rate": "Rate limit for fetching throttled replicas as follower, in bytes per "
+    "second.",
+    "replication.quota.window.num": "Number of sample windows used to measure rates for replication quotas.",
+    "replication.quota.window.size.seconds": "Length of each sample window for replication quotas, in seconds.",
     "remote.log.storage.system.enable": "Whether closed segments can be moved to tiered storage.",
     "remote.log.storage.manager.class.name": "Tiered storage: class that stores segments.",
-    "remote.log.storage.manager.class.path": "Tiered storage: where the class that stores segments is.",
-    "remote.log.storage.manager.impl.prefix": "Tiered storage: prefix of the keys of the class that stores segments.",
-    "remote.log.metadata.manager.class.name": "Tiered storage: class that keeps what is stored where.",
-    "remote.log.metadata.manager.class.path": "Tiered storage: where the class is that keeps what is stored where.",
-    "remote.log.metadata.manager.impl.prefix": "Tiered storage: prefix of the keys of the class that keeps what is "
-    "stored where.",
-    "remote.log.metadata.manager.listener.name": "Tiered storage: listener by which the class that keeps what is "
-    "stored where reaches brokers.",
-    "remote.log.metadata.custom.metadata.max.bytes": "Tiered storage: bytes of its own that a store keeps a segment.",
-    "remote.log.index.file.cache.total.size.bytes": "Tiered storage: bytes of remote indexes kept on disk.",
-    "remote.log.manager.thread.pool.size": "Tiered storage: threads for its tasks.",
-    "remote.log.manager.copier.thread.pool.size": "Tiered storage: threads that copy segments; -1 takes "
+    "remote.log.storage.manager.class.path": "Tiered storage: class path of the remote storage manager.",
+    "remote.log.storage.manager.impl.prefix": "Tiered storage: prefix of the properties passed to the remote storage "
+    "manager.",
+    "remote.log.metadata.manager.class.name": "Tiered storage: class that manages the metadata of remote segments.",
+    "remote.log.metadata.manager.class.path": "Tiered storage: class path of the remote log metadata manager.",
+    "remote.log.metadata.manager.impl.prefix": "Tiered storage: prefix of the properties passed to the remote log "
+    "metadata manager.",
+    "remote.log.metadata.manager.listener.name": "Tiered storage: listener that the remote log metadata manager "
+    "connects to.",
+    "remote.log.metadata.custom.metadata.max.bytes": "Tiered storage: maximum size of custom metadata per segment, in "
+    "bytes.",
+    "remote.log.index.file.cache.total.size.bytes": "Tiered storage: size of the local cache of remote index files, "
+    "in bytes.",
+    "remote.log.manager.thread.pool.size": "Tiered storage: number of threads for background tasks.",
+    "remote.log.manager.copier.thread.pool.size": "Tiered storage: number of threads that copy segments; -1 uses "
     "remote.log.manager.thread.pool.size.",
-    "remote.log.manager.expiration.thread.pool.size": "Tiered storage: threads that expire segments; -1 takes "
-    "remote.log.manager.thread.pool.size.",
-    "remote.log.manager.task.interval.ms": "Tiered storage: time between two runs of its tasks, in ms.",
-    "remote.log.manager.task.retry.backoff.ms": "Tiered storage: first pause before a failed task runs again, in ms.",
-    "remote.log.manager.task.retry.backoff.max.ms": "Tiered storage: longest pause before a failed task runs again, in "
-    "ms.",
-    "remote.log.manager.task.retry.jitter": "Tiered storage: share by which the pause before a failed task runs again "
-    "varies.",
-    "remote.log.manager.copy.max.bytes.per.second": "Tiered storage: bytes a second that are copied away.",
-    "remote.log.manager.copy.quota.window.num": "Tiered storage: windows over which the rate of copying away is "
-    "measured.",
-    "remote.log.manager.copy.quota.window.size.seconds": "Tiered storage: length of a window over which the rate of "
-    "copying away is measured, in seconds.",
-    "remote.log.manager.fetch.max.bytes.per.second": "Tiered storage: bytes a second that are read back.",
-    "remote.log.manager.fetch.quota.window.num": "Tiered storage: windows over which the rate of reading back is "
-    "measured.",
-    "remote.log.manager.fetch.quota.window.size.seconds": "Tiered storage: length of a window over which the rate of "
-    "reading back is measured, in seconds.",
-    "remote.log.reader.threads": "Tiered storage: threads that read remote segments.",
-    "remote.log.reader.max.pending.tasks": "Tiered storage: reads that may wait for a reader thread.",
-    "remote.fetch.max.wait.ms": "Tiered storage: longest time a fetch waits for remote data, in ms.",
+    "remote.log.manager.expiration.thread.pool.size": "Tiered storage: number of threads that expire segments; -1 "
+    "uses remote.log.manager.thread.pool.size.",
+    "remote.log.manager.task.interval.ms": "Tiered storage: interval between runs of background tasks, in ms.",
+    "remote.log.manager.task.retry.backoff.ms": "Tiered storage: initial delay before a failed task is retried, in ms.",
+    "remote.log.manager.task.retry.backoff.max.ms": "Tiered storage: maximum delay before a failed task is retried, "
+    "in ms.",
+    "remote.log.manager.task.retry.jitter": "Tiered storage: random jitter applied to the retry delay, as a fraction.",
+    "remote.log.manager.copy.max.bytes.per.second": "Tiered storage: rate limit for copying to remote storage, in "
+    "bytes per second.",
+    "remote.log.manager.copy.quota.window.num": "Tiered storage: number of sample windows for the copy quota.",
+    "remote.log.manager.copy.quota.window.size.seconds": "Tiered storage: length of each sample window for the copy "
+    "quota, in seconds.",
+    "remote.log.manager.fetch.max.bytes.per.second": "Tiered storage: rate limit for fetching from remote storage, in "
+    "bytes per second.",
+    "remote.log.manager.fetch.quota.window.num": "Tiered storage: number of sample windows for the fetch quota.",
+    "remote.log.manager.fetch.quota.window.size.seconds": "Tiered storage: length of each sample window for the fetch "
+    "quota, in seconds.",
+    "remote.log.reader.threads": "Tiered storage: number of threads that read remote segments.",
+    "remote.log.reader.max.pending.tasks": "Tiered storage: maximum number of reads queued for the reader threads.",
+    "remote.fetch.max.wait.ms": "Tiered storage: maximum time that a fetch waits for remote data, in ms.",
 }

@@ -1,76 +1,81 @@
 """What the configs of topics and groups do."""
 
 TOPIC: dict[str, str] = {
-    "cleanup.policy": "What happens to old segments: delete removes them by age and size, compact keeps the newest "
-    "record of each key. Both may be given; with neither, nothing is removed.",
-    "compression.gzip.level": "Compression level, 1 to 9 or -1 for the codec's own, when the broker compresses with "
-    "gzip.",
+    "cleanup.policy": "Retention policy for old segments: delete removes them by age or size, and compact keeps the "
+    "latest record for each key. Both can be listed. If the list is empty, nothing is removed.",
+    "compression.gzip.level": "Compression level when the broker compresses with gzip: 1 to 9, or -1 for the codec's "
+    "default.",
     "compression.lz4.level": "Compression level, 1 to 17, when the broker compresses with lz4. Level 9 selects the "
     "fast compressor; every other level selects the high-compression one.",
-    "compression.type": "Codec in which batches are stored. producer keeps what the client sent, uncompressed stores "
-    "without compression, a codec's name recompresses what came in another.",
+    "compression.type": "Compression codec for stored batches. producer keeps the codec that the client used, "
+    "uncompressed stores batches without compression, and a codec name recompresses batches that arrive in another "
+    "codec.",
     "compression.zstd.level": "Compression level, -131072 to 22, when the broker compresses with zstd.",
-    "delete.retention.ms": "How long compaction keeps a tombstone (a record with a key and no value), in ms: a "
-    "consumer that reads from the start must be done within it to see every deletion.",
+    "delete.retention.ms": "How long compaction retains a tombstone (a record with a key and no value), in ms. A "
+    "consumer that reads from the beginning must finish within this time to see every deletion.",
     "file.delete.delay.ms": "How long a removed segment stays on disk, renamed, before its files are unlinked, in ms.",
-    "flush.messages": "Records after which the log is forced to disk. At its largest value flushing is left to the "
-    "operating system, and durability to replication.",
-    "flush.ms": "Time after which appended records are forced to disk, in ms. At its largest value flushing is left "
-    "to the operating system.",
+    "flush.messages": "Number of records after which the log is flushed to disk (fsync). At the maximum value, the "
+    "operating system decides when to flush and durability relies on replication.",
+    "flush.ms": "Time after which appended records are flushed to disk (fsync), in ms. At the maximum value, the "
+    "operating system decides when to flush.",
     "follower.replication.throttled.replicas": "Replicas whose fetching is limited by "
     "follower.replication.throttled.rate: * for all, or partition:broker pairs.",
-    "index.interval.bytes": "Bytes of records between two entries of the offset index. Smaller finds faster and "
-    "makes larger indexes.",
-    "leader.replication.throttled.replicas": "Replicas that the leader serves at most at "
+    "index.interval.bytes": "Number of bytes of records between offset index entries. Smaller values give faster "
+    "lookups and larger indexes.",
+    "leader.replication.throttled.replicas": "Replicas whose replication is limited on the leader by "
     "leader.replication.throttled.rate: * for all, or partition:broker pairs.",
-    "local.retention.bytes": "With tiered storage, bytes of a partition that stay in the log directory; -2 takes "
+    "local.retention.bytes": "With tiered storage, maximum size of a partition's local segments, in bytes; -2 uses "
     "retention.bytes.",
-    "local.retention.ms": "With tiered storage, time that segments stay in the log directory, in ms; -2 takes "
-    "retention.ms.",
-    "max.compaction.lag.ms": "Time after which a record must become eligible for compaction, in ms; segments roll "
-    "early enough for it.",
-    "max.message.bytes": "Largest record batch that is taken, in bytes, as it is stored (compressed).",
+    "local.retention.ms": "With tiered storage, how long segments are retained locally, in ms; -2 uses retention.ms.",
+    "max.compaction.lag.ms": "Maximum time that a record remains ineligible for compaction, in ms. Segments are "
+    "rolled early to meet it.",
+    "max.message.bytes": "Maximum size of a record batch after compression, in bytes.",
     "message.downconversion.enable": "Whether batches are converted for consumers that only read older formats. When "
     "off, their fetches fail with UNSUPPORTED_VERSION.",
     "message.format.version": "Deprecated: the record format of brokers before 3.0.",
-    "message.timestamp.after.max.ms": "How far a record's timestamp may lie ahead of the broker's clock, in ms, with "
-    "CreateTime; records beyond it are refused.",
-    "message.timestamp.before.max.ms": "How far a record's timestamp may lie behind the broker's clock, in ms, with "
-    "CreateTime; records beyond it are refused.",
-    "message.timestamp.difference.max.ms": "Deprecated: bound in both directions, used where the before or after bound "
-    "is not set.",
-    "message.timestamp.type": "Whether a record keeps the time its producer gave (CreateTime) or gets the time of its "
-    "append (LogAppendTime).",
-    "min.cleanable.dirty.ratio": "Share of a log's bytes that must be uncompacted before it is compacted, 0 to 1.",
-    "min.compaction.lag.ms": "Time for which a record is kept from compaction, in ms.",
-    "min.insync.replicas": "In-sync replicas that must be there for a write with acks=all; with fewer it is refused.",
-    "preallocate": "Whether a new segment's file is given its full size at once.",
-    "remote.log.copy.disable": "With tiered storage in KRaft mode, whether no more segments are copied away.",
-    "remote.log.delete.on.disable": "With tiered storage in KRaft mode, whether the remote copies go when the topic "
-    "leaves tiered storage.",
+    "message.timestamp.after.max.ms": "How far a record's timestamp can be ahead of the broker's clock, in ms. "
+    "Records beyond the limit are rejected. Applies only with CreateTime.",
+    "message.timestamp.before.max.ms": "How far a record's timestamp can be behind the broker's clock, in ms. Records "
+    "beyond the limit are rejected. Applies only with CreateTime.",
+    "message.timestamp.difference.max.ms": "Deprecated: maximum difference between a record's timestamp and the "
+    "broker's clock, in ms. Used if message.timestamp.before.max.ms or message.timestamp.after.max.ms is not set.",
+    "message.timestamp.type": "Whether a record's timestamp is the one set by the producer (CreateTime) or the time "
+    "when the broker appended it (LogAppendTime).",
+    "min.cleanable.dirty.ratio": "Minimum fraction of a log's bytes that must be uncompacted before the log is "
+    "compacted, from 0 to 1.",
+    "min.compaction.lag.ms": "Minimum time that a record remains uncompacted, in ms.",
+    "min.insync.replicas": "Minimum number of in-sync replicas for a write with acks=all. With fewer, the write is "
+    "rejected.",
+    "preallocate": "Whether a new segment file is preallocated at its full size.",
+    "remote.log.copy.disable": "With tiered storage in KRaft mode, whether copying segments to remote storage is "
+    "disabled.",
+    "remote.log.delete.on.disable": "With tiered storage in KRaft mode, whether remote segments are deleted when "
+    "tiered storage is disabled for the topic.",
     "remote.storage.enable": "Whether segments of the topic are moved to tiered storage.",
-    "retention.bytes": "Bytes of a partition above which its oldest segments are deleted; -1 is no bound. Applies to "
-    "the delete policy, to each partition by itself.",
-    "retention.ms": "Age in ms after which segments are deleted, by their newest timestamp; -1 is no bound. Applies "
-    "to the delete policy.",
-    "segment.bytes": "Size at which a segment is closed and a new one begun, in bytes. Only closed segments are "
-    "deleted or compacted.",
-    "segment.index.bytes": "Largest size of an offset or time index, in bytes; a full index closes the segment.",
-    "segment.jitter.ms": "Largest random time by which a segment rolls early, in ms, so that many do not roll at once.",
-    "segment.ms": "Age at which a segment is closed although it is not full, in ms.",
-    "unclean.leader.election.enable": "Whether a replica that is not in sync may become leader when no other is left: "
-    "the partition serves again, and records may be lost.",
+    "retention.bytes": "Maximum size of each partition before its oldest segments are deleted, in bytes; -1 means no "
+    "limit. Applies to the delete policy.",
+    "retention.ms": "How long a segment is retained after its latest record timestamp, in ms; -1 means no limit. "
+    "Applies to the delete policy.",
+    "segment.bytes": "Size at which a new segment is rolled, in bytes. Only closed segments are deleted or compacted.",
+    "segment.index.bytes": "Maximum size of a segment's offset or time index, in bytes. A new segment is rolled when "
+    "an index is full.",
+    "segment.jitter.ms": "Maximum random jitter subtracted from segment.ms, in ms, so that segments do not all roll "
+    "at once.",
+    "segment.ms": "Time after which a new segment is rolled even if the active one is not full, in ms.",
+    "unclean.leader.election.enable": "Whether an out-of-sync replica can become leader when no in-sync replica is "
+    "available. This restores availability but can lose records.",
 }
 
 CLIENT_METRICS: dict[str, str] = {
-    "interval.ms": "How often clients push, in ms, from 100 to 3600000; of several subscriptions the shortest.",
-    "match": "Which clients are meant: a comma-separated list of attribute=expression, all of which must match. "
-    "Attributes are client_instance_id, client_id, client_software_name, client_software_version, "
-    "client_source_address and client_source_port, expressions those of RE2. Empty, all clients.",
-    "metrics": "Prefixes of the names of metrics that clients push, a comma-separated list; * for all.",
+    "interval.ms": "How often clients push metrics, in ms, from 100 to 3600000. If several subscriptions match, the "
+    "shortest interval applies.",
+    "match": "Clients that the subscription applies to: a comma-separated list of attribute=regex (RE2 syntax), all "
+    "of which must match. The attributes are client_instance_id, client_id, client_software_name, "
+    "client_software_version, client_source_address and client_source_port. An empty list matches all clients.",
+    "metrics": "Comma-separated name prefixes of the metrics that clients push; * selects all.",
 }
 
 GROUP: dict[str, str] = {
     "consumer.session.timeout.ms": "Time without a heartbeat after which a member of the group is removed, in ms.",
-    "consumer.heartbeat.interval.ms": "Time between two heartbeats that members of the group are told, in ms.",
+    "consumer.heartbeat.interval.ms": "Heartbeat interval for members of the group, in ms.",
 }

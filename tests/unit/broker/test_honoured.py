@@ -190,7 +190,7 @@ def test_dynamic_values_are_refused_too() -> None:
 def test_unknown_keys_are_warned_of() -> None:
     lines = list(warnings({"log.retention.hour": "1", "super.users": "User:a", "num.io.threads": "2"}))
     assert lines == [
-        "log.retention.hour is no key of this broker and has no effect; is it log.retention.hours?",
+        "log.retention.hour is not a known broker config and has no effect; did you mean log.retention.hours?",
         "super.users has no effect without authorizer.class.name",
     ]
     assert not list(warnings({"super.users": "User:a", "authorizer.class.name": "package.module:Class"}))
@@ -210,8 +210,8 @@ def test_the_daemon_ends_in_one_line(tmp_path: Path) -> None:
     done = subprocess.run(command, capture_output=True, text=True, cwd=ROOT, timeout=60, check=False)
     assert done.returncode == 2
     assert done.stderr == (
-        "odradek server: authorizer.class.name is set, but cannot be honoured: it takes "
-        "kafka.security.authorizer.AclAuthorizer, or a class of Python as package.module:Class "
+        "odradek server: authorizer.class.name is set, but cannot be honoured: supported values are "
+        "kafka.security.authorizer.AclAuthorizer, or a Python class as package.module:Class "
         "(authorizer.class.name=kafka.security.A)\n"
     )
 
