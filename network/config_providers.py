@@ -126,7 +126,7 @@ class _Providers:
         roots = [Path(os.path.normpath(each)) for each in _items(allowed)]
         for root in roots:
             if not root.is_absolute() or not root.exists():
-                raise ValueError(f"{setting}: {root} is not an absolute path that exists")
+                raise ValueError(f"{setting}: {root} is not an existing absolute path")
         normalized = Path(os.path.normpath(path))
         if not any(map(normalized.is_relative_to, roots)):
             raise ValueError(f"the path is not in {setting}")

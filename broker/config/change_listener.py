@@ -85,7 +85,7 @@ class ConfigListener:
         except SessionExpiredError:
             raise
         except Exception:
-            logger.exception("Could not read the configs of %s again", entity_path)
+            logger.exception("Could not reload the configs of %s", entity_path)
 
     def close(self) -> None:
         self._listener.close()

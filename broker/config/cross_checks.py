@@ -50,7 +50,7 @@ def check_values(values: Mapping[str, Any]) -> None:
         port = re.fullmatch(r"(?:\[.*\]|[^:\[]*):(.+)", server.strip())
         require(
             port is None or (port[1].isdecimal() and 0 < int(port[1]) < 65536),
-            f"zookeeper.connect: {server.strip()!r} has an impossible port",
+            f"zookeeper.connect: {server.strip()!r} has an invalid port",
         )
     require(not values["process.roles"], "process.roles must be empty: only ZooKeeper mode is supported")
     wait = values["replica.fetch.wait.max.ms"]

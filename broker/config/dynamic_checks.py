@@ -118,7 +118,7 @@ def _check_reach(overrides: Mapping[str, str], config: KafkaConfig) -> None:
     for name, text in overrides.items():
         plain = plain_name(name)
         if (plain in _URLS or (plain in _HANDLERS and ":" in text)) and text != config.originals.get(name):
-            raise ConfigError(f"{name} can only be set in the broker's file")
+            raise ConfigError(f"{name} can only be set in the broker's properties file")
 
 
 def _check_values(values: Mapping[str, Any], own: Mapping[str, Any], config: KafkaConfig) -> None:
@@ -191,7 +191,10 @@ def _check_standing(known: Endpoint, new: Endpoint) -> None:
             f"{known.security_protocol} to {new.security_protocol}"
         )
     if (known.host, known.port) != (new.host, new.port):
-        raise ConfigError(f"listener {known} keeps its address while this broker runs: add another to move clients")
+        raise ConfigError(
+            f"the address of listener {known} cannot be changed while the broker runs; add a new listener and move "
+            "clients to it"
+        )
 
 
 def _made_with(endpoint: Endpoint, broker: Mapping[str, str], config: KafkaConfig) -> dict[str, str]:

@@ -215,7 +215,7 @@ class KafkaConfig:
         if not directories:
             raise ConfigError("At least one log directory must be defined via log.dirs or log.dir")
         if len(set(directories)) != len(directories):
-            raise ConfigError(f"log.dirs names a directory twice: {text}")
+            raise ConfigError(f"log.dirs lists the same directory twice: {text}")
         return directories
 
 

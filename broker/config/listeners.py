@@ -72,7 +72,7 @@ def parse_endpoints(key: str, text: str, protocol_map: dict[str, str], *, unique
         if name not in protocol_map:
             raise ConfigError(f"No security protocol defined for listener {name} of {key}")
         if not -1 <= port <= 65535:
-            raise ConfigError(f"{key} has an impossible port: {item!r}")
+            raise ConfigError(f"{key} has an invalid port: {item!r}")
         endpoints.append(Endpoint(name, protocol_map[name], host, port))
     names = [endpoint.listener_name for endpoint in endpoints]
     if len(set(names)) != len(names):

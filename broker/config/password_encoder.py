@@ -21,6 +21,7 @@ _KEY_FACTORIES: Final = {
     f"PBKDF2WithHmac{name}": name.lower() for name in ("SHA1", "SHA224", "SHA256", "SHA384", "SHA512")
 }
 _CIPHER: Final = re.compile(r"AES/(?:CBC/PKCS5Padding|(?:GCM|CTR)/NoPadding)")
+_CIPHER_NAMES: Final = "AES/CBC/PKCS5Padding, AES/GCM/NoPadding, AES/CTR/NoPadding"
 _KEY_BITS: Final = (128, 192, 256)
 _SALT_BYTES: Final = 256
 _BLOCK_BYTES: Final = 16
@@ -46,13 +47,13 @@ class PasswordEncoder:
 
     def __post_init__(self) -> None:
         """Raises `ConfigError` for algorithms that are not to be had."""
-        for key, value, known in (
-            ("keyfactory.algorithm", self.key_factory, self.key_factory in _KEY_FACTORIES),
-            ("cipher.algorithm", self.cipher, _CIPHER.fullmatch(self.cipher)),
-            ("key.length", self.key_bits, self.key_bits in _KEY_BITS),
+        for key, value, known, supported in (
+            ("keyfactory.algorithm", self.key_factory, self.key_factory in _KEY_FACTORIES, ", ".join(_KEY_FACTORIES)),
+            ("cipher.algorithm", self.cipher, _CIPHER.fullmatch(self.cipher), _CIPHER_NAMES),
+            ("key.length", self.key_bits, self.key_bits in _KEY_BITS, ", ".join(map(str, _KEY_BITS))),
         ):
             if not known:
-                raise ConfigError(f"password.encoder.{key}: {value} cannot be had")
+                raise ConfigError(f"password.encoder.{key}: unsupported value {value}; supported values: {supported}")
 
     def encode(self, password: str) -> str:
         """Another text each time. Raises `ConfigError` without `cryptography`."""
@@ -80,32 +81,32 @@ class PasswordEncoder:
         try:
             key_factory, cipher = pairs["keyFactoryAlgorithm"], pairs["cipherAlgorithm"]
             if not _CIPHER.fullmatch(cipher) or key_factory not in _KEY_FACTORIES:
-                raise PasswordError("it was encoded by an algorithm that cannot be had")
+                raise PasswordError("it was encoded with an unsupported algorithm")
             salt, vector, encrypted = (
                 base64.b64decode(pairs[name], validate=True)
                 for name in ("salt", "initializationVector", "encryptedPassword")
             )
             if pairs.get("authenticationTagLength", str(_TAG_BITS)) != str(_TAG_BITS):
-                raise PasswordError("the tag of its cipher is too short")
+                raise PasswordError("its authentication tag is too short")
             key = self._key(key_factory, salt, int(pairs["iterations"]), int(pairs["keyLength"]))
             expected = int(pairs["passwordLength"])
         except KeyError as error:
-            raise PasswordError(f"it has no {error.args[0]}") from None
+            raise PasswordError(f"its {error.args[0]} field is missing") from None
         except PasswordError:
             raise
         except (ValueError, OverflowError):
-            raise PasswordError("it is no encoded password") from None
+            raise PasswordError("it is not an encoded password") from None
         try:
             password = _decrypt(cipher, key, vector, encrypted).decode()
         except ValueError:
-            raise PasswordError("it was encoded by another secret") from None
+            raise PasswordError("it was encoded with a different secret") from None
         if _length(password) != expected:
-            raise PasswordError("it was encoded by another secret")
+            raise PasswordError("it was encoded with a different secret")
         return password
 
     def _key(self, key_factory: str, salt: bytes, iterations: int, bits: int) -> bytes:
         if bits not in _KEY_BITS:
-            raise PasswordError(f"a key of {bits} bits is none of AES")
+            raise PasswordError(f"{bits} bits is not a valid AES key length")
         return hashlib.pbkdf2_hmac(_KEY_FACTORIES[key_factory], self.secret.encode(), salt, iterations, bits // 8)
 
 
@@ -134,7 +135,10 @@ def _library() -> _Library:
         from cryptography.hazmat.primitives.ciphers import modes
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM
     except ImportError:
-        raise ConfigError("password.encoder.secret needs cryptography (pip install 'odradek[security]')") from None
+        raise ConfigError(
+            "password.encoder.secret needs cryptography; install the `security` extra: pip install '.[security]' in "
+            "a clone of Odradek"
+        ) from None
     return _Library(ciphers, modes, padding.PKCS7(8 * _BLOCK_BYTES), AESGCM, InvalidTag)
 
 
@@ -161,7 +165,7 @@ def _decrypt(cipher: str, key: bytes, vector: bytes, data: bytes) -> bytes:
         try:
             return bytes(library.gcm(key).decrypt(vector, data, None))
         except library.wrong_tag:
-            raise ValueError("a wrong tag") from None
+            raise ValueError("authentication tag mismatch") from None
     made = _aes(library, cipher, key, vector).decryptor()
     plain = made.update(data) + made.finalize()
     if "/CBC/" in cipher:

@@ -120,11 +120,11 @@ class PasswordRotation:
             renewed = self._passwords.renewed(self._stored())
             if renewed is not None:
                 self._store(renewed)
-                logger.info("passwords of this broker in ZooKeeper are encoded by the new password.encoder.secret")
+                logger.info("re-encoded this broker's passwords in ZooKeeper with the new password.encoder.secret")
         except ControllerMovedError:
             self.start(_RETRY_MS)
         except ConfigError as error:
-            logger.error("passwords in ZooKeeper stay as they are: %s", error)
+            logger.error("could not re-encode the passwords in ZooKeeper, which are unchanged: %s", error)
 
 
 def _encoder(config: KafkaConfig, key: str, chance: Chance) -> PasswordEncoder | None:

@@ -37,13 +37,13 @@ def problem(layout: Layout, clock: Clock) -> str | None:
         if status["problem"] is not None:
             return str(status["problem"])
         if not 0 <= clock.monotonic_ms() - status["at"] <= MAX_AGE_MS:
-            return f"the broker has not reported for {MAX_AGE_MS // 1000} s"
+            return f"the broker has not updated its health status for {MAX_AGE_MS // 1000} s"
         if status["plaintext"] is not None:
             host, port = status["plaintext"]
             with Connection(host, port, "healthcheck", clock) as connection:
                 connection.call(ApiVersionsRequest(), 0, _TIMEOUT_MS)
     except OSError as error:
-        return f"the broker does not answer: {error}"
+        return f"the broker does not respond: {error}"
     return None
 
 
@@ -56,10 +56,10 @@ def _ask_for_metadata(layout: Layout, clock: Clock) -> str | None:
     with ClusterClient(f"127.0.0.1:{port}", "healthcheck", clock, request_timeout_ms=_TIMEOUT_MS, wrap=wrap) as client:
         seen = client.metadata([], _TIMEOUT_MS)
     if seen.controller_id < 0:
-        return "the broker knows no controller"
+        return "the broker does not know of an active controller"
     broker_id = settings.get("broker.id", "").strip()
     if broker_id.isdecimal() and "zookeeper.connect" in settings and int(broker_id) not in seen.brokers:
-        return f"the broker is not in its metadata: {sorted(seen.brokers)}"
+        return f"the broker is missing from its own metadata, which lists brokers {sorted(seen.brokers)}"
     return None
 
 

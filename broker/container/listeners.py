@@ -45,7 +45,8 @@ def complete(plan: Plan) -> None:
         settings["advertised.listeners"] = _plaintext(advertised_host or host, advertised_port or port)
         if not advertised_port and images.has_docker_socket(plan):
             plan.notes.append(
-                f"Docker is not asked for the published port; if it is not {port or _PORT}, set KAFKA_ADVERTISED_PORT"
+                f"the published port is not looked up in Docker; if it is not {port or _PORT}, set "
+                "KAFKA_ADVERTISED_PORT"
             )
     elif advertised_host or advertised_port:
         plan.notes.append("advertised.host.name and advertised.port have no effect: advertised.listeners is set")

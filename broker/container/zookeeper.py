@@ -39,7 +39,9 @@ class EmbeddedZooKeeper:
             is_ready = output.readline().startswith(b"ready")
         if not is_ready:
             self.stop()
-            raise RefusedError(f"the embedded ZooKeeper did not start in {data}; the line above says why")
+            raise RefusedError(
+                f"the embedded ZooKeeper did not start in {data}; see the previous log line for the cause"
+            )
 
     @property
     def is_running(self) -> bool:

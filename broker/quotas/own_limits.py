@@ -40,7 +40,7 @@ class OwnLimits(Limits):
             try:
                 update(self._kind, _plain(user), _plain(client_id), limit)
             except BaseException:  # SystemExit would end the thread that tells or asks
-                logger.exception("the quota callback failed to take a quota of %s", self._kind)
+                logger.exception("the quota callback failed to update a %s quota", self._kind)
         return changed
 
     def of(self, user: str, client_id: str) -> Share | None:
@@ -51,7 +51,7 @@ class OwnLimits(Limits):
             key, limit = decided
             return Share(str(key), None, float(limit))
         except BaseException:
-            logger.exception("the quota callback failed: the quotas in ZooKeeper hold")
+            logger.exception("the quota callback failed: using the quotas in ZooKeeper")
             return super().of(user, client_id)
 
 

@@ -131,5 +131,5 @@ def _number(overrides: Mapping[str, str], key: str) -> float | None:
     try:
         return float(text)
     except ValueError:
-        logger.error("a quota in ZooKeeper is no number and is not enforced: %s=%s", key, text)
+        logger.error("a quota in ZooKeeper is not a number and is not enforced: %s=%s", key, text)
         return None

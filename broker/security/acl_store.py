@@ -76,7 +76,7 @@ def read_literal_notification(data: bytes) -> Pattern:
     """The pattern that `TYPE:name` means. Raises ValueError."""
     kind, colon, name = data.decode().partition(":")
     if not colon:
-        raise ValueError(f"an ACL notification without a colon: {data!r}")
+        raise ValueError(f"malformed ACL notification, expected a colon: {data!r}")
     return Pattern(_type(kind), name)
 
 
@@ -85,18 +85,18 @@ def read_extended_notification(data: bytes) -> Pattern:
     try:
         told = parse_json(data)
         if told["version"] > 1:
-            raise ValueError(f"an ACL notification of version {told['version']}")
+            raise ValueError(f"unsupported ACL notification version {told['version']}")
         kinds = {name: code for code, name in PATTERN_NAMES.items() if code in _ROOTS}
         return Pattern(_type(told["resourceType"]), told["name"], kinds[told["patternType"].upper()])
     except (KeyError, TypeError, AttributeError) as error:
-        raise ValueError(f"an ACL notification lacks something: {error}") from error
+        raise ValueError(f"malformed ACL notification, missing or invalid field: {error}") from error
 
 
 def _type(name: str) -> ResourceType:
     try:
         return ResourceType[name.strip().upper()]
     except KeyError:
-        raise ValueError(f"an ACL notification of an unknown resource type: {name}") from None
+        raise ValueError(f"unknown resource type in an ACL notification: {name}") from None
 
 
 class AclStore:
@@ -224,7 +224,7 @@ class AclStore:
         except SessionExpiredError:
             pass  # the next session asks again
         except (ZkError, ValueError):
-            logger.exception("the ACLs in ZooKeeper could not be read again")
+            logger.exception("could not reload the ACLs from ZooKeeper")
 
     def _load(self) -> None:
         with self._lock:
@@ -239,7 +239,7 @@ class AclStore:
             for directory in self._zk.children(root, watch=False):
                 resource_type = _TYPES.get(directory)
                 if resource_type is None:
-                    logger.warning("unknown kind of resource in ZooKeeper: %s/%s", root, directory)
+                    logger.warning("unknown ACL resource type in ZooKeeper: %s/%s", root, directory)
                     continue
                 names = self._zk.children(f"{root}/{directory}", watch=False)
                 patterns = [Pattern(resource_type, name, kind) for name in names]

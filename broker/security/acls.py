@@ -165,7 +165,7 @@ def decode_entries(data: bytes | None) -> frozenset[Entry]:
     try:
         payload = parse_json(data)
         if payload["version"] != 1:
-            raise ValueError(f"ACLs of version {payload['version']}")
+            raise ValueError(f"unsupported ACL version {payload['version']}")
         return frozenset(
             Entry(
                 check_principal(acl["principal"]),
@@ -176,4 +176,4 @@ def decode_entries(data: bytes | None) -> frozenset[Entry]:
             for acl in payload["acls"]
         )
     except (KeyError, TypeError, AttributeError) as error:
-        raise ValueError(f"an ACL znode lacks something or has an unknown word: {error}") from error
+        raise ValueError(f"an ACL znode has a missing field or an unknown value: {error}") from error

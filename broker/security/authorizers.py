@@ -124,11 +124,16 @@ def make_authorizer(
     if ":" in name:
         return load_own(name, config)
     if name != ACL_AUTHORIZER:
-        raise ConfigError(f"{CLASS_NAME}: there is no {name} here, only {ACL_AUTHORIZER} and package.module:Class")
+        raise ConfigError(
+            f"{CLASS_NAME}: unsupported authorizer {name}; use {ACL_AUTHORIZER} or a Python class as "
+            "package.module:Class"
+        )
     originals = config.originals
     url = originals.get(ZOOKEEPER_URL, "").strip()
     if url and url != config.get_str("zookeeper.connect"):
-        raise ConfigError(f"{ZOOKEEPER_URL} cannot be honoured: ACLs are kept where zookeeper.connect says")
+        raise ConfigError(
+            f"{ZOOKEEPER_URL} cannot be honoured: ACLs are always stored in the ZooKeeper named by zookeeper.connect"
+        )
     try:
         super_users = parse_super_users(originals.get(SUPER_USERS, ""))
     except ValueError as error:

@@ -46,7 +46,7 @@ class CertificateWatch:
         for name in listeners:
             days = self._left(name)() / _DAY_S
             if days < 0:
-                logger.error("the certificate of listener %s has expired: no client that checks it connects", name)
+                logger.error("the certificate of listener %s has expired: clients that verify it cannot connect", name)
             elif days < _WARN_DAYS:
                 logger.warning("the certificate of listener %s expires in %.1f days", name, days)
 

@@ -70,7 +70,7 @@ class Rule(NamedTuple):
         try:
             return replace(pattern, base, self.replacement, first_only=self.replaced == 1)
         except PatternError:
-            raise NoMatchingRule(f"the rule {self.text} names a group that its pattern does not have") from None
+            raise NoMatchingRule(f"the rule {self.text} refers to a group that its pattern does not have") from None
 
 
 class PrincipalRules:
@@ -101,7 +101,10 @@ class PrincipalRules:
         """Who the principal is, whatever it asks to be, as in Kafka. Raises `SaslError`."""
         if "\\" in principal:
             # A part with a slash or at sign in it, which would look like a principal of more parts.
-            raise SaslError("the principal has a character that no rule can tell from a separator")
+            raise SaslError(
+                "the principal contains an escaped character, which the mapping rules cannot distinguish from a "
+                "separator"
+            )
         try:
             return self.short_name(principal)
         except NoMatchingRule as error:
@@ -140,6 +143,6 @@ def _parse(text: str) -> Rule:
         parts = int(match["parts"])
         whole, pattern = (None if each is None else compile_java(each) for each in (match["match"], match["from"]))
     except ValueError as error:
-        raise ConfigError(f"{RULES}: {text} cannot be read: {error}") from None
+        raise ConfigError(f"{RULES}: invalid rule {text}: {error}") from None
     replaced = 0 if match["all"] else 1
     return Rule(text, parts, match["format"], whole, pattern, match["to"] or "", replaced, match["case"] or "")

@@ -90,7 +90,7 @@ class ListenerTls:
         try:
             return f"User:{self._mapper.name(distinguished_name(subject(certificate)))}"
         except (NoMatchingRule, ValueError) as error:
-            raise HandshakeFailed(f"the certificate has no principal: {error}") from None
+            raise HandshakeFailed(f"cannot derive a principal from the client certificate: {error}") from None
 
 
 class ListenerSecurity:
@@ -107,7 +107,10 @@ class ListenerSecurity:
         if endpoint.security_protocol not in TLS_PROTOCOLS:
             return PlaintextTransport
         if (java_property(os.environ, _REVOCATION) or "").lower() == "true":
-            raise ConfigError(f"KAFKA_OPTS has -D{_REVOCATION}=true, which is not served: take it away")
+            raise ConfigError(
+                f"KAFKA_OPTS has -D{_REVOCATION}=true, but certificate revocation checks are not supported; remove "
+                "the option"
+            )
         made = ListenerTls(self._config, endpoint.listener_name, endpoint.security_protocol)
         self.tls[endpoint.listener_name] = made
         return made
@@ -142,6 +145,8 @@ class ListenerSecurity:
                 if listener.reload():
                     logger.info("listener %s has new TLS settings", listener.listener)
             except ConfigError as error:
-                logger.error("new TLS settings cannot be used, the old ones stay: %s", error)
+                logger.error("cannot apply the new TLS settings, keeping the previous ones: %s", error)
             except Exception:  # what is wrong with one listener's files is no reason to keep others from theirs
-                logger.exception("new TLS settings of listener %s cannot be used, the old ones stay", listener.listener)
+                logger.exception(
+                    "cannot apply the new TLS settings of listener %s, keeping the previous ones", listener.listener
+                )

@@ -35,7 +35,7 @@ class PeerTls:
         try:
             return self._current()
         except (TlsConfigError, ConfigError) as error:
-            raise OSError(f"no TLS for connections to {self._listener}: {error}") from None
+            raise OSError(f"cannot set up TLS for connections to {self._listener}: {error}") from None
 
 
 class PeerSecurity:

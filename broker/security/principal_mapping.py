@@ -79,5 +79,7 @@ def _parse(text: str) -> Rule:
     try:
         pattern = compile_java(match[2])
     except PatternError as error:
-        raise ConfigError(f"ssl.principal.mapping.rules: {match[2]} is no pattern: {error}") from None
+        raise ConfigError(
+            f"ssl.principal.mapping.rules: {match[2]} is not a valid regular expression: {error}"
+        ) from None
     return Rule(pattern, match[3], match[4])

@@ -37,7 +37,7 @@ class ScramCredentials:
             try:
                 credential = None if text is None else ScramCredential.from_text(text)
             except ValueError as error:
-                logger.warning("the %s credential of user %r is not used: %s", name, user, error)
+                logger.warning("ignoring the %s credential of user %r: %s", name, user, error)
                 credential = None
             if credential is None:
                 users.pop(user, None)

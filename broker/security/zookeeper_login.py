@@ -33,16 +33,19 @@ def zookeeper_login(*, needed: bool, environment: Mapping[str, str] | None = Non
     if options is None:
         if needed:
             raise ConfigError(
-                f"{_KEY} is true, but there is no login to ZooKeeper: KAFKA_OPTS names no JAAS file "
-                "(-Djava.security.auth.login.config) that has a context Client, and it is not shown a certificate "
+                f"{_KEY} is true, but no ZooKeeper authentication is configured; add a Client section to the JAAS "
+                "file (-Djava.security.auth.login.config in KAFKA_OPTS), or configure a client certificate "
                 "(zookeeper.ssl.client.enable, zookeeper.clientCnxnSocket, zookeeper.ssl.keystore.location)"
             )
         return {}
     username, password = options.get("username"), options.get("password")
     if not username or password is None:
-        raise ConfigError("the login to ZooKeeper needs username and password among the options of its login module")
+        raise ConfigError("the ZooKeeper login module needs the options username and password")
     if importlib.util.find_spec("puresasl") is None:
-        raise ConfigError("a login to ZooKeeper needs the extra odradek[zookeeper-sasl]")
+        raise ConfigError(
+            "SASL authentication to ZooKeeper needs pure-sasl; install the `zookeeper-sasl` extra: pip install "
+            "'.[zookeeper-sasl]' in a clone of Odradek"
+        )
     return {"sasl_options": {"mechanism": "DIGEST-MD5", "username": username, "password": password}}
 
 
@@ -57,4 +60,6 @@ def _options(environment: Mapping[str, str]) -> Mapping[str, str] | None:
     for module in modules:
         if module.name in _MODULES:
             return module.options
-    raise ConfigError(f"{where} has no login module {_MODULE}; no other login to ZooKeeper is served")
+    raise ConfigError(
+        f"{where} has no login module {_MODULE}; only DIGEST-MD5 authentication to ZooKeeper is supported"
+    )

@@ -62,7 +62,10 @@ class ZooKeeperTls:
             if not is_current(self._settings, self._value):
                 self._settings, self._context = self._read()
         except TlsConfigError as error:
-            logger.error("New stores for the connection to ZooKeeper cannot be used, the old ones stay: %s", error)
+            logger.error(
+                "Cannot load the new key or trust store for the ZooKeeper connection, keeping the previous ones: %s",
+                error,
+            )
         return self._context
 
     def _read(self) -> tuple[TlsSettings, ssl.SSLContext]:

@@ -65,7 +65,7 @@ def client_security(properties: Mapping[str, str], clock: Clock) -> SocketWrappe
             raise ValueError(f"{name}: Java classes cannot be loaded")
     protocol = properties.get("security.protocol", "PLAINTEXT").upper()
     if protocol not in PROTOCOLS:
-        raise ValueError(f"security.protocol: {protocol} is not served, only {', '.join(PROTOCOLS)}")
+        raise ValueError(f"security.protocol: unsupported value {protocol}; supported values: {', '.join(PROTOCOLS)}")
     wrappers: list[SocketWrapper] = []
     if protocol.endswith("SSL"):
         context = CurrentContext(properties.get, "brokers")
@@ -111,7 +111,7 @@ def _of_file(mechanism: str) -> tuple[str, Mapping[str, str]]:
     try:
         where, modules = JaasFile(os.environ).need(_CONTEXT)
     except JaasError as error:
-        raise ValueError(f"{_JAAS} is not set, so there is nobody to log in as: {error}") from None
+        raise ValueError(f"{_JAAS} is not set and no other SASL credentials were found: {error}") from None
     wanted = LOGIN_MODULES.get(mechanism)
     for module in modules:
         if module.name == wanted:

@@ -38,13 +38,13 @@ def read_token(text: str, subject_claim: str = "sub", extensions: Mapping[str, s
         raise TokenError(f"the token has more than {MAX_BYTES} characters")
     parts = text.split(".")
     if len(parts) != _PARTS or not text.isascii() or not all(parts[:2]):
-        raise TokenError("the token is no JSON web token of three parts")
+        raise TokenError("the token is not a three-part JSON Web Token")
     try:
         claims = parse_json(base64.b64decode(parts[1] + "=" * (-len(parts[1]) % 4), altchars=b"-_", validate=True))
     except ValueError:
         claims = None
     if not isinstance(claims, dict):
-        raise TokenError("the claims of the token are no JSON object")
+        raise TokenError("the claims of the token are not a JSON object")
     expires = _milliseconds(claims, "exp")
     if expires is None:
         raise TokenError("the token has no exp claim")
@@ -58,5 +58,5 @@ def _milliseconds(claims: Mapping[str, Any], name: str) -> int | None:
     if value is None:
         return None
     if isinstance(value, bool) or not isinstance(value, (int, float)) or not 0 <= value < 1e11:
-        raise TokenError(f"the claim {name} of the token is no time")
+        raise TokenError(f"the claim {name} of the token is not a valid timestamp")
     return int(1000 * value)

@@ -99,16 +99,16 @@ class TokenEndpoint:
         except ssl.SSLCertVerificationError as error:
             raise TokenError(f"{self._name} is not trusted: {error.verify_message}") from None
         except (OSError, ValueError) as error:
-            raise NoTokenNow(f"{self._name} does not answer: {error}") from None
+            raise NoTokenNow(f"{self._name} does not respond: {error}") from None
         if answer.status not in _GOOD:
-            why = f"{self._name} answers {answer.status}{_reason(answer)}"
+            why = f"{self._name} returned HTTP {answer.status}{_reason(answer)}"
             final = answer.status in _FINAL or (answer.status < 500 and answer.status not in _PASSING)
             raise TokenError(why) if final else NoTokenNow(why)
         if _is_truncated(answer):
             raise NoTokenNow(f"{self._name} sent a truncated response")
         found = _object(answer).get("access_token")
         if not isinstance(found, str) or not found.strip():
-            raise TokenError(f"{self._name} gives no access_token")
+            raise TokenError(f"{self._name} returned no access_token")
         return found.strip()
 
     def _pause(self, duration_ms: float) -> None:

@@ -48,7 +48,7 @@ def read_rules(value: Callable[[str], Any]) -> RefreshRules:
         try:
             number = default if given is None else type(default)(given)
         except ValueError:
-            raise ValueError(f"{key}: {given} is no number") from None
+            raise ValueError(f"{key}: {given} is not a number") from None
         if not low <= number <= high:
             raise ValueError(f"{key}: {given} is not between {low} and {high}")
         found.append(number)
@@ -111,13 +111,13 @@ class KeptToken:
         try:
             found = self._fetch()
             if found.expires_ms <= self._clock.wall_ms():
-                raise NoTokenNow("the token that was given has expired already")
+                raise NoTokenNow("the supplied token has already expired")
         except (TokenError, NoTokenNow) as error:
             self._failures += 1
             self._failure = error
             if old is None:
                 raise
-            logger.warning("no new OAUTHBEARER token, the old one is good for %d s: %s",
+            logger.warning("could not refresh the OAUTHBEARER token; the current one is valid for %d s: %s",
                            (old.expires_ms - now_ms) // 1000, error)  # fmt: skip
             self._refresh_ms = now_ms + RETRY_MS
             return old

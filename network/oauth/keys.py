@@ -38,6 +38,6 @@ def is_readable(url: str) -> bool:
 def shown(url: str) -> str:
     """The address without a user, and without what stands behind the question mark: both may be secrets."""
     if not is_readable(url):
-        return "an address that cannot be read"
+        return "a malformed URL"
     parts = urlsplit(url)
     return f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path}"

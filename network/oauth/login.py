@@ -74,16 +74,18 @@ def _endpoint(values: Values, options: Mapping[str, str], clock: Clock) -> Fetch
     check_extensions(extensions)
     subject = values(SUBJECT_CLAIM) or "sub"
     if not is_readable(url):
-        raise JaasError(f"{URL}: this is an address that cannot be read")
+        raise JaasError(f"{URL}: the URL is malformed")
     parts = urlsplit(url)
     if parts.password or parts.username:
-        raise JaasError(f"{URL} must not hold a user or a password: they are clientId and clientSecret")
+        raise JaasError(
+            f"{URL} must not contain a user or password; use the login module options clientId and clientSecret"
+        )
     if parts.scheme == "file":
         get = _file(unquote(parts.path))
     elif parts.scheme in ("http", "https") and parts.hostname:
         get = _server(url, values, options, clock)
     else:
-        raise JaasError(f"{URL}: this is no http:, https: or file: URL: {shown(url)}")
+        raise JaasError(f"{URL}: {shown(url)} is not an https:, http: or file: URL")
     return lambda: read_token(get(), subject, extensions)
 
 
@@ -97,7 +99,9 @@ def _server(url: str, values: Values, options: Mapping[str, str], clock: Clock) 
     if url.startswith("https:"):
         context = https_context(options, shown(url))
     else:
-        logger.warning("%s is not encrypted: whoever is on the way reads clientSecret and tokens", shown(url))
+        logger.warning(
+            "%s is not encrypted: an attacker on the network can read clientSecret and tokens; use HTTPS", shown(url)
+        )
     timeouts = Timeouts(
         _number(values, "sasl.login.connect.timeout.ms", _TIMEOUT_MS),
         _number(values, "sasl.login.read.timeout.ms", _TIMEOUT_MS),
@@ -132,11 +136,11 @@ def _own(handler: str, values: Values, options: Mapping[str, str]) -> Fetch:
         try:
             found = made.token()
         except Exception as error:  # its text may hold a secret
-            raise NoTokenNow(f"{handler} gives no token: {type(error).__name__}") from None
+            raise NoTokenNow(f"{handler} failed to supply a token: {type(error).__name__}") from None
         if isinstance(found, str):
             return read_token(found, subject)
         if not isinstance(found, AccessToken):
-            raise TokenError(f"{handler} gives no token, but a {type(found).__name__}")
+            raise TokenError(f"{handler} returned an object of type {type(found).__name__} instead of a token")
         return found
 
     return fetch
@@ -149,5 +153,5 @@ def _number(values: Values, key: str, default: int) -> int:
     except ValueError:
         number = -1
     if number < 0:
-        raise ValueError(f"{key}: {given} is no time in milliseconds")
+        raise ValueError(f"{key}: {given} is not a valid number of milliseconds")
     return number

@@ -51,14 +51,14 @@ def client_mechanism(
 ) -> MakeMechanism:
     """What makes a new exchange for each connection. Raises `JaasError`, without values of options."""
     if mechanism not in SERVED:
-        raise JaasError(f"the SASL mechanism {mechanism} is not served, only {', '.join(SERVED)}")
+        raise JaasError(f"unsupported SASL mechanism {mechanism}; supported mechanisms: {', '.join(SERVED)}")
     handler = values(CLIENT_HANDLER)
     if handler and mechanism in (oauthbearer.NAME, gssapi_exchange.NAME):
-        raise JaasError(f"{CLIENT_HANDLER}: {mechanism} asks none")
+        raise JaasError(f"{CLIENT_HANDLER} cannot be used with {mechanism}")
     if mechanism == oauthbearer.NAME:
         return _bearer(options, clock, values)
     if values(LOGIN_HANDLER):
-        raise JaasError(f"{LOGIN_HANDLER}: {mechanism} asks none; for PLAIN and SCRAM there is {CLIENT_HANDLER}")
+        raise JaasError(f"{LOGIN_HANDLER} cannot be used with {mechanism}; for PLAIN and SCRAM use {CLIENT_HANDLER}")
     if mechanism == gssapi_exchange.NAME:
         return _kerberos(options, values)
     find = _from_options(mechanism, options) if not handler else _from_handler(handler, mechanism, options)
@@ -72,7 +72,7 @@ def client_mechanism(
 def _from_options(mechanism: str, options: Mapping[str, str]) -> Callable[[], tuple[str, str]]:
     username, password = options.get("username"), options.get("password")
     if not username or password is None:
-        raise JaasError(f"{mechanism} needs username and password among the options of its login module")
+        raise JaasError(f"the {mechanism} login module needs the options username and password")
     found = username, password
     return lambda: found
 
@@ -90,9 +90,9 @@ def _from_handler(name: str, mechanism: str, options: Mapping[str, str]) -> Call
         try:
             username, password = made.credentials()
         except Exception as error:  # its text may hold a secret
-            raise SaslError(f"{name} gives no user: {type(error).__name__}") from None
+            raise SaslError(f"{name} failed to supply credentials: {type(error).__name__}") from None
         if not isinstance(username, str) or not isinstance(password, str):
-            raise SaslError(f"{name} gives no user and password")
+            raise SaslError(f"{name} must return the user name and password as strings")
         return username, password
 
     return find

@@ -77,7 +77,7 @@ class GssapiServer:
     def _step(self, token: bytes) -> bytes:
         self._steps += 1
         if self._steps > _MAX_STEPS:
-            raise SaslError("the security context does not come to an end")
+            raise SaslError("the GSSAPI security context was not established within the step limit")
         answer = self._context.step(token)
         if self._context.established:
             self._stage = Stage.READY
@@ -101,7 +101,7 @@ class GssapiServer:
         self.complete = True
 
     def _over(self, token: bytes) -> bytes:
-        raise SaslError("the authentication is over already")
+        raise SaslError("authentication is already complete")
 
     _TABLE: ClassVar[dict[Stage, Callable[[GssapiServer, bytes], bytes | None]]] = {
         Stage.CONTEXT: _step,
@@ -135,18 +135,18 @@ class GssapiClient:
     def _choose(self, challenge: bytes) -> bytes:
         offer = self._context.unwrap(challenge)
         if len(offer) < _CHOICE_BYTES or not offer[0] & _NO_LAYER:
-            raise SaslError("the broker insists on a security layer")
+            raise SaslError("the broker requires a GSSAPI security layer, which is not supported")
         self._stage = Stage.READY
         return self._context.wrap(_CHOICE)
 
     def _end(self, challenge: bytes) -> None:
         if challenge:
-            raise SaslError("the broker goes on after the end")
+            raise SaslError("the broker sent unexpected data after authentication completed")
         self._stage = Stage.DONE
         self.complete = True
 
     def _over(self, challenge: bytes) -> bytes:
-        raise SaslError("the authentication is over already")
+        raise SaslError("authentication is already complete")
 
     _TABLE: ClassVar[dict[Stage, Callable[[GssapiClient, bytes], bytes | None]]] = {
         Stage.CONTEXT: _step,

@@ -76,12 +76,12 @@ def parse_file(text: str) -> dict[str, list[LoginModule]]:
         modules = []
         while tokens.peek() != "}":
             if tokens.at_end:
-                raise JaasError(f"the context {name} has no end")
+                raise JaasError(f"the context {name} has no closing brace")
             modules.append(_module(tokens))
         tokens.expect("}", "")
         tokens.expect(";", f"the context {name} is not terminated by a semi-colon")
         if name in contexts:
-            raise JaasError(f"the context {name} is there twice")
+            raise JaasError(f"the context {name} is defined twice")
         contexts[name] = modules
     return contexts
 
@@ -101,7 +101,7 @@ def _module(tokens: _Tokens) -> LoginModule:
         value = tokens.next() if not tokens.at_end and tokens.next().kind == "=" and not tokens.at_end else None
         if value is None or value.kind not in ("word", "string"):
             # Behind another option it may be the rest of a password with a blank in it and no quotes around.
-            where = f"the key behind '{list(options)[-1]}'" if options else f"key '{key}'"
+            where = f"the key after '{list(options)[-1]}'" if options else f"key '{key}'"
             raise JaasError(f"Value not specified for {where} in JAAS config")
         options[key] = value.text
     tokens.expect(";", "JAAS config entry not terminated by semi-colon")

@@ -36,7 +36,10 @@ def library(environment: MutableMapping[str, str] | None = None) -> Any:
         import gssapi
     except ImportError as error:
         why = "" if isinstance(error, ModuleNotFoundError) and error.name == "gssapi" else f" ({error})"
-        raise JaasError(f"GSSAPI needs Kerberos' library: pip install 'odradek[kerberos]'{why}") from None
+        raise JaasError(
+            f"GSSAPI needs the gssapi package{why}; install the `kerberos` extra: pip install '.[kerberos]' in a "
+            "clone of Odradek"
+        ) from None
     return gssapi
 
 
@@ -81,11 +84,11 @@ class KerberosLogin:
         if _is_true(options, "useKeyTab"):
             self._keytab = _file(options.get("keyTab"))
             if self._keytab is None or not self._principal:
-                raise JaasError("useKeyTab=true needs keyTab and principal among the options of the login module")
+                raise JaasError("useKeyTab=true needs the login module options keyTab and principal")
             self._keys()
         self._cache = options.get("ticketCache")
         if not self._keytab and not _is_true(options, "useTicketCache"):
-            raise JaasError("GSSAPI needs useKeyTab=true or useTicketCache=true among the options of its login module")
+            raise JaasError("GSSAPI needs the login module option useKeyTab=true or useTicketCache=true")
 
     def acceptor(self) -> Callable[[], Acceptor]:
         """What makes the server's side of contexts. Raises `JaasError` without a key table."""
@@ -117,7 +120,7 @@ class KerberosLogin:
                     store={"keytab": f"FILE:{self._keytab}"},
                 )
         except SaslError as error:
-            raise JaasError(f"the key table cannot be used: {error}") from None
+            raise JaasError(f"the keytab cannot be used: {error}") from None
 
     def _credentials(self) -> Any:
         if self._keytab is None:

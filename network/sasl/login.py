@@ -77,7 +77,7 @@ def log_in(sock: socket.socket, make: Callable[[], ClientMechanism], client_id: 
     name = ""
     try:
         mechanism = make()
-        name = f" by {mechanism.name}"
+        name = f" with {mechanism.name}"
         return _exchange(_Calls(sock, client_id), mechanism)
     except (SaslError, SaslAuthenticationError, ProtocolError) as error:
         raise AuthenticationFailed(f"authentication{name} failed: {error}") from None
@@ -88,10 +88,10 @@ def _exchange(calls: _Calls, mechanism: ClientMechanism) -> int:
     code = ErrorCode.of(handshake.error_code)
     if code is ErrorCode.UNSUPPORTED_SASL_MECHANISM:
         raise SaslAuthenticationError(
-            f"the broker does not offer this mechanism, but {', '.join(handshake.mechanisms) or 'none'}"
+            f"the broker does not offer this mechanism; enabled mechanisms: {', '.join(handshake.mechanisms) or 'none'}"
         )
     if code is not ErrorCode.NONE:
-        raise SaslAuthenticationError(f"the broker answers the handshake with {code.name}")
+        raise SaslAuthenticationError(f"the broker rejected the SASL handshake with {code.name}")
     challenge, lifetime_ms = b"", 0
     for _ in range(MAX_ROUNDS):
         message = mechanism.evaluate(challenge)
@@ -101,7 +101,7 @@ def _exchange(calls: _Calls, mechanism: ClientMechanism) -> int:
         if answer.error_code:
             raise SaslAuthenticationError(answer.error_message or ErrorCode.of(answer.error_code).name)
         challenge, lifetime_ms = bytes(answer.auth_bytes), answer.session_lifetime_ms
-    raise SaslError("the exchange does not come to an end")
+    raise SaslError("the SASL exchange did not complete within the step limit")
 
 
 class _Calls:
@@ -118,7 +118,7 @@ class _Calls:
         self._socket.sendall(encode_request(header, message))
         size = int.from_bytes(self._receive(4), "big", signed=True)
         if not 4 <= size <= MAX_RESPONSE_BYTES:
-            raise ProtocolError(f"the broker announced an answer of {size} bytes")
+            raise ProtocolError(f"the broker announced a response with an invalid size of {size} bytes")
         return decode_response(header, self._receive(size))
 
     def _receive(self, size: int) -> memoryview:

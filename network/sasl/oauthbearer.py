@@ -72,7 +72,7 @@ class OAuthBearerServer:
             if response == _CONTROL_A.encode():
                 raise SaslAuthenticationError(self._answer)
             # Kafka takes another token then: as many as a client likes, without the delay of a failure.
-            raise SaslError("a token that was not taken is followed by another")
+            raise SaslError("the client sent another token after its first was rejected")
         authorization_id, token_text, extensions = parse_initial(response)
         try:
             token = self._validate(token_text)

@@ -109,7 +109,9 @@ class ScramServer:
                 "Authentication failed: Client requested an authorization id that is different from username"
             )
         if credential.iterations < MIN_ITERATIONS:
-            raise SaslError(f"{credential.iterations} iterations are fewer than {MIN_ITERATIONS}")
+            raise SaslError(
+                f"the credential has {credential.iterations} iterations, fewer than the minimum of {MIN_ITERATIONS}"
+            )
         self._credential = credential
         self._header = first["header"].encode()
         self._whole_nonce = first["nonce"] + self._nonce()
@@ -124,16 +126,16 @@ class ScramServer:
         # Clients with librdkafka before 2.6.1 put their own nonce before the whole one once more. Kafka takes that too;
         # the proof is about what was said, whatever stands before.
         if not final["nonce"].endswith(self._whole_nonce):
-            raise SaslError("the nonce of the final message is not the one of this exchange")
+            raise SaslError("the nonce in the final message does not match this exchange")
         # Kafka's clients repeat no authorization id here.
         if _decoded(final["channel"]) not in (self._header, _NO_BINDING):
-            raise SaslError("the final message has another header than the first")
+            raise SaslError("the header in the final message does not match the first message")
         credential, self._credential = self._credential, None
         assert credential is not None
         exchange = f"{self._exchange},{final['bare']}".encode()
         proof = _decoded(final["proof"])
         if len(proof) != self._mechanism.size:
-            raise SaslError("the proof is not as long as the hash")
+            raise SaslError("the client proof has the wrong length")
         key = xor(proof, keyed(self._mechanism, credential.stored_key, exchange))
         if not same_secret(stored_key(self._mechanism, key), credential.stored_key):
             raise SaslError("the proof is wrong")
@@ -169,10 +171,13 @@ class ScramClient:
     def _on_server_first(self, message: bytes) -> bytes:
         first = _match(_SERVER_FIRST, message, "server first")
         if not first["nonce"].startswith(self._own_nonce) or first["nonce"] == self._own_nonce:
-            raise SaslError("the server's nonce does not begin with ours")
+            raise SaslError("the server's nonce does not extend the client's nonce")
         iterations = int(first["iterations"])
         if not MIN_ITERATIONS <= iterations <= MAX_CLIENT_ITERATIONS:
-            raise SaslError(f"the server asks for {iterations} iterations, fewer or more than is reasonable")
+            raise SaslError(
+                f"the server requested {iterations} iterations, outside the allowed range of {MIN_ITERATIONS} to "
+                f"{MAX_CLIENT_ITERATIONS}"
+            )
         salted = salted_password(self._mechanism, self._password, _decoded(first["salt"]), iterations)
         self._password = ""
         bare = f"c={base64.b64encode(_NO_BINDING).decode('ascii')},r={first['nonce']}"
@@ -216,8 +221,8 @@ def _decoded(text: str) -> bytes:
     try:
         return base64.b64decode(text, validate=True)
     except binascii.Error:
-        raise SaslError("a part of a SCRAM message is no base64") from None
+        raise SaslError("a SCRAM message field is not valid base64") from None
 
 
 def _refuse(message: bytes) -> bytes:
-    raise SaslError("a SCRAM message came that nobody waits for")
+    raise SaslError("received an unexpected SCRAM message")

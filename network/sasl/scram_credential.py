@@ -60,7 +60,7 @@ class ScramCredential:
         """Raises ValueError, without the text, for one that has not exactly the four parts."""
         parts = dict(item.strip().split("=", 1) for item in text.split(",") if "=" in item)
         if parts.keys() != _PARTS or len(text.split(",")) != len(_PARTS):
-            raise ValueError("a SCRAM credential lacks a part, or has one too many")
+            raise ValueError("a SCRAM credential has missing or extra fields")
         try:
             return cls(
                 base64.b64decode(parts["salt"], validate=True),
@@ -69,7 +69,7 @@ class ScramCredential:
                 int(parts["iterations"]),
             )
         except (binascii.Error, ValueError):
-            raise ValueError("a part of a SCRAM credential cannot be read") from None
+            raise ValueError("a SCRAM credential has a malformed field") from None
 
 
 def salted_password(mechanism: ScramMechanism, password: str, salt: bytes, iterations: int) -> bytes:

@@ -59,7 +59,7 @@ def parse_unsecured(token: str) -> dict[str, Any]:
     """The claims. Raises `InvalidTokenError` for a token that is signed or has another form."""
     parts = token.split(".")
     if len(parts) != _PARTS:
-        raise InvalidTokenError("an unsecured token has three parts")
+        raise InvalidTokenError("an unsecured token must have three parts")
     header, claims = (_object(part) for part in parts[:2])
     algorithm = header.get("alg")
     if algorithm != "none":
@@ -102,9 +102,9 @@ def _object(part: str) -> dict[str, Any]:
     try:
         value = parse_json(base64.b64decode(part + "=" * (-len(part) % 4), altchars=b"-_", validate=True))
     except ValueError:
-        raise InvalidTokenError("a part of the token is no JSON in base64") from None
+        raise InvalidTokenError("a part of the token is not base64-encoded JSON") from None
     if not isinstance(value, dict):
-        raise InvalidTokenError("a part of the token is no JSON object")
+        raise InvalidTokenError("a part of the token is not a JSON object")
     return value
 
 
@@ -118,7 +118,7 @@ def _seconds(claims: Mapping[str, object], name: str) -> float | None:
     if value is None:
         return None
     if isinstance(value, bool) or not isinstance(value, (int, float)) or not abs(value) < 1e12:
-        raise InvalidTokenError(f"the claim {name} is no time")
+        raise InvalidTokenError(f"the claim {name} is not a valid timestamp")
     return float(value)
 
 
@@ -129,4 +129,4 @@ def _scope(value: object) -> frozenset[str]:
         return frozenset(value.split())
     if isinstance(value, list) and all(isinstance(item, str) for item in value):
         return frozenset(item.strip() for item in value if item.strip())
-    raise InvalidTokenError("the scope is neither a text nor a list of texts")
+    raise InvalidTokenError("the scope is neither a string nor a list of strings")

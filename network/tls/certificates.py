@@ -54,14 +54,14 @@ def elements(data: bytes) -> Iterator[Element]:
         try:
             tag, length = data[at], data[at + 1]
         except IndexError:
-            raise CertificateError("DER ends within an element") from None
+            raise CertificateError("truncated DER element") from None
         at += 2
         if length & 0x80:
             count = length & 0x7F
             length = int.from_bytes(data[at : at + count], "big")
             at += count
         if at + length > len(data):
-            raise CertificateError("DER ends within an element")
+            raise CertificateError("truncated DER element")
         yield Element(tag, data[at : at + length], data[start : at + length])
         at += length
 
@@ -78,7 +78,7 @@ def _reading(part: str) -> Iterator[None]:
 def _inside(der: bytes) -> list[Element]:
     found = list(elements(der))
     if len(found) != 1 or found[0].tag != _SEQUENCE:
-        raise CertificateError("no DER sequence")
+        raise CertificateError("expected a DER sequence")
     return list(elements(found[0].content))
 
 
@@ -92,7 +92,7 @@ def _fields(certificate: bytes) -> list[Element]:
             raise CertificateError("too few fields")
         return fields
     except IndexError:
-        raise CertificateError("no certificate") from None
+        raise CertificateError("not a certificate") from None
 
 
 def subject(certificate: bytes) -> bytes:

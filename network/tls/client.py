@@ -35,7 +35,7 @@ class CurrentContext:
         except ValueError as error:
             if made is None:
                 raise
-            logger.error("new TLS settings of connections to %s cannot be used: %s", self._whose, error)
+            logger.error("cannot apply the new TLS settings for connections to %s: %s", self._whose, error)
         self._made = made
         return made[1]
 

@@ -35,7 +35,7 @@ class JksStore:
         self.chain: list[bytes] = []
         self.trusted: list[bytes] = []
         if data[:4] != MAGIC or len(data) < 12 + _DIGEST:
-            raise JksError("no JKS key store")
+            raise JksError("not a JKS key store")
         if password is not None:
             expected = hashlib.sha1(_bytes(password) + _WHITENER + data[:-_DIGEST]).digest()
             if not hmac.compare_digest(expected, data[-_DIGEST:]):
@@ -66,7 +66,7 @@ class JksStore:
             if self._key is None:
                 self._key, self.chain = protected, chain
         else:
-            raise JksError(f"an entry of an unknown kind, {kind}")
+            raise JksError(f"unknown key store entry type {kind}")
 
     def _certificate(self, version: int) -> bytes:
         if version > 1:
@@ -79,7 +79,7 @@ class JksStore:
     def _take(self, size: int) -> bytes:
         taken = self._data[self._at : self._at + size]
         if len(taken) != size:
-            raise JksError("the key store is cut short")
+            raise JksError("the key store is truncated")
         self._at += size
         return taken
 

@@ -71,7 +71,9 @@ class TlsSettings:
     def server_context(self, client_auth: str) -> ssl.SSLContext:
         """`client_auth`: none, requested, required. Raises `TlsConfigError`."""
         if self.keys is None:
-            raise TlsConfigError("SSL key store is not specified: a listener needs ssl.keystore.location or .key")
+            raise TlsConfigError(
+                "SSL key store is not specified: a listener needs ssl.keystore.location or ssl.keystore.key"
+            )
         context = self._context(ssl.PROTOCOL_TLS_SERVER)
         context.options |= ssl.OP_NO_RENEGOTIATION
         context.verify_mode = _CLIENT_AUTH[client_auth]
@@ -105,7 +107,7 @@ class TlsSettings:
                 with _as_file(self.keys.pem) as path:
                     context.load_cert_chain(path, password=password)
             except (ssl.SSLError, ValueError) as error:
-                reason = getattr(error, "reason", None) or "is ssl.key.password right?"
+                reason = getattr(error, "reason", None) or "check ssl.key.password"
                 raise TlsConfigError(f"ssl.keystore: the key cannot be used: {reason}") from None
         return context
 
@@ -141,7 +143,9 @@ def check_replaceable(
         names = (distinguished_name(subject(before)), distinguished_name(subject(after)))
         raise TlsConfigError("Keystore DistinguishedName does not match: existing={}, new={}".format(*names))
     if not allow_san_changes and not alternative_names(before) <= alternative_names(after):
-        raise TlsConfigError("Keystore SubjectAltNames do not match: the new certificate lacks some of the old one")
+        raise TlsConfigError(
+            "Keystore SubjectAltNames do not match: the new certificate lacks names that the current one has"
+        )
 
 
 def _or_default(key: str, given: Any) -> Any:
@@ -171,7 +175,7 @@ def _key_store(values: dict[str, Any]) -> KeyStore | None:
         if location is not None:
             raise TlsConfigError("Both SSL key store location and separate private key are specified.")
         if key is None or chain is None:
-            raise TlsConfigError("ssl.keystore.key and ssl.keystore.certificate.chain need each other")
+            raise TlsConfigError("ssl.keystore.key and ssl.keystore.certificate.chain must be set together")
         if password is not None:
             raise TlsConfigError("SSL key store password cannot be specified with PEM format, only key password may be")
         return pem_key_store(key, chain)
@@ -211,7 +215,10 @@ def _default_trust_store() -> tuple[bytes, ...] | None:
 def _set_protocols(context: ssl.SSLContext, names: list[str]) -> None:
     unknown = [name for name in names if name not in _VERSIONS]
     if unknown or not names:
-        raise TlsConfigError(f"ssl.enabled.protocols: {', '.join(unknown)} is none of {', '.join(_VERSIONS)}")
+        raise TlsConfigError(
+            f"ssl.enabled.protocols: unsupported version {', '.join(unknown)}; supported versions: "
+            f"{', '.join(_VERSIONS)}"
+        )
     order = list(_VERSIONS)
     places = sorted({order.index(name) for name in names})
     if places[-1] - places[0] != len(places) - 1:
@@ -232,7 +239,9 @@ def _set_ciphers(context: ssl.SSLContext, names: list[str]) -> None:
         _set_newest(context, newest)
     if serves_1_3 and not newest:
         if context.minimum_version == ssl.TLSVersion.TLSv1_3:
-            raise TlsConfigError("ssl.cipher.suites names no suite of TLSv1.3, the only one of ssl.enabled.protocols")
+            raise TlsConfigError(
+                "ssl.cipher.suites lists no TLSv1.3 suite, but ssl.enabled.protocols enables only TLSv1.3"
+            )
         context.maximum_version = ssl.TLSVersion.TLSv1_2
     if not older:
         context.minimum_version = ssl.TLSVersion.TLSv1_3
@@ -240,7 +249,7 @@ def _set_ciphers(context: ssl.SSLContext, names: list[str]) -> None:
     try:
         context.set_ciphers(":".join(openssl_name(name) for name in older))
     except ssl.SSLError:
-        raise TlsConfigError(f"ssl.cipher.suites: none of {', '.join(older)} can be had") from None
+        raise TlsConfigError(f"ssl.cipher.suites: OpenSSL supports none of {', '.join(older)}") from None
 
 
 def _set_newest(context: ssl.SSLContext, names: list[str]) -> None:
@@ -250,8 +259,9 @@ def _set_newest(context: ssl.SSLContext, names: list[str]) -> None:
     choose = getattr(context, "set_ciphersuites", None)
     if choose is None:
         raise TlsConfigError(
-            f"ssl.cipher.suites: of TLS 1.3 {', '.join(offered)} can only be allowed all together; name all, leave "
-            "TLSv1.3 out of ssl.enabled.protocols, or name fewer as Ciphersuites in the file of OPENSSL_CONF"
+            f"ssl.cipher.suites: the TLS 1.3 suites {', '.join(offered)} can only be enabled together; list all of "
+            "them, remove TLSv1.3 from ssl.enabled.protocols, or restrict Ciphersuites in the file named by "
+            "OPENSSL_CONF"
         )
     choose(":".join(names))
 

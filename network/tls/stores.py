@@ -65,9 +65,9 @@ def pem_key_store(key_text: str, chain_text: str | None) -> KeyStore:
     if not keys and "Proc-Type: 4,ENCRYPTED" in key_text:
         raise TlsConfigError("ssl.keystore.key: the key is not in PKCS #8; convert it with `openssl pkcs8 -topk8`")
     if len(keys) != 1:
-        raise TlsConfigError(f"ssl.keystore.key: {len(keys)} private keys in PEM, there must be one")
+        raise TlsConfigError(f"ssl.keystore.key: found {len(keys)} private keys in the PEM data, expected one")
     if not chain:
-        raise TlsConfigError("ssl.keystore.certificate.chain: no certificate in PEM")
+        raise TlsConfigError("ssl.keystore.certificate.chain: no certificate found in the PEM data")
     return KeyStore(_pem(*keys[0]), tuple(chain))
 
 
@@ -89,7 +89,7 @@ def pem_trust_store(text: str) -> tuple[bytes, ...]:
     """The certificates of a text in PEM. Raises `TlsConfigError`."""
     trusted = tuple(der for label, der in _blocks(text) if label == "CERTIFICATE")
     if not trusted:
-        raise TlsConfigError("ssl.truststore.certificates: no certificate in PEM")
+        raise TlsConfigError("ssl.truststore.certificates: no certificate found in the PEM data")
     return trusted
 
 
@@ -104,7 +104,7 @@ def _text(key: str, data: bytes) -> str:
     try:
         return decode(data)
     except TextError:
-        raise TlsConfigError(f"{key}: no text in PEM") from None
+        raise TlsConfigError(f"{key}: the file is not PEM text") from None
 
 
 def _blocks(text: str) -> list[tuple[str, bytes]]:
@@ -126,7 +126,10 @@ def _pkcs12(data: bytes, password: str | None) -> tuple[bytes | None, list[bytes
     try:
         from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, pkcs12
     except ImportError:
-        raise JksError("a PKCS12 key store needs cryptography (pip install 'odradek[security]')") from None
+        raise JksError(
+            "a PKCS12 key store needs cryptography; install the `security` extra: pip install '.[security]' in a "
+            "clone of Odradek"
+        ) from None
     store = pkcs12.load_pkcs12(data, None if password is None else password.encode())
     others = [each.certificate.public_bytes(Encoding.DER) for each in store.additional_certs]
     if store.key is None:
@@ -151,7 +154,8 @@ def _pkcs12_trusted(location: str, data: bytes, password: str | None) -> list[by
         return trusted or others
     if trusted is None and others:
         raise ValueError(
-            "it holds a key and uses legacy encryption, so its trusted certificates cannot be told from the key's "
-            "issuers; convert it with `keytool -importkeystore` of Java 17 or newer, or use a separate trust store"
+            "it holds a key and uses legacy encryption, so its trusted certificates cannot be distinguished from the "
+            "key's issuers; convert it with `keytool -importkeystore` of Java 17 or newer, or use a separate trust "
+            "store"
         )
     return list(dict.fromkeys(chain[:1] + (trusted or [])))

@@ -122,5 +122,5 @@ def test_a_command(cluster: Cluster, server: TokenServer, tmp_path: Path) -> Non
     assert code == 0, text
     code, text = run("a-guess")
     assert code != 0
-    assert "answers 401 (invalid_client)" in text
+    assert "returned HTTP 401 (invalid_client)" in text
     assert "a-guess" not in text

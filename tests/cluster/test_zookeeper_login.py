@@ -84,7 +84,7 @@ def test_both_kinds_share_znodes_that_nobody_else_may_change(secured: str, tmp_p
 
 @pytest.mark.parametrize(
     ("password", "said"),
-    [("guessed", "Authentication"), (None, "zookeeper.set.acl is true, but there is no login to ZooKeeper")],
+    [("guessed", "Authentication"), (None, "zookeeper.set.acl is true, but no ZooKeeper authentication is configured")],
 )
 def test_a_broker_that_cannot_log_in_does_not_start(
     secured: str, tmp_path: Path, password: str | None, said: str

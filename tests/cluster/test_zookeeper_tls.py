@@ -149,5 +149,5 @@ def test_a_broker_without_a_certificate_has_no_znodes_of_its_own(
     del settings["zookeeper.ssl.keystore.location"]
     (broker,) = Cluster(["odradek"], tmp_path, server.secure, settings).brokers
     broker.fail_to_start()
-    assert "zookeeper.set.acl is true, but there is no login to ZooKeeper" in broker.log_tail()
+    assert "zookeeper.set.acl is true, but no ZooKeeper authentication is configured" in broker.log_tail()
     assert "Traceback" not in broker.log_tail()

@@ -175,7 +175,8 @@ def test_a_dynamic_config_reads_no_file(broker, world, resource):
         (response,) = wire.call(broker, IncrementalAlterConfigsRequest(resources=[change]), 1).responses
         assert ErrorCode.of(response.error_code) is ErrorCode.INVALID_REQUEST
         assert (
-            response.error_message == f"{name}: config providers and placeholders can only be used in the broker's file"
+            response.error_message
+            == f"{name}: config providers and placeholders can only be used in the broker's properties file"
         )
 
 
@@ -246,5 +247,5 @@ def test_commands_read_client_files_as_people_save_them(broker, world, monkeypat
     text = (INPUTS / "spaces-client.properties").read_text().replace("example-pw", "${env:PW}")
     provided.write_text(text + "".join(f"{name}={value}\n" for name, value in PROVIDERS.items()))
     assert listed(provided, PW="example-pw").code == 0
-    assert "authentication by SCRAM-SHA-512 failed" in listed(provided, PW="guessed").err
+    assert "authentication with SCRAM-SHA-512 failed" in listed(provided, PW="guessed").err
     assert "${env:PW} cannot be resolved" in listed(provided).err

@@ -361,8 +361,11 @@ def test_our_own_commands(broker: Broker, kdc: Kdc, users: dict[str, Path], tmp_
     for text, reason in (
         (krb5("alice", tmp_path / "none"), f"Key table file '{tmp_path}/none' not found"),
         (krb5("eve", users["alice"]), f"No key table entry found for eve@{REALM}"),
-        (jaas("GSSAPI", useKeyTab="true"), "useKeyTab=true needs keyTab and principal"),
-        (jaas("GSSAPI", useTicketCache="false"), "GSSAPI needs useKeyTab=true or useTicketCache=true"),
+        (jaas("GSSAPI", useKeyTab="true"), "useKeyTab=true needs the login module options keyTab and principal"),
+        (
+            jaas("GSSAPI", useTicketCache="false"),
+            "GSSAPI needs the login module option useKeyTab=true or useTicketCache=true",
+        ),
     ):
         assert reason in our_command(broker, client_file(tmp_path, text))[1]
     code, said = our_command(broker, client_file(tmp_path, jaas("GSSAPI", useTicketCache="true", ticketCache="/no")))

@@ -149,7 +149,7 @@ def test_what_is_wrong_is_told_without_secrets(spark: Any, secured: Secured) -> 
     options = secured.options("bob")
     login = "kafka.sasl.jaas.config"
     cases = {
-        "authentication by SCRAM-SHA-512 failed": {login: options[login].replace("bob", "eve")},
+        "authentication with SCRAM-SHA-512 failed": {login: options[login].replace("bob", "eve")},
         "CERTIFICATE_VERIFY_FAILED": {"kafka.ssl.truststore.location": str(other_authority(secured))},
         "ssl.truststore.location: /nowhere/ca.pem cannot be read": {"kafka.ssl.truststore.location": "/nowhere/ca.pem"},
     }
@@ -184,7 +184,7 @@ def test_tokens_of_an_identity_provider(spark: Any, secured: Secured, tmp_path: 
     assert ours == theirs
     assert {name for name, _ in secured.provider.asked} == set(CLIENT_SECRETS)
     wrong = secured.by_token("bob", "a-guess")
-    with pytest.raises(Exception, match=r"answers 401 \(invalid_client\)") as failure:
+    with pytest.raises(Exception, match=r"returned HTTP 401 \(invalid_client\)") as failure:
         read(spark, wrong).collect()
     told += str(failure.value)
     with pytest.raises(Exception, match="_AUTHORIZATION_FAILED"):

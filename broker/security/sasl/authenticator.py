@@ -141,7 +141,7 @@ class SaslAuthenticator:
             raise self._unexpected(header)
         if not spec.serves(header.api_version):
             if spec.key is not ApiKey.API_VERSIONS:
-                raise ProtocolError(f"{spec.name} version {header.api_version} is not served")
+                raise ProtocolError(f"{spec.name} version {header.api_version} is not supported")
             return serve(self, header, None)
         message, _ = spec.request.decode_from(frame, offset, header.api_version)
         return serve(self, header, message)
@@ -150,7 +150,7 @@ class SaslAuthenticator:
         """What is no request can only be GSSAPI of a client that is older than SaslHandshake (0.9)."""
         wanted = self._settings.mechanisms.get(gssapi_exchange.NAME)
         if wanted is None or self._state is not State.INITIAL:
-            raise _Failure("a packet is no Kafka request")
+            raise _Failure("received a packet that is not a Kafka request")
         self._mechanism_name, self._mechanism = gssapi_exchange.NAME, wanted.make()
         self._state = State.RAW
         return self._raw_round(bytes(frame))
@@ -159,7 +159,7 @@ class SaslAuthenticator:
         """A request at the wrong time. During the rounds the client is told, where the API has a word for it."""
         spec = API[header.api_key]
         if self._state is State.OTHER_MECHANISM:
-            return _Failure("another mechanism was asked for than the session was made with")
+            return _Failure("re-authentication requested a different SASL mechanism than the session uses")
         reason = f"unexpected request {spec.name} while the authentication {self._state.value}"
         if self._state is State.AUTHENTICATE:
             response = spec.response()
@@ -230,7 +230,7 @@ class SaslAuthenticator:
             raise
         except BaseException as error:
             # A handler of the user's own: its text may hold a secret, and SystemExit would end the network thread.
-            raise SaslError(f"the check of {self._mechanism_name} failed: {type(error).__name__}") from None
+            raise SaslError(f"the {self._mechanism_name} credential check failed: {type(error).__name__}") from None
         if not mechanism.complete:
             return said, 0
         principal = f"User:{mechanism.authorization_id}"

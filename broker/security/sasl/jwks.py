@@ -71,13 +71,19 @@ class KeySet:
 
     def __init__(self, url: str, clock: Clock, retry_ms: int, load: Callable[[str], bytes] = fetch) -> None:
         if not url.startswith(_SCHEMES):
-            raise ConfigError(f"sasl.oauthbearer.jwks.endpoint.url: {shown(url)} is no file: or http: URL")
+            raise ConfigError(f"sasl.oauthbearer.jwks.endpoint.url: {shown(url)} is not an https:, http: or file: URL")
         if url.startswith("http://"):
-            logger.warning("%s is not encrypted: whoever is on the way can make tokens of anybody", shown(url))
+            logger.warning(
+                "%s is not encrypted: an attacker on the network can replace the signing keys and forge tokens; use "
+                "HTTPS",
+                shown(url),
+            )
         if not is_readable(url):
-            raise ConfigError("sasl.oauthbearer.jwks.endpoint.url: this is an address that cannot be read")
+            raise ConfigError("sasl.oauthbearer.jwks.endpoint.url: the URL is malformed")
         if "@" in urlsplit(url).netloc:
-            raise ConfigError(f"sasl.oauthbearer.jwks.endpoint.url: {shown(url)} is asked without the user in it")
+            raise ConfigError(
+                f"sasl.oauthbearer.jwks.endpoint.url: credentials in the URL are not supported; use {shown(url)}"
+            )
         self._url = url
         self._shown = shown(url)
         self._clock = clock
@@ -140,7 +146,7 @@ class KeySet:
                 if each.get("kid") in found and each.get("use", "sig") == "sig" and self._is_long(each, found)
             }
         except (jwt.exceptions.PyJWTError, TypeError, AttributeError, KeyError) as error:
-            raise ValueError(f"it is no JWKS: {error}") from None
+            raise ValueError(f"not a valid JWKS: {error}") from None
 
     def _is_long(self, entry: Mapping[str, Any], found: Mapping[str | None, Any]) -> bool:
         key = found[entry.get("kid")]
@@ -149,7 +155,7 @@ class KeySet:
         else:
             fits = entry.get("kty") != "RSA" or key.key_size >= MIN_RSA_BITS
         if not fits:
-            logger.warning("the key %r of %s is too short to be used", entry.get("kid"), self._shown)
+            logger.warning("ignoring the key %r from %s: it is too short", entry.get("kid"), self._shown)
         return fits
 
     def _refresh_asked(self) -> None:
@@ -162,7 +168,7 @@ class KeySet:
         try:
             self.refresh()
         except (OSError, ValueError) as error:
-            logger.warning("the keys of tokens at %s could not be fetched: %s", self._shown, error)
+            logger.warning("could not fetch the token signing keys from %s: %s", self._shown, error)
 
 
 def _algorithms(entry: Mapping[str, Any]) -> tuple[str, ...]:

@@ -128,8 +128,8 @@ class SaslListeners:
         for name in names:
             if name not in SERVED:
                 raise ConfigError(
-                    f"sasl.enabled.mechanisms: the listener {listener} has {name}, which this broker does not serve; "
-                    f"it has {', '.join(SERVED)}"
+                    f"sasl.enabled.mechanisms: the listener {listener} enables the unsupported mechanism {name}; "
+                    f"supported mechanisms: {', '.join(SERVED)}"
                 )
         return SaslSettings(
             {
@@ -189,7 +189,8 @@ class SaslListeners:
 
             if not self._is_trial:
                 logger.warning(
-                    "listener %s takes unsecured tokens of %s: whoever reaches it is whom they say they are",
+                    "listener %s accepts unsecured %s tokens: anyone who can connect can claim any identity; use "
+                    "this only for development",
                     listener,
                     oauthbearer.NAME,
                 )

@@ -61,7 +61,7 @@ class PeerLogins:
             try:
                 self._made[listener] = self._make(listener)
             except ConfigError as error:
-                logger.error("the new login to other brokers cannot be used, the old one stays: %s", error)
+                logger.error("cannot apply the new inter-broker login, keeping the previous one: %s", error)
 
     def _dynamic(self) -> dict[str, str]:
         """What was set of SASL while the broker runs, which is all that can change."""
@@ -73,7 +73,7 @@ class PeerLogins:
         values = ListenerValues(self._config, listener)
         mechanism = self._config[KEY]  # of no single listener, as in Kafka
         if mechanism not in SERVED:
-            raise ConfigError(f"{KEY}: {mechanism} is not served by this broker, it has {', '.join(SERVED)}")
+            raise ConfigError(f"{KEY}: unsupported mechanism {mechanism}; supported mechanisms: {', '.join(SERVED)}")
         if mechanism not in values["sasl.enabled.mechanisms"]:
             raise ConfigError(f"{KEY} must be included in sasl.enabled.mechanisms when SASL is used between brokers")
         try:

@@ -37,7 +37,10 @@ class SignedTokens:
         try:
             import jwt
         except ImportError:
-            raise ConfigError("signed tokens of OAUTHBEARER need the extra odradek[oauth]") from None
+            raise ConfigError(
+                "signed OAUTHBEARER tokens need PyJWT; install the `oauth` extra: pip install '.[oauth]' in a clone "
+                "of Odradek"
+            ) from None
         self._jwt = jwt
         self._keys = keys
         self._rules = rules
@@ -81,7 +84,7 @@ class SignedTokens:
         if issued is None or issued - rules.clock_skew_seconds > now:
             raise InvalidTokenError("the token was issued in the future")
         if not_before is not None and not_before - rules.clock_skew_seconds > now:
-            raise InvalidTokenError("the token does not hold yet")
+            raise InvalidTokenError("the token is not valid yet")
         principal = claims.get(rules.sub_claim)
         if not isinstance(principal, str) or not principal.strip():
             raise InvalidTokenError(f"the token has no claim {rules.sub_claim}")
@@ -89,7 +92,7 @@ class SignedTokens:
         if isinstance(scope, str):
             scope = scope.split()
         if not isinstance(scope, list) or not all(isinstance(each, str) for each in scope):
-            raise InvalidTokenError(f"the claim {rules.scope_claim} is no list of texts")
+            raise InvalidTokenError(f"the claim {rules.scope_claim} is not a list of strings")
         return OAuthToken(principal.strip(), int(expires * 1000), frozenset(scope), claims)
 
 

@@ -28,7 +28,7 @@ class Principal(NamedTuple):
         """Raises ValueError for a text without a type."""
         kind, colon, name = text.partition(":")
         if not colon:
-            raise ValueError("a principal has the form Type:name")
+            raise ValueError("a principal must have the form Type:name")
         return cls(kind, name)
 
     def __str__(self) -> str:
@@ -102,4 +102,4 @@ def decode(data: bytes) -> Token:
             int(value["expiryTimestamp"]),
         )
     except (KeyError, TypeError, AttributeError, OverflowError) as error:
-        raise ValueError(f"a delegation token lacks a part: {error}") from None
+        raise ValueError(f"a delegation token has a missing or invalid field: {error}") from None

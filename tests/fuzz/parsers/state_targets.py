@@ -129,7 +129,7 @@ STATE_TARGETS = {
         ConfigError,
         "Settings.listeners",
         # Kafka trims around the map's colons, allows an empty name, and checks ports when it binds.
-        stricter="No security protocol|without a protocol|impossible port",
+        stricter="No security protocol|without a protocol|invalid port",
         # We skip empty map entries, and let a host name share a port with an IPv6 address.
         laxer="length 0|different port",
     ),
@@ -169,7 +169,7 @@ STATE_TARGETS = {
         InvalidTokenError,
         "Settings.unsecuredJwt",
         # Kafka converts claims of other types, and ignores trailing text and dots.
-        stricter="scope is neither|no JSON in|is no time|No principal|three parts",
+        stricter="scope is neither|not base64-encoded JSON|is not a valid timestamp|No principal|three parts",
         # Python's base64 accepts a plus sign and excess padding.
         laxer="malformed Base64",
     ),
@@ -179,7 +179,7 @@ STATE_TARGETS = {
         ValueError,
         "Settings.scramCredential",
         # Kafka needs no padding, and ignores a trailing comma.
-        stricter="cannot be read|one too many",
+        stricter="malformed field|missing or extra fields",
         # We accept spaces around a part, excess padding and Python's integers.
         laxer="not valid.* |Input byte|character 20|NumberFormat",
     ),
@@ -271,8 +271,8 @@ STATE_TARGETS = {
         znode_contents.acls,
         "acls",
         ValueError,
-        # Kafka reads invalid JSON as no ACLs and keeps unknown words; either can lose a Deny.
-        stricter="JSONDecodeError|too deeply|unknown word|principalType",
+        # Kafka reads invalid JSON as no ACLs and keeps unknown values; either can lose a Deny.
+        stricter="JSONDecodeError|too deeply|unknown value|principalType",
         # We do not check the JSON types of version, host and an empty list.
         laxer="Expected ",
     ),
@@ -282,7 +282,7 @@ STATE_TARGETS = {
         "extendedAclChange",
         ValueError,
         # Kafka needs no version, converts other types, and ignores trailing text.
-        stricter="lacks something|Extra data|of version",
+        stricter="missing or invalid field|Extra data|unsupported ACL notification version",
         # We ignore case and spaces in types, and do not check the JSON types of version and name.
         laxer="unknown type|Failed to parse|NullPointer",
     ),

@@ -130,7 +130,7 @@ TARGETS = {
         CertificateError,
         "name",
         # The JDK ignores trailing bytes.
-        stricter="no DER sequence|DER ends within",
+        stricter="expected a DER sequence|truncated DER element",
     ),
     "certificate": Target(
         tls.certificate,
@@ -146,7 +146,7 @@ TARGETS = {
         JksError,
         "keyStore",
         # The JDK ignores bytes after the checksum and reads a negative count as 0.
-        stricter="tampered|cut short",
+        stricter="tampered|is truncated",
         # Certificates are validated later, by OpenSSL.
         laxer="Certificate(Parsing)?Exception",
     ),

@@ -125,7 +125,7 @@ def test_a_placeholder_is_never_a_directory_name():
 
 @pytest.mark.parametrize("stored", [{"listener.name.a.ssl.key.password": "${env:HOME}"}, {"config.providers": "env"}])
 def test_dynamic_configs_in_zookeeper_are_not_resolved(stored):
-    with pytest.raises(ConfigError, match="only be used in the broker's file"):
+    with pytest.raises(ConfigError, match="only be used in the broker's properties file"):
         KafkaConfig(BROKER).use_dynamic(stored, {})
 
 

@@ -100,7 +100,7 @@ def test_a_pattern_matches_whole_names() -> None:
         ({"kafka.value.deserializer": "x"}, "DataFrame"),
         ({"kafka.enable.auto.commit": "true"}, "checkpoint"),
         ({"kafka.interceptor.classes": "x"}, "transform"),
-        ({"kafka.security.protocol": "TLS"}, "option kafka.security.protocol: TLS is not served"),
+        ({"kafka.security.protocol": "TLS"}, "option kafka.security.protocol: unsupported value TLS;"),
         (
             {"kafka.security.protocol": "SSL", "kafka.ssl.truststore.location": "/nowhere/ca.pem"},
             f"kafka.ssl.truststore.location: /nowhere/ca.pem cannot be read: .*on {socket.gethostname()}: ",
@@ -112,7 +112,7 @@ def test_a_pattern_matches_whole_names() -> None:
                 "kafka.ssl.keystore.key": "sesame",
                 "kafka.ssl.keystore.certificate.chain": "sesame",
             },
-            "kafka.ssl.keystore.key: 0 private keys",
+            "kafka.ssl.keystore.key: found 0 private keys",
         ),
         ({"kafka.security.protocol": "SASL_PLAINTEXT"}, "kafka.sasl.jaas.config is not set"),
         (

@@ -32,7 +32,7 @@ def check(name: str, text: str) -> None:
     ],
 )
 def test_code_that_runs_and_whom_a_broker_asks_stand_in_its_file(name: str, text: str) -> None:
-    with pytest.raises(ConfigError, match="can only be set in the broker's file") as caught:
+    with pytest.raises(ConfigError, match="can only be set in the broker's properties file") as caught:
         check(name, text)
     assert text not in str(caught.value)
 

@@ -61,7 +61,7 @@ def test_an_empty_password() -> None:
 
 @pytest.mark.parametrize("text", GOLDEN[:4])
 def test_another_secret_does_not_decode(text: str) -> None:
-    with pytest.raises(PasswordError, match="another secret"):
+    with pytest.raises(PasswordError, match="a different secret"):
         encoder("other").decode(text)
 
 
@@ -98,7 +98,7 @@ def test_what_is_no_encoded_password(text: str) -> None:
     [("cipher.algorithm", "DESede/CBC/PKCS5Padding"), ("keyfactory.algorithm", "x"), ("key.length", "64")],
 )
 def test_algorithms_that_are_not_to_be_had_end_the_start(name: str, value: str) -> None:
-    with pytest.raises(ConfigError, match=f"^password.encoder.{name}: {value} cannot be had"):
+    with pytest.raises(ConfigError, match=f"^password.encoder.{name}: unsupported value {value}; supported values: "):
         StoredPasswords(
             KafkaConfig({**BASE, "password.encoder.secret": "s", f"password.encoder.{name}": value}), random.Random(1)
         )

@@ -22,9 +22,9 @@ def test_a_report_holds_only_while_it_is_fresh(layout):
     health.report(layout.status, clock, None)
     assert health.problem(layout, clock) is None
     clock.advance(health.MAX_AGE_MS + 1)
-    assert "has not reported" in health.problem(layout, clock)
+    assert "has not updated its health status" in health.problem(layout, clock)
 
 
 def test_a_plaintext_listener_must_answer(layout):
     health.report(layout.status, SystemClock(), None, ("127.0.0.1", free_ports(1)[0]))
-    assert "does not answer" in health.problem(layout, SystemClock())
+    assert "does not respond" in health.problem(layout, SystemClock())

@@ -122,7 +122,7 @@ def test_whatever_a_handler_of_ones_own_raises_is_a_failed_login(caplog: pytest.
     answer, step = connection.send(SaslAuthenticateRequest(auth_bytes=b"n,,n=alice,r=c"), 2)
     assert ErrorCode.of(answer.error_code) is ErrorCode.SASL_AUTHENTICATION_FAILED
     assert (step.failed, step.delay_ms, connection.authenticator.complete) == (True, 123, False)
-    assert "the check of SCRAM-SHA-512 failed: SystemExit" in caplog.text
+    assert "the SCRAM-SHA-512 credential check failed: SystemExit" in caplog.text
     assert "sesame" not in caplog.text + answer.error_message
 
 

@@ -153,7 +153,7 @@ def test_own_handlers() -> None:
 def test_tokens_that_anybody_can_make_are_not_taken_in_silence(caplog: pytest.LogCaptureFixture) -> None:
     taken = {"sasl.enabled.mechanisms": "OAUTHBEARER", JAAS.format("oauthbearer"): f"{OAUTH} required;"}
     listeners(taken).settings("OUT")
-    assert "listener OUT takes unsecured tokens" in caplog.text
+    assert "listener OUT accepts unsecured OAUTHBEARER tokens" in caplog.text
     KeySet("https://issuer/keys", ManualClock(), 1)
     assert "not encrypted" not in caplog.text
     KeySet("http://issuer/keys", ManualClock(), 1)
@@ -202,7 +202,7 @@ def test_a_new_login_to_other_brokers_that_cannot_be_used_leaves_the_old_one(cap
     assert b"PLAIN" in begun_login(wrap)
     config.use_dynamic({"sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-256"}, {})
     peers.reload()
-    assert "the new login to other brokers cannot be used, the old one stays" in caplog.text
+    assert "cannot apply the new inter-broker login, keeping the previous one" in caplog.text
     assert b"PLAIN" in begun_login(wrap)
     login = {JAAS.format("scram-sha-256"): f'{SCRAM} required username="a" password="alice-secret";'}
     config.use_dynamic({"sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-256", **login}, {})
@@ -220,7 +220,7 @@ def test_a_new_login_to_other_brokers_that_cannot_be_used_leaves_the_old_one(cap
             {JAAS.format("gssapi"): f"{KRB5} required serviceName=a;", "sasl.kerberos.service.name": "b"},
             "Conflicting serviceName values",
         ),
-        ({"sasl.enabled.mechanisms": "PLAIN,KERBEROS"}, "KERBEROS, which this broker does not serve"),
+        ({"sasl.enabled.mechanisms": "PLAIN,KERBEROS"}, "enables the unsupported mechanism KERBEROS;"),
         ({"sasl.enabled.mechanisms": ""}, "has no SASL mechanism"),
         ({"sasl.enabled.mechanisms": "PLAIN"}, "Could not find a 'KafkaServer' or 'out.KafkaServer' entry"),
         ({"sasl.enabled.mechanisms": "PLAIN", JAAS.format("plain"): "x"}, "control flag not specified"),
@@ -274,11 +274,11 @@ def test_what_ends_the_start(properties: dict[str, str], said: str, monkeypatch:
     ("options", "said"),
     [
         ("useTicketCache=true", "a broker's login module needs useKeyTab=true, keyTab and principal"),
-        ("useKeyTab=true", "useKeyTab=true needs keyTab and principal"),
-        ("useTicketCache=false", "GSSAPI needs useKeyTab=true or useTicketCache=true"),
+        ("useKeyTab=true", "useKeyTab=true needs the login module options keyTab and principal"),
+        ("useTicketCache=false", "GSSAPI needs the login module option useKeyTab=true or useTicketCache=true"),
         (
             'useKeyTab=true keyTab="/no/keytab" principal=x',
-            "the key table cannot be used: Key table file '/no/keytab' not found",
+            "the keytab cannot be used: Key table file '/no/keytab' not found",
         ),
     ],
 )
@@ -294,7 +294,7 @@ def test_what_kerberos_needs_of_a_broker(options: str, said: str) -> None:
 def test_kerberos_without_its_library(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "gssapi", None)
     settings = {JAAS.format("gssapi"): f"{KRB5} required serviceName=a;"}
-    with pytest.raises(ConfigError, match=r"pip install 'odradek\[kerberos\]'$"):
+    with pytest.raises(ConfigError, match=r"gssapi package; .*pip install '\.\[kerberos\]' in a clone of Odradek$"):
         listeners(settings).settings("OUT")
 
 
@@ -336,7 +336,7 @@ def test_the_static_file(tmp_path: Path) -> None:
                 "sasl.enabled.mechanisms": "PLAIN",
                 JAAS.format("plain"): f'{PLAIN} required password="sesame";',
             },
-            "needs username and password",
+            "needs the options username and password",
         ),
     ],
 )

@@ -234,7 +234,7 @@ def test_what_is_secret_of_an_address_is_in_no_text(caplog: pytest.LogCaptureFix
             KeySet(url, CLOCK, 100)
         said.append(str(refused.value))
     for url in ("https://[issuer/keys?sesame", "https://issuer:99x/keys?sesame"):
-        with pytest.raises(ConfigError, match="cannot be read") as refused:
+        with pytest.raises(ConfigError, match="the URL is malformed") as refused:
             KeySet(url, CLOCK, 100)
         said.append(str(refused.value))
     with pytest.raises(ConfigError, match="must be percent-encoded") as refused:

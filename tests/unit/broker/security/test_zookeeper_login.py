@@ -29,14 +29,16 @@ def test_the_context_of_the_client(tmp_path: Path) -> None:
         environment(file, f"Client {entry}", "-Dzookeeper.sasl.client=false"),
     ):
         assert zookeeper_login(needed=False, environment=none) == {}
-        with pytest.raises(ConfigError, match=r"zookeeper\.set\.acl is true, but there is no login"):
+        with pytest.raises(
+            ConfigError, match=r"zookeeper\.set\.acl is true, but no ZooKeeper authentication is configured"
+        ):
             zookeeper_login(needed=True, environment=none)
 
 
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        (f'Client {{ {MODULE} required password="sesame"; }};', "needs username and password"),
+        (f'Client {{ {MODULE} required password="sesame"; }};', "needs the options username and password"),
         ('Client { com.sun.security.auth.module.Krb5LoginModule required key="sesame"; };', "has no login module"),
         (f'Client {{ {MODULE} required password="sesame" }};', "cannot be read"),
     ],

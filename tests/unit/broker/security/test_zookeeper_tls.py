@@ -86,10 +86,10 @@ def test_a_certificate_is_shown_with_the_three_keys_of_kafka(tmp_path: Path) -> 
         ),
         ({"zookeeper.ssl.truststore.location": "/none"}, "^zookeeper.ssl.truststore.type is not set"),
         ({"zookeeper.ssl.truststore.location": "/none", "zookeeper.ssl.truststore.type": "BCFKS"}, "must be one of"),
-        ({"zookeeper.ssl.protocol": "SSLv3"}, "^zookeeper.ssl.enabled.protocols: SSLv3"),
+        ({"zookeeper.ssl.protocol": "SSLv3"}, "^zookeeper.ssl.enabled.protocols: unsupported version SSLv3"),
         ({"zookeeper.ssl.cipher.suites": "NONE"}, "^zookeeper.ssl.cipher.suites"),
         ({"zookeeper.ssl.endpoint.identification.algorithm": "LDAPS"}, "^zookeeper.ssl.endpoint.identification"),
-        ({"zookeeper.ssl.crl.enable": "true"}, "revoked"),
+        ({"zookeeper.ssl.crl.enable": "true"}, "not checked for revocation"),
     ],
 )
 def test_what_ends_the_start(settings: dict[str, str], said: str) -> None:
@@ -118,4 +118,4 @@ def test_new_stores_are_read_for_the_next_connection(tmp_path: Path, caplog: pyt
     file.write_text("no certificate")
     with caplog.at_level(logging.ERROR):
         assert tls() is second
-    assert "the old ones stay" in caplog.text
+    assert "keeping the previous ones" in caplog.text

@@ -68,7 +68,7 @@ def test_a_token_is_kept_and_renewed_ahead_of_its_end(caplog: pytest.LogCaptureF
     assert kept.current().text == "t2", "it is good for ten seconds more"
     assert kept.current().text == "t2"
     assert source.count == 3, "nor is the provider asked at each login"
-    assert "the old one is good for 10 s: no provider" in caplog.text
+    assert "the current one is valid for 10 s: no provider" in caplog.text
     clock.advance(10_000)
     with pytest.raises(NoTokenNow):
         kept.current()

@@ -83,12 +83,12 @@ def test_what_may_pass_is_tried_again(server: TokenServer) -> None:
 @pytest.mark.parametrize(
     ("status", "content", "why"),
     [
-        (401, {"error": "invalid_client", "error_description": SECRET}, r"answers 401 \(invalid_client\)$"),
-        (400, {"error": SECRET}, "answers 400$"),
-        (302, b"", "answers 302$"),
-        (200, {"token": "x"}, "gives no access_token"),
-        (200, b"[" * 5000, "gives no access_token"),
-        (200, {"access_token": f"opaque-{SECRET}"}, "no JSON web token"),
+        (401, {"error": "invalid_client", "error_description": SECRET}, r"returned HTTP 401 \(invalid_client\)$"),
+        (400, {"error": SECRET}, "returned HTTP 400$"),
+        (302, b"", "returned HTTP 302$"),
+        (200, {"token": "x"}, "returned no access_token"),
+        (200, b"[" * 5000, "returned no access_token"),
+        (200, {"access_token": f"opaque-{SECRET}"}, "not a three-part JSON Web Token"),
         (200, {"access_token": "a.e30.c"}, "no exp claim"),
         (200, {"access_token": "x" * 70_000}, "more than 65536"),
     ],
@@ -155,7 +155,7 @@ def test_a_file_is_read_again(server: TokenServer, tmp_path: Path) -> None:
     with pytest.raises(NoTokenNow, match="a token cannot be read: No such file"):
         token.current()
     file.write_text(server.token("me", exp=1) + "\n")
-    with pytest.raises(NoTokenNow, match="has expired already"):
+    with pytest.raises(NoTokenNow, match="has already expired"):
         token.current()
     file.write_text(server.token("me") + "\n")
     assert token.current().text + "\n" == file.read_text()
@@ -182,14 +182,18 @@ def test_a_class_of_ones_own(server: TokenServer) -> None:
     assert made is not None
     token = AccessToken("opaque", CLOCK.wall_ms() + 60_000)
     Own.answers = [KeyError(SECRET), 3, server.token("me", sub=""), token]
-    for why in ("gives no token: KeyError$", "but a int$", "no sub claim"):
+    for why in (
+        "failed to supply a token: KeyError$",
+        "returned an object of type int instead of a token$",
+        "no sub claim",
+    ):
         with pytest.raises((NoTokenNow, TokenError), match=why) as told:
             made.current()
         assert SECRET not in str(told.value)
     assert made.current() is token
     Own.answers = [3]
     make = client_mechanism("OAUTHBEARER", CREDENTIALS, CLOCK, values.get)
-    with pytest.raises(SaslError, match="but a int"):
+    with pytest.raises(SaslError, match="returned an object of type int"):
         make("broker")
 
 
@@ -198,16 +202,16 @@ def test_a_class_of_ones_own(server: TokenServer) -> None:
     [
         ({HANDLER: ""}, {}, "has no effect without sasl.login.callback.handler.class="),
         ({URL: ""}, {}, "is not set"),
-        ({URL: f"ftp://h/x?{SECRET}"}, {}, "no http:, https: or file: URL: ftp://h/x$"),
-        ({URL: f"http://[h/x?{SECRET}"}, {}, "cannot be read"),
-        ({URL: "http://h:99x/"}, {}, "cannot be read"),
-        ({URL: f"http://me:{SECRET}@h/x"}, {}, "must not hold"),
+        ({URL: f"ftp://h/x?{SECRET}"}, {}, ": ftp://h/x is not an https:, http: or file: URL$"),
+        ({URL: f"http://[h/x?{SECRET}"}, {}, "the URL is malformed"),
+        ({URL: "http://h:99x/"}, {}, "the URL is malformed"),
+        ({URL: f"http://me:{SECRET}@h/x"}, {}, "must not contain"),
         ({}, {"clientSecret": ""}, "no option clientSecret"),
         ({}, {"extension_auth": SECRET}, "Extension name auth is invalid"),
         ({HANDLER: "com.example.Handler"}, {}, "is a Java class"),
         ({"sasl.login.refresh.window.factor": "0.3"}, {}, "not between 0.5 and 1.0"),
-        ({"sasl.login.refresh.buffer.seconds": "x"}, {}, "x is no number"),
-        ({"sasl.login.read.timeout.ms": "-1"}, {}, "no time in milliseconds"),
+        ({"sasl.login.refresh.buffer.seconds": "x"}, {}, "x is not a number"),
+        ({"sasl.login.read.timeout.ms": "-1"}, {}, "not a valid number of milliseconds"),
     ],
 )
 def test_mistakes_are_told_before_anything_is_asked(keys: dict[str, str], options: dict[str, str], why: str) -> None:

@@ -118,9 +118,9 @@ def test_an_encrypted_key_in_pem(identity: Identity) -> None:
         ({"ssl.keystore.type": "BKS"}, "ssl.keystore.type must be one of"),
         ({"ssl.keystore.location": "/no/such/file"}, "No such file"),
         ({"ssl.keystore.key": "x"}, "needs ssl.keystore.type PEM"),
-        ({"ssl.keystore.type": "PEM", "ssl.keystore.key": "x"}, "need each other"),
+        ({"ssl.keystore.type": "PEM", "ssl.keystore.key": "x"}, "must be set together"),
         ({"ssl.keystore.type": "PEM", "ssl.keystore.key": "x", "ssl.keystore.certificate.chain": "y"}, "0 private key"),
-        ({"ssl.truststore.type": "PEM", "ssl.truststore.certificates": "y"}, "no certificate in PEM"),
+        ({"ssl.truststore.type": "PEM", "ssl.truststore.certificates": "y"}, "no certificate found in the PEM data"),
     ],
 )
 def test_what_is_missing_is_told(values: dict[str, str], text: str) -> None:
@@ -148,9 +148,9 @@ def test_versions(values: dict[str, str], versions: tuple[str, str]) -> None:
 @pytest.mark.parametrize(
     ("values", "text"),
     [
-        ({"ssl.enabled.protocols": "SSLv3"}, "SSLv3 is none of"),
+        ({"ssl.enabled.protocols": "SSLv3"}, "unsupported version SSLv3;"),
         ({"ssl.enabled.protocols": "TLSv1.1,TLSv1.3"}, "leave out a version"),
-        ({"ssl.cipher.suites": "TLS_AES_256_GCM_SHA384"}, "all together"),
+        ({"ssl.cipher.suites": "TLS_AES_256_GCM_SHA384"}, "only be enabled together"),
         ({"ssl.cipher.suites": "NO_SUCH_SUITE"}, "none of NO_SUCH_SUITE"),
         ({"ssl.endpoint.identification.algorithm": "ldaps"}, "must be https or empty"),
     ],
@@ -180,7 +180,7 @@ def test_openssl_s_own_choice_of_suites_is_known(tmp_path: Path) -> None:
         check=False,
     )
     assert done.stdout == "['TLS_AES_256_GCM_SHA384']\n"
-    assert "of TLS 1.3 TLS_AES_256_GCM_SHA384 can only be allowed all together" in done.stderr
+    assert "the TLS 1.3 suites TLS_AES_256_GCM_SHA384 can only be enabled together" in done.stderr
 
 
 def test_names_of_suites_are_openssl_s() -> None:
