@@ -31,7 +31,7 @@ def compiled(expression: str) -> Any:
         import re2
     except ImportError:
         raise NoLinearRegexError(
-            "this broker has no google-re2 to evaluate regular expressions with: install it for them"
+            "regular expressions require the google-re2 package; install it on the broker"
         ) from None
     options = re2.Options()
     options.log_errors = False
@@ -39,4 +39,4 @@ def compiled(expression: str) -> Any:
     try:
         return re2.compile(expression, options=options)
     except re2.error as error:
-        raise LinearRegexError(f"{expression!r} is no regular expression: {error}") from None
+        raise LinearRegexError(f"{expression!r} is not a valid regular expression: {error}") from None

@@ -78,12 +78,12 @@ def register_when_free(
                 raise
             if not told:
                 told = True
-                logger.warning("%s; waiting for the end of that session, at most %.0f s", error.held, limit_ms / 1000)
+                logger.warning("%s; waiting up to %.0f s for that session to expire", error.held, limit_ms / 1000)
         else:
             if told:
-                logger.info("the id is free after %.1f s", (clock.monotonic_ms() - first) / 1000)
+                logger.info("the broker id became available after %.1f s", (clock.monotonic_ms() - first) / 1000)
             return epoch
         if must_stop():
-            raise StoppedAtStartError("stopped while waiting for the end of another session")
+            raise StoppedAtStartError("stopped while waiting for another ZooKeeper session to expire")
         with condition:
             clock.wait(condition, RETRY_MS)

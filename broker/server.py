@@ -159,7 +159,7 @@ class BrokerServer:
     def startup(self) -> None:
         """Start and serve. Raises what went wrong, after stopping again."""
         if self.state is not BrokerState.NOT_RUNNING:
-            raise RuntimeError("the broker has been started")
+            raise RuntimeError("the broker has already been started")
         try:
             self._startup()
         except BaseException:
@@ -281,7 +281,7 @@ class BrokerServer:
             self._start_group_lag(),
         )
         if self.http is not None:
-            logger.info("metrics and health are served on port %d", self.http.port)
+            logger.info("serving metrics and health checks on port %d", self.http.port)
             if console is not None:
                 self._parts.add("console", console.close)
             self._parts.add("HTTP server", self.http.shutdown)

@@ -35,7 +35,7 @@ def parse_overrides(overrides: Sequence[str]) -> dict[str, str]:
     for item in overrides:
         key, equals, value = item.partition("=")
         if not equals or not key.strip():
-            raise ConfigError(f"--override needs key=value, not {item!r}")
+            raise ConfigError(f"--override must be key=value, not {item!r}")
         parsed[key.strip()] = value.strip()
     return parsed
 

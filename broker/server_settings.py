@@ -94,7 +94,7 @@ def ip_overrides(config: KafkaConfig) -> dict[str, int]:
         try:
             found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
         except OSError as error:
-            raise ConfigError(f"max.connections.per.ip.overrides: {host} has no address: {error}") from None
+            raise ConfigError(f"max.connections.per.ip.overrides: cannot resolve host {host}: {error}") from None
         overrides.update({str(address[0]): count for *_, address in found})
     return overrides
 

@@ -25,13 +25,12 @@ from odradek.log.management.log_dir import LogDirLockedError
 _DISK = {errno.ENOSPC, errno.EROFS, errno.EACCES, errno.EPERM, errno.ENOTDIR, errno.EEXIST, errno.EDQUOT, errno.EIO}
 _CONNECT = "zookeeper.connect"
 _CONFIG_CURES = {
-    "already registered by broker": "give this broker listeners and advertised.listeners of its own",
-    "process.roles": "name ZooKeeper in zookeeper.connect, and take the keys of KRaft mode (process.roles, node.id, "
-    "controller.*) out",
-    "required configuration `zookeeper.connect`": "name ZooKeeper, as in zookeeper.connect=127.0.0.1:2181",
-    "0.0.0.0": "name the address that clients use",
-    "Unable to parse": "an entry is like PLAINTEXT://127.0.0.1:9092",
-    "--override": "as in --override broker.id=1",
+    "already registered by broker": "set listeners and advertised.listeners to an address that no other broker uses",
+    "process.roles": "set zookeeper.connect and remove the KRaft settings (process.roles, node.id, controller.*)",
+    "required configuration `zookeeper.connect`": "set it, for example zookeeper.connect=127.0.0.1:2181",
+    "0.0.0.0": "specify the address that clients connect to",
+    "Unable to parse": "use the form PLAINTEXT://127.0.0.1:9092",
+    "--override": "for example --override broker.id=1",
 }
 
 
@@ -41,24 +40,24 @@ def explain(error: BaseException, config: KafkaConfig) -> str | None:
         case ConnectTimeoutError():
             return _zookeeper(config)
         case SessionExpiredError():
-            return f"{error} while this broker started; start it again"
+            return f"{error} during startup; start the broker again"
         case AuthenticationFailedError():
-            return f"{error}; correct the credentials with which this broker logs in to ZooKeeper"
+            return f"{error}; check this broker's ZooKeeper credentials"
         case BrokerIdInUseError():
-            return f"{error}; stop the other broker, or give this one a broker.id of its own"
+            return f"{error}; stop the other broker, or set a unique broker.id"
         case ConfigError():
             return config_explained(str(error), config.unresolved)
         case LogDirLayoutError():
             return str(error)
         case LogDirLockedError():
-            return f"{error}; stop the other broker, or give this one log.dirs of its own"
+            return f"{error}; stop the other broker, or set log.dirs to a different directory"
         case InconsistentMetadataError():
             return _inconsistent(str(error))
         case StorageError():
             found = list(_disk_problems(config.log_dirs))
-            return "; ".join(found) if found else f"{error}; the lines above say why"
+            return "; ".join(found) if found else f"{error}; see the preceding log lines for the cause"
         case LogError():
-            return f"{error}; move out of log.dirs what does not belong to this broker"
+            return f"{error}; move anything that does not belong to this broker out of log.dirs"
         case OSError():
             return _os_error(error, config)
     return None
@@ -70,7 +69,7 @@ def config_explained(text: str, properties: Mapping[str, str]) -> str:
     for part, cure in _CONFIG_CURES.items():
         if part in text:
             return f"{text}{named}; {cure}"
-    cure = "" if "cannot be honoured" in text else "; docs/configuration.md says what every key takes"
+    cure = "" if "cannot be honoured" in text else "; correct the broker configuration"
     return f"{text}{named}{cure}"
 
 
@@ -96,9 +95,9 @@ def _zookeeper(config: KafkaConfig) -> str:
     servers = config.get_str(_CONNECT).partition("/")[0]
     unknown = [host for host in map(_host, servers.split(",")) if not _resolves(host)]
     if unknown:
-        return f"the name of the ZooKeeper server {', '.join(unknown)} is not known; correct {_CONNECT}"
+        return f"cannot resolve ZooKeeper host {', '.join(unknown)}; correct {_CONNECT}"
     timeout = config["zookeeper.connection.timeout.ms"] or config["zookeeper.session.timeout.ms"]
-    return f"no ZooKeeper server answered at {servers} for {timeout} ms; start ZooKeeper, or correct {_CONNECT}"
+    return f"no ZooKeeper server responded at {servers} within {timeout} ms; start ZooKeeper, or correct {_CONNECT}"
 
 
 def _host(server: str) -> str:
@@ -115,29 +114,32 @@ def _resolves(host: str) -> bool:
 
 def _inconsistent(text: str) -> str:
     if "belongs to cluster" in text:
-        return f"{text}; correct {_CONNECT} (its chroot too), or give this broker other log.dirs"
+        return f"{text}; correct {_CONNECT} (including its chroot), or set log.dirs to a different directory"
     if "version 1" in text:
-        return f"{text}; the directory is of KRaft mode, which is not served: give this broker other log.dirs"
+        return (
+            f"{text}; the directory was formatted for KRaft, which is not supported: set log.dirs to a different "
+            "directory"
+        )
     if "broker" in text:
         return f"{text}; correct broker.id or log.dirs"
-    return f"{text}; correct the file, or give this broker other log.dirs"
+    return f"{text}; correct the file, or set log.dirs to a different directory"
 
 
 def _os_error(error: OSError, config: KafkaConfig) -> str | None:
     if isinstance(error, socket.gaierror):
-        return f"{error.strerror}: a host in listeners is not known; correct listeners"
+        return f"{error.strerror}: cannot resolve a host in listeners; correct listeners"
     if error.errno == errno.EADDRINUSE:
-        return f"{error.strerror or error}; stop what listens there, or change the port in listeners"
+        return f"{error.strerror or error}; stop the process that uses the port, or change the port in listeners"
     if error.errno == errno.EADDRNOTAVAIL:
         return (
-            f"{error.strerror or error}; listeners takes addresses of this machine, and advertised.listeners those "
-            "that clients use"
+            f"{error.strerror or error}; use a local address in listeners, and put the address that clients use in "
+            "advertised.listeners"
         )
     if error.errno == errno.EACCES and "bind" in str(error):
-        return f"{error.strerror or error}; choose a port from 1024 on in listeners"
+        return f"{error.strerror or error}; use a port of 1024 or higher in listeners"
     if error.errno in _DISK:
         found = list(_disk_problems(config.log_dirs))
-        return "; ".join(found) if found else f"{error}; correct log.dirs or the rights there"
+        return "; ".join(found) if found else f"{error}; correct log.dirs or the directory's permissions"
     return None
 
 
@@ -153,6 +155,6 @@ def _disk_problems(directories: Iterable[str]) -> Iterable[str]:
         if state.f_flag & os.ST_RDONLY:
             yield f"log directory {name} is on a read-only file system; mount it writable, or correct log.dirs"
         elif (state.f_blocks and state.f_bavail == 0) or (state.f_files and state.f_favail == 0):
-            yield f"the disk of log directory {name} is full; make room there and start again"
+            yield f"the disk of log directory {name} is full; free some space and start the broker again"
         elif not os.access(there, os.W_OK | os.X_OK):
-            yield f"log directory {name} may not be written by user {os.geteuid()}; give it to that user"
+            yield f"log directory {name} is not writable by user {os.geteuid()}; change its owner or permissions"

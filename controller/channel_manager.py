@@ -107,7 +107,7 @@ class BrokerChannel:
             self._disconnect()
             if not self._closed and self._failures.is_new(self.broker.id, of_error(error)):
                 logger.warning(
-                    "Controller's connection to broker %d failed, the request is sent again: %s", self.broker.id, error
+                    "Controller's connection to broker %d failed, retrying the request: %s", self.broker.id, error
                 )
             return RETRY_BACKOFF_MS
         except Exception:

@@ -207,7 +207,7 @@ class Controller(ControllerRequests):
         except SessionExpiredError:
             raise
         except Exception:
-            logger.exception("Giving up the controllership: becoming controller failed")
+            logger.exception("Resigning: initialization as controller failed")
             self._move_controller()
 
     def _failover(self) -> None:
@@ -319,7 +319,7 @@ class Controller(ControllerRequests):
         """Resign and delete `/controller`, so that another broker can be elected."""
         self._active_id = self._read_controller_id()
         if not self.is_active:
-            logger.warning("Not controller any more, nothing to give up")
+            logger.warning("No need to resign: this broker is no longer the controller")
             return
         fence = self.context.epoch_zk_version
         self._active_id = NO_CONTROLLER
@@ -327,7 +327,7 @@ class Controller(ControllerRequests):
         try:
             self._zk.delete_controller(fence)
         except ControllerMovedError:
-            logger.warning("The controllership had been taken over already")
+            logger.warning("Another broker has already become the controller")
 
     def _read_controller_id(self) -> int:
         try:
@@ -438,7 +438,7 @@ class Controller(ControllerRequests):
             try:
                 self._maybe_resign()
             except SessionExpiredError:
-                logger.info("The session expired meanwhile")
+                logger.info("The ZooKeeper session expired while resigning")
                 self._expire()
         elif isinstance(error, SessionExpiredError):
             # A write may have been applied without this controller knowing it: what it remembers is worth nothing

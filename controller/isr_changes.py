@@ -132,7 +132,7 @@ class IsrChanges:
         registered = context.brokers.get(request.broker_id)
         if registered is None or registered.epoch != request.broker_epoch:
             logger.info(
-                "AlterPartition of broker %d with epoch %d refused, registered is %s",
+                "Rejected AlterPartition from broker %d with broker epoch %d; the registered epoch is %s",
                 request.broker_id,
                 request.broker_epoch,
                 registered.epoch if registered else None,

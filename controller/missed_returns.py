@@ -46,7 +46,10 @@ def _write(
     """Those that are not as they were read, read again; it may be that only the answer to our own write was lost."""
     if not changes:
         return {}
-    logger.warning("%d partitions have members that were away unnoticed; those that stayed go on", len(changes))
+    logger.warning(
+        "Updating the state of %d partitions whose in-sync replicas re-registered while there was no controller",
+        len(changes),
+    )
     other: list[TopicPartition] = []
     for partition, result in zk.set_partition_states(changes, context.epoch_zk_version).items():
         if isinstance(result, PartitionState):

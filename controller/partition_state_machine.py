@@ -254,7 +254,7 @@ class PartitionStateMachine:
         self, partitions: Sequence[TopicPartition], rule: Rule | None, results: Results
     ) -> Iterator[TopicPartition]:
         if rule is None:
-            raise ValueError("an election needs a rule")
+            raise ValueError("no leader election rule was specified")
         remaining = list(partitions)
         # Only the controller writes these, so what it knows is what is there; if not, the expected versions do not fit.
         # Where it would give up it looks: in the midst of an upgrade leaders of old still write ISRs themselves.

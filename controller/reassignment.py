@@ -185,8 +185,8 @@ class Reassignment:
         if self._drops_the_isr(partition, assignment):
             return PartitionError(
                 ErrorCode.INVALID_REPLICA_ASSIGNMENT,
-                f"The assignment of {partition} cannot be changed so: every in-sync replica would be deleted at once, "
-                "which would require an unclean leader election.",
+                f"The assignment of {partition} cannot be changed as requested: every in-sync replica would be "
+                "deleted at once, which would require an unclean leader election.",
             )
         try:
             self._advance(partition, assignment)

@@ -39,13 +39,13 @@ class Reregistration:
             if not self._waits:
                 self._waits = True
                 logger.error(
-                    "%s; without a registration this broker leads nothing new, until the id is free", error.held
+                    "%s; this broker cannot become a leader until the id is released and it registers again", error.held
                 )
             self._next = self._scheduler.schedule_once("register-broker", self._again, RETRY_MS)
             return None
         if self._waits:
             self._waits = False
-            logger.info("The id is free, and this broker is registered again")
+            logger.info("The broker id was released, and this broker is registered again")
         return epoch
 
     def stop(self) -> None:

@@ -100,7 +100,11 @@ class ReplicaStateMachine:
         for replica in replicas:
             state = context.leadership.get(replica.partition)
             if state is not None and state.leader == broker:
-                logger.error("Replica %d of %s cannot be new: it leads the partition", broker, replica.partition)
+                logger.error(
+                    "Replica %d of %s cannot move to NewReplica: it is the partition's leader",
+                    broker,
+                    replica.partition,
+                )
                 continue
             self._tell(replica, is_new=True)
             yield replica
@@ -187,7 +191,11 @@ class ReplicaStateMachine:
             state = found.get(partition)
             if state is None:
                 if not context.is_queued_for_deletion(partition.topic):
-                    logger.error("Could not take replica %d out of the ISR of %s: no state", broker, partition)
+                    logger.error(
+                        "Could not remove replica %d from the ISR of %s: the partition has no state in ZooKeeper",
+                        broker,
+                        partition,
+                    )
             elif state.controller_epoch > context.epoch:
                 logger.error("The state of %s was written by a newer controller: %s", partition, state)
             elif broker not in state.isr:
@@ -209,5 +217,5 @@ class ReplicaStateMachine:
             elif written is Code.BAD_VERSION:
                 retry.append(partition)
             elif not context.is_queued_for_deletion(partition.topic):
-                logger.error("Could not take replica %d out of the ISR of %s: %s", broker, partition, written.name)
+                logger.error("Could not remove replica %d from the ISR of %s: %s", broker, partition, written.name)
         return retry

@@ -103,7 +103,7 @@ class TopicChanges:
         if not added:
             return
         if context.is_queued_for_deletion(topic):
-            logger.warning("Taking back partitions %s: topic %s is being deleted", added, topic)
+            logger.warning("Reverting the addition of partitions %s: topic %s is being deleted", added, topic)
             self._restore_assignment(topic)
             return
         for partition in added:
@@ -164,7 +164,7 @@ class TopicChanges:
             if code is Code.OK:
                 whole[topic] = nameless[topic]
             else:
-                logger.error("Could not give topic %s an id: %s", topic, code.name)
+                logger.error("Could not assign an id to topic %s: %s", topic, code.name)
         return whole
 
     def _create_partitions(self, partitions: Sequence[TopicPartition]) -> None:

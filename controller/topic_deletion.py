@@ -62,7 +62,7 @@ class TopicDeletion:
         waiting = set(topics) & context.topics_to_delete
         if waiting:
             context.topics_ineligible |= waiting
-            logger.info("Deletion of %s has to wait: %s", sorted(waiting), reason)
+            logger.info("Deletion of %s is postponed: %s", sorted(waiting), reason)
 
     def fail_replicas(self, replicas: Iterable[PartitionReplica]) -> None:
         """These replicas could not be deleted, or went offline meanwhile."""

@@ -143,7 +143,9 @@ def _note_epochs(log: PartitionLog, batches: Sequence[RecordBatch | LegacyBatch]
                 epochs.assign(batch.partition_leader_epoch, batch.base_offset)
         elif not epochs.is_empty:
             # Data of an old format knows no epochs, so what is known of them does not hold for it.
-            logger.warning("%s: a batch of an old format clears the leader epochs", log.topic_partition)
+            logger.warning(
+                "%s: clearing the leader epoch cache because a batch uses an old message format", log.topic_partition
+            )
             epochs.clear()
 
 
@@ -161,8 +163,7 @@ def _write(
     size = info.valid_bytes
     if size > local.config.segment_bytes:
         raise RecordBatchTooLargeError(
-            f"{log.topic_partition}: {size} bytes of batches are more than a segment of "
-            f"{local.config.segment_bytes} bytes can hold"
+            f"{log.topic_partition}: the batches ({size} bytes) exceed segment.bytes ({local.config.segment_bytes})"
         )
     try:
         if local.segments.active.should_roll(info.max_timestamp, info.last_offset, size, now_ms):

@@ -23,7 +23,7 @@ def trim(text: str) -> str:
 def parse_integer(text: str) -> int:
     """Raises ValueError for what Python alone takes, too, such as `1_000`."""
     if not _INTEGER.fullmatch(text):
-        raise ValueError(f"{text!r} is no integer")
+        raise ValueError(f"{text!r} is not an integer")
     return int(text)
 
 
@@ -40,7 +40,7 @@ def parse_double(text: str) -> float:
             return float.fromhex(f"{digits}p{exponent.rstrip('fd')}")
         except OverflowError:
             return -math.inf if text.startswith("-") else math.inf
-    raise ValueError(f"{text!r} is no number")
+    raise ValueError(f"{text!r} is not a number")
 
 
 def double_text(value: float) -> str:

@@ -45,7 +45,7 @@ def _parse_entry(fields: list[str]) -> EpochEntry:
     epoch, start_offset = fields
     entry = EpochEntry(parse_integer(epoch, 32), parse_integer(start_offset, 64))
     if min(entry) < 0:
-        raise ValueError(f"{fields} are no leader epoch and its first offset")
+        raise ValueError(f"expected a leader epoch and its start offset, found {fields}")
     return entry
 
 

@@ -39,7 +39,7 @@ def _by_timestamp(log: PartitionLog, timestamp: int) -> TimestampAndOffset | Non
     if timestamp == MAX_TIMESTAMP:
         return _max_timestamp(log)
     if timestamp < 0:
-        raise ValueError(f"{timestamp} is not a timestamp that a log can look up")
+        raise ValueError(f"invalid timestamp {timestamp} for an offset lookup")
     for segment in log.segments:
         if segment.largest_timestamp >= timestamp:
             return find_by_timestamp(segment, timestamp, log.log_start_offset)
@@ -105,7 +105,7 @@ def _legacy(log: PartitionLog, timestamp: int, max_offsets: int) -> list[int]:
     elif timestamp == EARLIEST_TIMESTAMP:
         last = 0
     elif timestamp < 0:
-        raise ValueError(f"{timestamp} is not a timestamp that a log can look up")
+        raise ValueError(f"invalid timestamp {timestamp} for an offset lookup")
     else:
         last = max((i for i, (_, modified) in enumerate(marks) if modified <= timestamp), default=-1)
     newest_first = [offset for offset, _ in reversed(marks[: last + 1])]

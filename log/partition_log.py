@@ -88,7 +88,9 @@ class PartitionLog(LogOffsets, LogDurability):
                 producers.complete_txn(txn)
             self.update_first_unstable_offset()
         producers.map_end_offset = end
-        assert self.log_start_offset <= self._high_watermark.message_offset <= end, f"out of order: {self!r}"
+        assert self.log_start_offset <= self._high_watermark.message_offset <= end, (
+            f"inconsistent log offsets: {self!r}"
+        )
         assert self._first_unstable is None or self.log_start_offset <= self._first_unstable.message_offset, (
             f"{self!r}: a transaction is open at {self._first_unstable}"
         )

@@ -256,10 +256,10 @@ class ProducerAppendInfo:
     def _check_sequence(self, epoch: int, sequence: int, offset: int) -> None:
         updated, verification = self.updated, self.verification
         if verification is not None and sequence > verification.lowest_sequence:
-            raise self._out_of_order(sequence, offset, f"{verification.lowest_sequence} is still to come")
+            raise self._out_of_order(sequence, offset, f"expected sequence {verification.lowest_sequence} first")
         if epoch != updated.producer_epoch:
             if sequence != 0 and updated.producer_epoch != NO_PRODUCER_EPOCH:
-                raise self._out_of_order(sequence, offset, f"epoch {epoch} must begin with 0")
+                raise self._out_of_order(sequence, offset, f"epoch {epoch} must start at sequence 0")
             return
         if updated.batches:
             last = updated.last_sequence
@@ -268,7 +268,7 @@ class ProducerAppendInfo:
         else:
             last = NO_SEQUENCE
         if sequence != increment_sequence(last, 1) and self._current_epoch != NO_PRODUCER_EPOCH:
-            raise self._out_of_order(sequence, offset, f"the last one is {last}")
+            raise self._out_of_order(sequence, offset, f"the last sequence is {last}")
 
     def _out_of_order(self, sequence: int, offset: int, why: str) -> OutOfOrderSequenceError:
         return OutOfOrderSequenceError(
@@ -282,7 +282,7 @@ class ProducerAppendInfo:
         if updated.coordinator_epoch > marker.coordinator_epoch:
             message = (
                 f"{self.topic_partition}: a marker of producer {self.producer_id} at offset {offset} has coordinator "
-                f"epoch {marker.coordinator_epoch}, but {updated.coordinator_epoch} is known"
+                f"epoch {marker.coordinator_epoch}, but the current coordinator epoch is {updated.coordinator_epoch}"
             )
             if self.origin is not AppendOrigin.REPLICATION:
                 raise TransactionCoordinatorFencedError(message)

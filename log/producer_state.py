@@ -345,10 +345,10 @@ class ProducerStateManager:
             try:
                 found = read_snapshot(self.snapshot_path(offset))
             except CorruptSnapshotError as error:
-                logger.warning("%s is deleted: %s", self.snapshot_path(offset), error)
+                logger.warning("deleting the corrupt producer snapshot %s: %s", self.snapshot_path(offset), error)
                 self.delete_snapshot(offset)
                 continue
-            logger.info("%s: producer state is loaded from the snapshot at %d", self.topic_partition, offset)
+            logger.info("%s: loading producer state from the snapshot at offset %d", self.topic_partition, offset)
             for entry in found:
                 if not self.is_expired(entry, now_ms):
                     self.load_entry(entry)

@@ -143,13 +143,13 @@ class _Exchange:
             response = self._send(sock, self._after(timeouts.read_ms), method, target, headers, body)
             data = response.read(max_bytes + 1)
             if len(data) > max_bytes:
-                raise OSError(f"the answer has more than {max_bytes} bytes")
+                raise OSError(f"the response is larger than {max_bytes} bytes")
             if response.length:  # `read` with a limit does not notice a missing rest
                 raise OSError("the response is truncated")
             return Answer(response.status, data), response.getheader("Location")
         except http.client.HTTPException as error:
             # Its text may hold the address, or what somebody else responded.
-            raise OSError(f"the answer is no HTTP: {type(error).__name__}") from None
+            raise OSError(f"the response is not valid HTTP: {type(error).__name__}") from None
         finally:
             sock.close()
 

@@ -11,7 +11,7 @@ def load_class(key: str, text: str) -> Any:
     """The class that `text` names. Raises ValueError, which names the key."""
     module_name, colon, class_name = text.strip().partition(":")
     if not colon:
-        raise ValueError(f"{key}: {text} is a Java class; name a Python one as package.module:Class")
+        raise ValueError(f"{key}: {text} is a Java class; specify a Python class as package.module:Class")
     try:
         found = importlib.import_module(module_name)
         for part in class_name.split("."):
@@ -19,7 +19,7 @@ def load_class(key: str, text: str) -> Any:
     except Exception as error:  # whatever the module does when it is imported
         raise ValueError(f"{key}: {text} cannot be used: {type(error).__name__}: {error}") from None
     if not isinstance(found, type):
-        raise ValueError(f"{key}: {text} is no class")
+        raise ValueError(f"{key}: {text} is not a class")
     return found
 
 

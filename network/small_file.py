@@ -12,8 +12,8 @@ def read_small(location: str, max_bytes: int) -> bytes:
     # Opening a pipe would wait for its writer.
     with open(os.open(location, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC), "rb") as file:
         if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
-            raise OSError(0, "it is no file", location)
+            raise OSError(0, "it is not a regular file", location)
         data = file.read(max_bytes + 1)
     if len(data) > max_bytes:
-        raise OSError(0, f"it has more than {max_bytes} bytes", location)
+        raise OSError(0, f"it is larger than {max_bytes} bytes", location)
     return data

@@ -86,7 +86,7 @@ class ManualClock:
         Raises ValueError for a negative step. Must not be called by a thread that holds a condition others wait on.
         """
         if ms < 0:
-            raise ValueError(f"a clock does not go back: {ms} ms")
+            raise ValueError(f"cannot move the clock backwards: {ms} ms")
         with self._lock:
             self._now_ns += round(ms * 1_000_000)
             due = [condition for deadline, condition in self._waiters.values() if deadline <= self._now_ns]

@@ -37,7 +37,7 @@ class ThreadExecutor:
 
     def __init__(self, name: str, threads: int = 1, workers: Workers | None = None) -> None:
         if threads < 1:
-            raise ValueError(f"an executor needs a thread, not {threads}")
+            raise ValueError(f"an executor requires at least one thread, not {threads}")
         self._name = name
         self._limit = threads
         self._workers = workers
@@ -62,7 +62,7 @@ class ThreadExecutor:
         """Change the number of threads: more are started when work needs them, fewer end when they are free. Raises
         ValueError for less than one."""
         if threads < 1:
-            raise ValueError(f"an executor needs a thread, not {threads}")
+            raise ValueError(f"an executor requires at least one thread, not {threads}")
         with self._lock:
             if self._closed:
                 return

@@ -203,7 +203,7 @@ class Purgatory(Generic[T]):
         without a key.
         """
         if not keys:
-            raise ValueError("an operation is watched by one key at least")
+            raise ValueError("an operation requires at least one watch key")
         if operation.lock is not None:
             with operation.lock:
                 if not has_looked and operation.try_complete():

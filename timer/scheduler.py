@@ -108,7 +108,7 @@ class _WheelScheduler:
     def startup(self) -> None:
         """Begin to take tasks. Raises RuntimeError if the scheduler runs already."""
         if self._timer is not None:
-            raise RuntimeError(f"scheduler {self._name} is running already")
+            raise RuntimeError(f"scheduler {self._name} is already running")
         self._timer = SystemTimer(self._name, self.clock, self._executor)
 
     def schedule(self, name: str, task: Callable[[], None], delay_ms: int = 0, period_ms: int = -1) -> ScheduledTask:

@@ -114,7 +114,7 @@ class SystemTimer:
                 return
             if task._next is not None:
                 if task._timer is not self:
-                    raise ValueError("the task waits in another timer")
+                    raise ValueError("the task is already scheduled on another timer")
                 wheel.remove(task)
             task._timer = self
             task.expiration_ms = now + task.delay_ms

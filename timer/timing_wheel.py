@@ -69,7 +69,10 @@ class TimingWheel:
 
     def __init__(self, tick_ms: int = 1, wheel_size: int = 20, start_ms: int = 0) -> None:
         if tick_ms < 1 or wheel_size < 2:
-            raise ValueError(f"a wheel needs a tick of 1 ms and 2 buckets at least, not {tick_ms} and {wheel_size}")
+            raise ValueError(
+                f"a timing wheel requires a tick of at least 1 ms and at least 2 buckets, not {tick_ms} and "
+                f"{wheel_size}"
+            )
         self.tick_ms = tick_ms
         self.wheel_size = wheel_size
         self._lowest = Level(tick_ms, wheel_size, start_ms, 0)

@@ -88,7 +88,7 @@ class Worker:
     def start(self) -> None:
         """Begin to step, on a thread of its own. Once."""
         if self._thread is not None:
-            raise RuntimeError(f"{self.name} has been started")
+            raise RuntimeError(f"{self.name} has already been started")
         self._thread = threading.Thread(target=self._run, name=self.name, daemon=True)
         self._thread.start()
 
@@ -118,7 +118,7 @@ class Worker:
             return True
         thread.join(timeout_ms / 1000)
         if thread.is_alive():
-            logger.warning("%s did not end in %g ms; going on without it", self.name, timeout_ms)
+            logger.warning("%s did not stop within %g ms; no longer waiting for it", self.name, timeout_ms)
             return False
         return True
 
@@ -166,7 +166,7 @@ class Worker:
         except Exception as error:
             return self._failed(error)
         if self.failures_in_a_row:
-            logger.info("%s goes on after %d failures in a row", self.name, self.failures_in_a_row)
+            logger.info("%s recovered after %d consecutive failures", self.name, self.failures_in_a_row)
             self.failures_in_a_row, self.last_error = 0, None
         return due
 
@@ -183,7 +183,7 @@ class Worker:
                 elif due != 0:
                     self._wait(due)
         except BaseException as error:  # what no policy covers, such as SystemExit, is not silent either
-            logger.critical("%s has ended", self.name, exc_info=error)
+            logger.critical("%s has stopped", self.name, exc_info=error)
 
     def _wait(self, due: float | None) -> None:
         with self._changed:
@@ -207,9 +207,9 @@ class Worker:
         if self._stopping:
             logger.debug("%s failed while it was stopped", self.name, exc_info=error)
         elif self.on_error is OnError.END:
-            logger.error("%s ends: a step failed unexpectedly", self.name, exc_info=error)
+            logger.error("%s is stopping: a step failed unexpectedly", self.name, exc_info=error)
         elif before is None or (type(before), str(before)) != (type(error), str(error)):
-            logger.error("%s: a step failed unexpectedly; it is tried again", self.name, exc_info=error)
+            logger.error("%s: a step failed unexpectedly; retrying", self.name, exc_info=error)
         if self._workers is not None:
             self._workers.count_failure(self)
         return float(min(self._backoff_ms * 2 ** min(self.failures_in_a_row - 1, 32), MAX_BACKOFF_MS))

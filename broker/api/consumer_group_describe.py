@@ -63,7 +63,7 @@ def _describe(call: Call[ConsumerGroupDescribeRequest], group_id: str) -> Descri
             return DescribedGroup(
                 group_id=group_id,
                 error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED,
-                error_message="a member of the group subscribes to a topic that may not be described",
+                error_message="a member of the group subscribes to a topic that you are not authorized to describe",
             )
     operations = NOT_ASKED
     if call.request.include_authorized_operations:

@@ -74,8 +74,8 @@ def metadata_check(cache: MetadataCache) -> Check:
 
     def check() -> str | None:
         if not cache.is_told:
-            return "nothing heard from the controller yet"
-        return None if cache.broker_id in cache.snapshot.brokers else "this broker is not among the live ones"
+            return "no metadata received from the controller yet"
+        return None if cache.broker_id in cache.snapshot.brokers else "the controller does not list this broker as live"
 
     return check
 

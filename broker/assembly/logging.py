@@ -39,9 +39,9 @@ def start_logging(config: KafkaConfig, config_file: Path | None, level: str | No
     if level is not None:
         logging.getLogger().setLevel(level)
     if levels_file is not None:
-        logger.info("levels of loggers are those of %s, %s", levels_file, f"{ROOT} {levels.get(ROOT, DEFAULT_LEVEL)}")
+        logger.info("read log levels from %s (%s)", levels_file, f"{ROOT} {levels.get(ROOT, DEFAULT_LEVEL)}")
     if unknown:
-        logger.info("%s: no such loggers here, passed over: %s", levels_file, ", ".join(unknown))
+        logger.info("%s: ignoring unknown loggers: %s", levels_file, ", ".join(unknown))
     return stop
 
 
@@ -65,6 +65,6 @@ def _start_files(config: KafkaConfig, shape: logging.Formatter) -> Callable[[], 
     try:
         files = LogFiles(settings, shape)
     except OSError as error:
-        raise ConfigError(f"odradek.log.dir: log files cannot be made in {directory}: {error}") from None
+        raise ConfigError(f"odradek.log.dir: cannot create log files in {directory}: {error}") from None
     files.start()
     return files.stop

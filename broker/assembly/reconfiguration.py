@@ -135,9 +135,9 @@ class Reconfiguration:
                 socket_server.add_listener(listener_config(config, wanted[name], security))
             except (ConfigError, OSError) as error:
                 security.forget(name)
-                logger.error("listener %s cannot be served: %s", wanted[name], error)
+                logger.error("cannot start listener %s: %s", wanted[name], error)
                 continue
-            logger.info("listener %s is served on port %d", wanted[name], socket_server.bound_port(name))
+            logger.info("started listener %s on port %d", wanted[name], socket_server.bound_port(name))
             if wanted[name].warning is not None:
                 logger.warning("%s", wanted[name].warning)
         ports = {name: socket_server.bound_port(name) for name in socket_server.listener_names}

@@ -46,7 +46,7 @@ def make_sasl(context: BrokerContext, scheduler: Scheduler, credentials: ScramCr
         value = partial(values.of_mechanism, oauthbearer.NAME)
         url = value(_URL)
         if not url:
-            raise ConfigError(f"{_URL}: the listener {listener} has none, so no signed token could be checked")
+            raise ConfigError(f"{_URL} is not set for listener {listener}; it is required to verify signed tokens")
         rules = TokenRules(
             value("sasl.oauthbearer.expected.audience"),
             value("sasl.oauthbearer.expected.issuer"),

@@ -24,7 +24,7 @@ def make_telemetry(context: BrokerContext) -> ClientTelemetry | None:
     if not is_enabled(config):
         return None
     if config["odradek.http.port"] is None:
-        logger.warning("metrics that clients push are shown nowhere: odradek.http.port is not set")
+        logger.warning("client metrics are not exported because odradek.http.port is not set")
     return ClientTelemetry(
         context.clock,
         context.metrics,

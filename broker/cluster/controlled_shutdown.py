@@ -38,7 +38,9 @@ def controlled_shutdown(
             logger.info("controlled shutdown attempt %d did not succeed, trying again", attempt)
             with never:
                 clock.wait(never, backoff_ms)
-    logger.warning("going on with an unclean shutdown: controlled shutdown did not succeed after %d attempts", attempts)
+    logger.warning(
+        "proceeding with an unclean shutdown: controlled shutdown did not succeed after %d attempts", attempts
+    )
     return False
 
 
@@ -60,12 +62,16 @@ def _attempt(
         ) as connection:
             response = connection.call(request, version)
     except (ConnectionFailed, ProtocolError) as error:
-        logger.info("controller %d cannot be asked: %s", node.id, error)
+        logger.info("controlled shutdown request to controller %d failed: %s", node.id, error)
         return False
     if response.error_code != ErrorCode.NONE:
-        logger.info("controller %d answered %s", node.id, ErrorCode.of(response.error_code).name)
+        logger.info(
+            "controller %d rejected the controlled shutdown request: %s",
+            node.id,
+            ErrorCode.of(response.error_code).name,
+        )
         return False
     remaining = [f"{entry.topic_name}-{entry.partition_index}" for entry in response.remaining_partitions]
     if remaining:
-        logger.info("%d partitions are still led here: %s", len(remaining), ", ".join(remaining[:10]))
+        logger.info("this broker still leads %d partitions: %s", len(remaining), ", ".join(remaining[:10]))
     return not remaining

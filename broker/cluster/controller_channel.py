@@ -120,7 +120,7 @@ class ControllerChannel:
         low, high = self._versions.get(item.api, (0, item.max_version))
         version = min(high, item.max_version)
         if version < low:
-            raise ProtocolError(f"the controller serves {item.api.name} from version {low} on")
+            raise ProtocolError(f"the controller requires {item.api.name} version {low} or later")
         return version
 
     def _ready(self) -> bool:

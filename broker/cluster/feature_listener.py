@@ -75,7 +75,9 @@ class FeatureListener:
             while self._features.epoch < epoch:
                 left = deadline - self._clock.monotonic_ms()
                 if left <= 0:
-                    raise TimeoutError(f"epoch {epoch} of the finalized features did not arrive within {timeout_ms} ms")
+                    raise TimeoutError(
+                        f"timed out waiting for epoch {epoch} of the finalized features after {timeout_ms} ms"
+                    )
                 self._clock.wait(self._changed, left)
 
     def _guarded_read(self) -> None:

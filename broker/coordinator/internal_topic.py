@@ -137,5 +137,7 @@ def read_batches(log: PartitionLog, chunk_bytes: int) -> Iterator[Batch]:
             yield batch
             following = batch.last_offset + 1
         if following <= position:
-            raise EOFError(f"{log.topic_partition} ends at {position}, before its log end offset {end}")
+            raise EOFError(
+                f"the records of {log.topic_partition} end at offset {position}, before its log end offset {end}"
+            )
         position = following

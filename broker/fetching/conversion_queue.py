@@ -49,7 +49,7 @@ def run_at_once(job: Job, failed: Failed) -> bool:
     try:
         job(convert_here)
     except Exception as error:
-        logger.exception("a conversion for an old client failed")
+        logger.exception("message format conversion for an old client failed")
         failed(error)
     return True
 
@@ -115,7 +115,7 @@ class ConversionQueue:
             job(self._convert)
         except Exception as error:
             if not self._worker.is_stopping:
-                logger.exception("a conversion for an old client failed")
+                logger.exception("message format conversion for an old client failed")
             failed(error)
         self._used_ms = self._clock.monotonic_ms()
         return 0
@@ -156,6 +156,6 @@ class ConversionQueue:
 
     def _died(self, error: ConversionProcessDiedError) -> None:
         if not self._backoff_ms:
-            logger.warning("%s; the broker converts by itself until another one works", error)
+            logger.warning("%s; converting in the broker process until a new conversion process is available", error)
         self._backoff_ms = min(2 * self._backoff_ms or BACKOFF_MS, MAX_BACKOFF_MS)
         self._not_before_ms = self._clock.monotonic_ms() + self._backoff_ms

@@ -66,7 +66,7 @@ def to_convert(
         return None
     if log.config.compression_type == "zstd":
         _fail(answer, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
-        on_too_old("set another compression.type than zstd on the topic")
+        on_too_old("set the topic's compression.type to a codec other than zstd")
         return None
     if version >= FIRST_VERSION_OF_MAGIC_2:
         return None

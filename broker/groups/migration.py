@@ -72,10 +72,15 @@ class Migration:
         try:
             members = {member.member_id: self._converted(classic, member) for member in classic}
         except (ProtocolError, KeyError, IndexError):
-            logger.warning("group %s keeps its protocol: a member's subscription cannot be read", classic.group_id)
+            logger.warning(
+                "cannot migrate group %s to the consumer protocol: a member's subscription cannot be parsed",
+                classic.group_id,
+            )
             return None
         except CustomAssignorError:
-            logger.warning("group %s keeps its protocol: its assignor adds data of its own", classic.group_id)
+            logger.warning(
+                "cannot migrate group %s to the consumer protocol: its assignor uses custom user data", classic.group_id
+            )
             return None
         assignment = classic.current_assignment()
         restored = values.decode_group_value(
@@ -92,7 +97,7 @@ class Migration:
             update.make(SetCurrent(member_id, CurrentAssignment(generation, generation, MemberState.STABLE, assigned)))
         update.make(SetEpoch(generation))
         update.make(SetTargetEpoch(generation))
-        logger.info("group %s: %d members go over to the consumer protocol", group.group_id, len(members))
+        logger.info("group %s: migrating %d members to the consumer protocol", group.group_id, len(members))
         return update
 
     def _converted(self, classic: ClassicGroup, member: Member) -> tuple[Subscription, Partitions]:
@@ -161,10 +166,10 @@ class Migration:
         for member_id in members:
             end_timers(group, member_id)
         self._owned.replace(group, classic)
-        logger.info("group %s: %d members go back to the classic protocol", group.group_id, len(members))
+        logger.info("group %s: migrating %d members back to the classic protocol", group.group_id, len(members))
         self._watch(classic)
         if not disturbs_nobody:
-            self._rebalancer.rebalance(classic, "the last member of the consumer protocol is gone")
+            self._rebalancer.rebalance(classic, "the last member using the consumer protocol left")
 
     def _classic(self, group: ConsumerGroup) -> ClassicGroup:
         cluster = self._topics()

@@ -76,7 +76,7 @@ def lag_lines(sample: LagSample, age_ms: int) -> Iterator[str]:
     yield from _family(f"{_OWN_PREFIX}age_seconds", "Age of the lag sample", [("", age_ms / 1000)])
     missing = {"unavailable": sample.unavailable, "summed_only": sample.summed_only, "omitted": sample.omitted}
     rows = [(f'{{reason="{reason}"}}', count) for reason, count in missing.items()]
-    yield from _family(f"{_OWN_PREFIX}missing_offsets", "Committed offsets without a lag series of their own", rows)
+    yield from _family(f"{_OWN_PREFIX}missing_offsets", "Committed offsets without an individual lag series", rows)
 
 
 def _labels(topic: TopicLag) -> str:

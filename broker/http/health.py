@@ -26,7 +26,7 @@ class Health:
     def add(self, name: str, check: Check) -> None:
         """Announce one of `CHECKS`; it is called from the HTTP thread and must not block. Raises `ValueError`."""
         if name not in CHECKS:
-            raise ValueError(f"{name!r} is not a check of a broker's health")
+            raise ValueError(f"unknown health check {name!r}")
         self._checks[name] = check
 
     def problems(self) -> dict[str, str | None]:
@@ -57,4 +57,4 @@ class Health:
         try:
             return check()
         except Exception as error:
-            return f"cannot be told: {error}"
+            return f"the check failed: {error}"

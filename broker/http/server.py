@@ -108,7 +108,7 @@ class HttpServer:
             asyncio.run(self._serve())
         except OSError as error:
             self._failure = error
-            logger.error("the HTTP server has ended: %s", error)
+            logger.error("the HTTP server stopped: %s", error)
         finally:
             self._serving.set()
 
@@ -163,7 +163,7 @@ class HttpServer:
         except asyncio.CancelledError:
             pass  # the server stops; nobody awaits this task's outcome
         except Exception:
-            logger.exception("an answer broke off")
+            logger.exception("failed to send an HTTP response")
         finally:
             if broke_off:
                 writer.transport.abort()
@@ -200,7 +200,7 @@ class _Connection:
                     await self._send(text_response(status, str(error)), with_body=True)
                 return
             except _BodyTooLarge:
-                text = f"a body has at most {MAX_BODY_BYTES} bytes"
+                text = f"the request body exceeds the limit of {MAX_BODY_BYTES} bytes"
                 refused = text_response(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, text, connection="close")
                 await self._send(refused, with_body=True)
                 return
@@ -237,19 +237,19 @@ class _Connection:
         try:
             asked = HttpRequest.of(request.target.decode("latin-1"), headers, method, bytes(self._body), self._peer)
         except ValueError as error:
-            return text_response(HTTPStatus.BAD_REQUEST, f"the address cannot be read: {error}")
+            return text_response(HTTPStatus.BAD_REQUEST, f"invalid URL: {error}")
         handler = self._routes.get(asked.path)
         if method not in ("GET", "HEAD") and (method != "POST" or handler is not None or self._room is None):
-            return text_response(HTTPStatus.METHOD_NOT_ALLOWED, "only GET and HEAD are served", allow="GET, HEAD")
+            return text_response(HTTPStatus.METHOD_NOT_ALLOWED, "only GET and HEAD are supported", allow="GET, HEAD")
         handler = handler or self._room
         if handler is None:
             served = " ".join(sorted(self._routes))
-            return text_response(HTTPStatus.NOT_FOUND, f"nothing is served at this path, but at: {served}")
+            return text_response(HTTPStatus.NOT_FOUND, f"not found; available paths: {served}")
         try:
             return await handler(asked)
         except Exception:
-            logger.exception("the answer to %s %s failed", method, asked.path)
-            return text_response(HTTPStatus.INTERNAL_SERVER_ERROR, "the answer failed; the broker's log has the cause")
+            logger.exception("HTTP request %s %s failed", method, asked.path)
+            return text_response(HTTPStatus.INTERNAL_SERVER_ERROR, "internal error; see the broker log for the cause")
 
     async def _send(self, response: HttpResponse, *, with_body: bool) -> None:
         body = response.body

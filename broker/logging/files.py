@@ -156,7 +156,7 @@ class _Listener(QueueListener):
         file = self._files[getattr(record, "file", SERVER_FILE)]
         lost = self._take_lost()
         if lost:
-            text = f"{lost} lines were dropped, because more came than could be written"
+            text = f"{lost} lines were dropped because the log queue was full"
             self._files[SERVER_FILE].handle(_record(text))
         file.handle(record)
 
@@ -170,7 +170,10 @@ class _File(RotatingFileHandler):
         before, self._error = self._error, None
         super().emit(record)
         if self._error is not None and before is None:
-            text = f"odradek: cannot write to {self.baseFilename}: {self._error}; its lines are lost until it can"
+            text = (
+                f"odradek: cannot write to {self.baseFilename}: {self._error}; log lines are dropped until the file "
+                "is writable again"
+            )
             print(text, file=sys.stderr)
 
     def handleError(self, record: logging.LogRecord) -> None:

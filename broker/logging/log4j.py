@@ -33,7 +33,7 @@ def find(config_file: Path | None, key: str | None, environment: Mapping[str, st
         if text:
             path = Path(text.removeprefix("file://").removeprefix("file:"))
             if not path.is_file():
-                raise ConfigError(f"{source}: there is no file {path}; name a log4j.properties that exists")
+                raise ConfigError(f"{source}: file {path} does not exist; specify an existing log4j.properties")
             return path
     beside = config_file.parent / FILE_NAME if config_file is not None else None
     return beside if beside is not None and beside.is_file() else None
@@ -54,7 +54,9 @@ def read(path: Path) -> dict[str, str]:
             continue  # only appenders are named
         level = "TRACE" if level == "ALL" else level
         if level not in (*LEVELS, OFF):
-            raise ConfigError(f"{path}: {name} has the level {level}; allowed are {', '.join(LEVELS)}, ALL, OFF")
+            raise ConfigError(
+                f"{path}: {name} has the invalid level {level}; valid levels: {', '.join(LEVELS)}, ALL, OFF"
+            )
         found[name] = level
     return found
 

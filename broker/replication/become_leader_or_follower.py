@@ -64,7 +64,7 @@ def is_of_older_controller(request: ControllersRequest, known_epoch: int) -> boo
     if request.controller_epoch >= known_epoch:
         return False
     logger.warning(
-        "ignoring %s of controller %d with epoch %d, older than %d",
+        "ignoring %s from controller %d: its epoch %d is older than %d",
         type(request).__name__.removesuffix("Request"), request.controller_id, request.controller_epoch, known_epoch,
     )  # fmt: skip
     return True
@@ -123,13 +123,13 @@ class RoleChanges:
         known_id = partition.known_topic_id()
         has_id = topic_id != ZERO_UUID
         if has_id and known_id is not None and known_id != topic_id:
-            logger.error("%s: topic id of the controller differs from the one of the log", tp)
+            logger.error("%s: the topic id from the controller does not match the log's topic id", tp)
             errors[key] = ErrorCode.INCONSISTENT_TOPIC_ID
         elif state.leader_epoch > partition.leader_epoch:
             if manager.broker_id in state.replicas:
                 errors[key] = ErrorCode.NONE
                 return _Change(partition, state, topic_id)
-            logger.warning("ignoring LeaderAndIsr for %s: this broker is not in %s", tp, state.replicas)
+            logger.warning("ignoring LeaderAndIsr for %s: this broker is not among the replicas %s", tp, state.replicas)
             errors[key] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         elif state.leader_epoch < partition.leader_epoch:
             errors[key] = ErrorCode.STALE_CONTROLLER_EPOCH
@@ -194,7 +194,9 @@ class RoleChanges:
             leader, log = partition.leader_id, partition.log
             node = None if leader is None else manager.metadata_cache.broker_node(leader, listener)
             if node is None or log is None:
-                logger.error("%s: no endpoint of leader %s on %s", partition.topic_partition, leader, listener)
+                logger.error(
+                    "%s: leader %s has no endpoint for listener %s", partition.topic_partition, leader, listener
+                )
                 continue
             states[partition.topic_partition] = InitialFetchState(
                 partition.topic_id, node, partition.leader_epoch, manager.initial_fetch_offset(log)
@@ -209,7 +211,7 @@ class RoleChanges:
         errors: dict[tuple[bytes, TopicPartition], ErrorCode],
     ) -> None:
         tp = partition.topic_partition
-        logger.error("%s: its log directory fails", tp, exc_info=error)
+        logger.error("%s: log directory failure; marking the partition offline", tp, exc_info=error)
         partition.clear()
         self._manager.mark_offline(tp)
         errors[(topic_id, tp)] = ErrorCode.KAFKA_STORAGE_ERROR

@@ -255,7 +255,7 @@ class Partition:
 
     def _log_stale(self, state: LeaderAndIsrPartitionState) -> None:
         logger.info(
-            "%s: skipping a change of role with partition epoch %d, older than %d",
+            "%s: ignoring a leader or follower change: its partition epoch %d is older than %d",
             self.topic_partition, state.partition_epoch, self.partition_epoch,
         )  # fmt: skip
 

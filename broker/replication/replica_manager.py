@@ -218,7 +218,7 @@ class ReplicaManager:
             for tp in failed:
                 self.mark_offline(tp)
             self.log_manager.handle_log_dir_failure(directory)
-        logger.error("%d partitions are offline with %s", len(failed), directory)
+        logger.error("%d partitions are offline because log directory %s failed", len(failed), directory)
         for tp in failed:
             self.delayed.check_produce_and_fetch(tp)
 

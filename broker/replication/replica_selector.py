@@ -99,5 +99,5 @@ def make_selector(
     if class_name is None or class_name in ("", "org.apache.kafka.common.replica.LeaderSelector"):
         return None
     if class_name != RACK_AWARE_CLASS:
-        raise ConfigError(f"replica.selector.class {class_name} is not available; there is {RACK_AWARE_CLASS}")
+        raise ConfigError(f"replica.selector.class {class_name} is not supported; use {RACK_AWARE_CLASS}")
     return ReplicaSelector(rack_aware, metadata_cache, broker_id, clock)

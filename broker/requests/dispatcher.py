@@ -51,7 +51,7 @@ class Dispatcher:
             try:
                 message = request.message
             except ProtocolError as error:
-                self._refuse(request, f"has a body that cannot be read: {error}")
+                self._refuse(request, f"has a malformed body: {error}")
                 return
         call = self.make_call(request, message, self._broker)
         admit_client = request.connection.provisional
@@ -86,7 +86,7 @@ class Dispatcher:
         try:
             response = handler.error_form(call, code, message)
         except Exception:
-            logger.exception("no error answer for %s v%d", handler.name, call.version)
+            logger.exception("cannot build the error response for %s v%d", handler.name, call.version)
             response = None
         if response is None:
             call.close_connection()

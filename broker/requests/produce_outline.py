@@ -62,7 +62,7 @@ class _Outline:
     def pass_bytes(self, size: int) -> None:
         self.at += max(size, 0)  # a length of -1 is null
         if self.at > len(self.body):
-            raise ProtocolError("it ends too early")
+            raise ProtocolError("the request is truncated")
 
     def count(self) -> int:
         """An array's, or the length of compact bytes; 0 for null."""
@@ -80,7 +80,7 @@ class _Outline:
             return 0
         tags, self.at = decode_unsigned_varint(self.body, self.at)
         if tags > MAX_TAGS:
-            raise ProtocolError(f"{tags} tagged fields in one place")
+            raise ProtocolError(f"too many tagged fields: {tags}")
         for _ in range(tags):
             _, _, self.at = tag_header(self.body, self.at, len(self.body))
         return tags

@@ -99,14 +99,14 @@ class Call(Generic[RequestT]):
     def respond(self, response: Any | None) -> None:
         """Answer; `None` means that nothing goes on the wire (Produce with acks=0)."""
         if self._answered:
-            raise AssertionError(f"{self.header} is answered twice")
+            raise AssertionError(f"{self.header} already has a response")
         self._answered = True
         self._raw.respond(response)
 
     def close_connection(self, unsent: Any | None = None) -> None:
         """End the connection instead of answering; the errors in `unsent`, the answer that is not sent, count."""
         if self._answered:
-            raise AssertionError(f"{self.header} is answered twice")
+            raise AssertionError(f"{self.header} already has a response")
         self._answered = True
         self._raw.close_connection(unsent)
 

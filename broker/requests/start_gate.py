@@ -62,5 +62,5 @@ class StartGate:
 
     def _expire(self) -> None:
         if not self.is_open:
-            logger.warning("no controller has told of the live brokers yet: clients are shown this broker alone")
+            logger.warning("no metadata received from a controller yet; clients will see only this broker")
             self.open()

@@ -228,7 +228,7 @@ def _fields(data: bytes, at: int, end: int) -> Iterator[_Field]:
         tag, at = _varint(data, at, end)
         wire = tag & 7
         if tag < 8:
-            raise OtlpError("a field without a number")
+            raise OtlpError("a protobuf field has no field number")
         if wire == _VARINT:
             value, at = _varint(data, at, end)
             yield tag >> 3, wire, value, at
@@ -240,9 +240,9 @@ def _fields(data: bytes, at: int, end: int) -> Iterator[_Field]:
         elif wire == _FIXED32:
             size = 4
         else:
-            raise OtlpError(f"a field of the wire type {wire}")
+            raise OtlpError(f"unsupported protobuf wire type {wire}")
         if size > end - at:
-            raise OtlpError("a field is cut off")
+            raise OtlpError("a protobuf field is truncated")
         yield tag >> 3, wire, at, at + size
         at += size
 
@@ -251,7 +251,7 @@ def _varint(data: bytes, at: int, end: int) -> tuple[int, int]:
     value = shift = 0
     while True:
         if at >= end or shift > 63:
-            raise OtlpError("a number is cut off or too long")
+            raise OtlpError("a protobuf varint is truncated or too long")
         byte = data[at]
         at += 1
         value |= (byte & 0x7F) << shift

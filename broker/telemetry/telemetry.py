@@ -58,7 +58,7 @@ class ClientTelemetry:
         try:
             self.subscriptions.on_change(paths.desanitize(name), overrides)
         except ConfigError as error:
-            logger.error("the subscription %s to client metrics is ignored: %s", paths.desanitize(name), error)
+            logger.error("ignoring client metrics subscription %s: %s", paths.desanitize(name), error)
 
     def take(self, source: Source, subscription: ClientSubscription, codec: Codec, data: bytes) -> None:
         """The metrics of one push. Raises TELEMETRY_TOO_LARGE or INVALID_RECORD."""
@@ -69,7 +69,7 @@ class ClientTelemetry:
             raise ApiError(ErrorCode.TELEMETRY_TOO_LARGE) from None
         except (DecompressionError, OtlpError) as error:
             self._count(failed=1)
-            logger.info("metrics of the client %s cannot be read: %s", source.client_instance_id, error)
+            logger.info("cannot parse the metrics of client %s: %s", source.client_instance_id, error)
             raise ApiError(ErrorCode.INVALID_RECORD) from None
         self._count(taken=1, skipped=metrics.skipped)
         self.series.take(source, metrics.points, expiry_ms(subscription.interval_ms))

@@ -136,7 +136,9 @@ class TransactionCoordinator:
             return
         if prepared is None:
             if waited_ms == MAX_COMMIT_CHECK_MS // 2:
-                logger.info("%s-%d is loaded when its ISR has all of it", TRANSACTION_TOPIC, partition)
+                logger.info(
+                    "waiting to load %s-%d until all in-sync replicas have caught up", TRANSACTION_TOPIC, partition
+                )
             delay_ms = min(max(2 * waited_ms, COMMIT_CHECK_MS), MAX_COMMIT_CHECK_MS)
             self._load_later(partition, epoch, delay_ms)
             return

@@ -231,7 +231,12 @@ class MarkerManager:
             if error in AS_DONE:
                 done.append(partition)
             elif error in SUPERSEDED:
-                logger.info("%s: marker for %s refused: %s", pending.metadata.transactional_id, partition, error.name)
+                logger.info(
+                    "%s: the transaction marker for %s was rejected: %s",
+                    pending.metadata.transactional_id,
+                    partition,
+                    error.name,
+                )
                 self._forget(pending)
                 return
             else:
@@ -294,7 +299,11 @@ class MarkerManager:
         deleted = [each for each in entry.partitions if self._leaders.is_deleted(each)]
         self._enqueue(entry.pending, [each for each in entry.partitions if each not in deleted])
         if deleted:
-            logger.info("%s: %s are deleted; no marker needed", entry.pending.metadata.transactional_id, deleted)
+            logger.info(
+                "%s: skipping transaction markers for deleted partitions %s",
+                entry.pending.metadata.transactional_id,
+                deleted,
+            )
             self._done(entry.pending, deleted)
 
 

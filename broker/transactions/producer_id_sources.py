@@ -56,7 +56,7 @@ class ZooKeeperBlocks:
             try:
                 block = self._zk.allocate_producer_id_block(self._broker_id)
             except Exception:
-                logger.exception("no producer id block from ZooKeeper")
+                logger.exception("could not allocate a producer id block in ZooKeeper")
                 callback(ErrorCode.UNKNOWN_SERVER_ERROR)
             else:
                 callback(ProducerIdBlock(block.first, block.size))

@@ -75,7 +75,7 @@ class ProducerIdManager:
     def _on_block(self, answer: ProducerIdBlock | ErrorCode) -> None:
         if isinstance(answer, ErrorCode):
             if self._failures.is_new("block", answer):
-                logger.warning("no producer id block: %s; asking again", answer.name)
+                logger.warning("could not allocate a producer id block: %s; retrying", answer.name)
             self._scheduler.schedule_once(
                 "producer-id-block", lambda: self._source.request_block(self._on_block), delay_ms=RETRY_BACKOFF_MS
             )

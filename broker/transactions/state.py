@@ -212,10 +212,12 @@ class TransactionMetadata:
     ) -> Transition:
         if self.pending_state is not None:
             raise InvalidTransitionError(
-                f"{self.transactional_id}: {state.name} asked for while {self.pending_state.name} is pending"
+                f"{self.transactional_id}: cannot change to {state.name} while {self.pending_state.name} is pending"
             )
         if self.state not in VALID_PREVIOUS[state]:
-            raise InvalidTransitionError(f"{self.transactional_id}: {self.state.name} can't become {state.name}")
+            raise InvalidTransitionError(
+                f"{self.transactional_id}: invalid transition from {self.state.name} to {state.name}"
+            )
         self.pending_state = state
         return Transition(
             producer_id=self.producer_id if producer_id is None else producer_id,
@@ -247,7 +249,7 @@ class TransactionMetadata:
         """
         if self.pending_state is not to.state:
             raise InvalidTransitionError(
-                f"{self.transactional_id}: {to.state.name} completed while pending is "
+                f"{self.transactional_id}: completed {to.state.name}, but the pending state is "
                 f"{self.pending_state.name if self.pending_state is not None else None}"
             )
         self._check_values(to)

@@ -182,7 +182,12 @@ class TransactionStateManager:
                 elif current and error not in keep_pending_on:
                     metadata.give_up(to.state)
             if error is not ErrorCode.NONE:
-                logger.info("%s: %s was not stored: %s", transactional_id, to.state.wire_name, append_error.name)
+                logger.info(
+                    "%s: could not store transaction state %s: %s",
+                    transactional_id,
+                    to.state.wire_name,
+                    append_error.name,
+                )
             on_done(error)
 
         if not self.is_current(transactional_id, epoch, metadata):
@@ -261,7 +266,7 @@ class TransactionStateManager:
 def _take(loaded: Ids, partition: int, record: Record) -> None:
     """Let one record of the log have its effect."""
     if record.key is None:
-        logger.warning("%s-%d holds a record without key at %d", TRANSACTION_TOPIC, partition, record.offset)
+        logger.warning("%s-%d has a record without a key at offset %d", TRANSACTION_TOPIC, partition, record.offset)
         return
     try:
         stored = records.decode(bytes(record.key), None if record.value is None else bytes(record.value))

@@ -124,7 +124,7 @@ class TransactionVerifier:
                 self._fail(question, asked_ms, ErrorCode.NETWORK_EXCEPTION)
             if not isinstance(error, OSError):
                 raise
-            logger.info("verification by broker %d failed: %s", broker_id, error)
+            logger.info("transaction verification on broker %d failed: %s", broker_id, error)
             return
         if response.error_code != ErrorCode.NONE:
             for question, asked_ms in questions:

@@ -125,7 +125,7 @@ class ZnodeAccess:
         if fence == UNFENCED:
             return self.session.submit(requests)
         if fence < 0:
-            raise ValueError(f"not a version to fence with: {fence}")
+            raise ValueError(f"invalid controller epoch znode version: {fence}")
         groups = list(_grouped(requests))
         multis = self.session.submit([Multi((Check(CONTROLLER_EPOCH, fence), *group)) for group in groups])
         answers: list[Response] = []
@@ -171,7 +171,9 @@ def _check_fence(multi: Response) -> None:
         raise ZkError(multi.code, CONTROLLER_EPOCH)
     check = multi.results[0]
     if check.code is Code.BAD_VERSION:
-        raise ControllerMovedError("the controller epoch in ZooKeeper is not this controller's any more")
+        raise ControllerMovedError(
+            "the controller epoch in ZooKeeper has changed; this broker is no longer the controller"
+        )
     if not check.ok:
         raise ZkError(check.code, CONTROLLER_EPOCH)
 

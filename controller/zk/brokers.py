@@ -75,7 +75,11 @@ class BrokerZnodes(ZnodeAccess):
                 epoch = found[1].czxid
                 break
             if owner == 0:
-                raise ZkError(Code.NODE_EXISTS, path, f"{path} is no ephemeral znode: nobody's registration")
+                raise ZkError(
+                    Code.NODE_EXISTS,
+                    path,
+                    f"{path} is not an ephemeral znode, so it is not a valid broker registration",
+                )
             if owner != self._registered_session:
                 raise BrokerIdInUseError(broker.id, owner)
             logger.info("Deleting the registration of broker %d left by our expired session %#x", broker.id, owner)
@@ -156,6 +160,6 @@ class BrokerZnodes(ZnodeAccess):
                 raise
             existing = self.cluster_id()
             if existing is None:
-                raise PayloadError("/cluster/id vanished while it was read") from error
+                raise PayloadError("/cluster/id was deleted while it was being read") from error
             return existing
         return new

@@ -122,4 +122,7 @@ class ChangeListener:
         try:
             self.run()
         except SessionExpiredError:
-            logger.info("Change notifications below %s wait for the new session", self._path)
+            logger.info(
+                "Change notifications under %s will be processed once a new ZooKeeper session is established",
+                self._path,
+            )

@@ -74,7 +74,7 @@ class ControllerZnodes(ZnodeAccess):
         if response.code is Code.NODE_EXISTS:
             found = self.controller_epoch()
             if found is None:
-                raise PayloadError(f"{paths.CONTROLLER_EPOCH} vanished, which no broker does")
+                raise PayloadError(f"{paths.CONTROLLER_EPOCH} was unexpectedly deleted from ZooKeeper")
             return found
         expect(response, paths.CONTROLLER_EPOCH)
         return 0, 0
@@ -91,5 +91,5 @@ class ControllerZnodes(ZnodeAccess):
         found = self.controller_epoch()
         if found is None or found[0] != new_epoch:
             raise ControllerMovedError(f"expected controller epoch {new_epoch}, found {found}")
-        logger.info("The election transaction had been applied before its answer was lost")
+        logger.info("The election transaction succeeded, although its response was lost")
         return new_epoch, found[1]

@@ -29,12 +29,12 @@ class ServerNews:
         """No connection to the server (`host:port`) could be made."""
         if self._news.is_new(server, of_error(error)):
             reason = getattr(error, "strerror", None) or error
-            logger.warning("ZooKeeper at %s cannot be reached, trying on: %s", server, reason)
+            logger.warning("ZooKeeper at %s cannot be reached, retrying: %s", server, reason)
 
     def connected(self, server: str) -> None:
         """A connection to the server was made."""
         if self._news.is_over(server):
-            logger.info("ZooKeeper at %s is reached again", server)
+            logger.info("ZooKeeper at %s is reachable again", server)
 
     def is_new(self, text: str) -> bool:
         """Whether a line of kazoo's was not there lately."""

@@ -352,7 +352,7 @@ class KazooSession:
             lost = self._handle if self._handle in self._lost else None
             self._lost.clear()
         if lost is not None:
-            logger.warning("ZooKeeper session %#x is over, starting a new one", lost.session_id)
+            logger.warning("ZooKeeper session %#x has ended, starting a new one", lost.session_id)
             self._handlers.before_new_session()
             with self._lock:
                 self._handle = None

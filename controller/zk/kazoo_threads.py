@@ -84,7 +84,7 @@ class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
 
     def create_connection(self, *args: Any, **kwargs: Any) -> Any:
         if self.lost:
-            raise OSError("the session of this client is over")
+            raise OSError("this client's ZooKeeper session has ended")
         host, (_, port) = kwargs["hostname"], kwargs["address"]
         self.server = f"{host}:{port}"
         try:
@@ -155,12 +155,12 @@ def _connect_unix(path: str, timeout_s: float | None) -> socket.socket:
 
 def _cause(host: str, error: OSError) -> str:
     if isinstance(error, ssl.SSLCertVerificationError):
-        return f"the certificate of ZooKeeper on {host} is not taken: {error.verify_message}"
+        return f"cannot verify the certificate of ZooKeeper on {host}: {error.verify_message}"
     # Which of the two SSL errors an unexpected end raises depends on the patch release of Python.
     closed = isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ConnectionError)
     if closed or getattr(error, "reason", "") == "WRONG_VERSION_NUMBER":
-        return f"ZooKeeper on {host} ends the handshake of TLS; it has to be its secureClientPort"
+        return f"ZooKeeper on {host} aborted the TLS handshake; check that zookeeper.connect uses its secureClientPort"
     reason = str(getattr(error, "reason", None) or error)
     if "ALERT" in reason and "CERTIFICATE" in reason:
-        return f"ZooKeeper on {host} does not take our certificate, or wants one: {reason}"
-    return f"no TLS with ZooKeeper on {host}: {reason}"
+        return f"ZooKeeper on {host} rejected this broker's certificate, or requires one: {reason}"
+    return f"TLS connection to ZooKeeper on {host} failed: {reason}"

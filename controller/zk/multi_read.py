@@ -49,6 +49,6 @@ class MultiRead:
                 results.append(int(_INT.unpack_from(data, offset)[0]))
                 offset += _INT.size
             else:
-                raise ValueError(f"unexpected operation {header.type} in a multiRead answer")
+                raise ValueError(f"unexpected operation {header.type} in a multiRead response")
             header, offset = MultiHeader.deserialize(data, offset)
         return results

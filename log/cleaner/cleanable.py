@@ -50,7 +50,7 @@ def cleanable_offsets(log: PartitionLog, checkpoint: int | None, now_ms: int) ->
     if first_dirty < start or first_dirty > log.log_end_offset:
         if first_dirty > log.log_end_offset or not log.config.delete:
             logger.warning(
-                "%s: the cleaner's position %d lies outside the log (%d to %d); cleaning begins at the log start",
+                "%s: the cleaner checkpoint %d is outside the log (%d to %d); cleaning from the log start offset",
                 log.topic_partition,
                 first_dirty,
                 start,

@@ -221,10 +221,12 @@ class LogCleaner:
             log.local.io_error(f"cleaning {log.topic_partition}", error)
             return False
         except StorageError as error:
-            logger.error("%s: cleaning ends with its log directory: %s", log.topic_partition, error)
+            logger.error("%s: cleaning aborted because the log directory failed: %s", log.topic_partition, error)
             return False
         except Exception:
-            logger.exception("%s: cleaning failed; the log is left alone until the next start", log.topic_partition)
+            logger.exception(
+                "%s: cleaning failed; the log is marked uncleanable until the broker restarts", log.topic_partition
+            )
             self.manager.mark_uncleanable(log)
             return False
         finally:
@@ -240,7 +242,7 @@ class LogCleaner:
                 return self._cleaner(process.run).clean(target, now)
             except CleaningProcessDiedError as error:
                 # Anew, from a new plan: some of its segments may be in place already.
-                logger.warning("%s: %s; this thread cleans the log instead", target.topic_partition, error)
+                logger.warning("%s: %s; cleaning the log in the broker process instead", target.topic_partition, error)
         return self._cleaner(run_here).clean(target, now)
 
     def _end_process(self, number: int) -> None:
@@ -263,12 +265,12 @@ class LogCleaner:
 
     def _check(self, tp: TopicPartition) -> None:
         if self._workers and not self._running:
-            raise LogCleaningAbortedError(f"the cleaning of {tp} ends with the cleaner")
+            raise LogCleaningAbortedError(f"the cleaning of {tp} was aborted because the cleaner is stopping")
         self.manager.check_not_aborted(tp)
 
     def _report(self, target: LogToClean, end: int, stats: CleanerStats) -> None:
         logger.info(
-            "%s: clean from %d to %d: %d of %d records and %d of %d bytes kept, in %.1f s",
+            "%s: cleaned offsets %d to %d: %d of %d records and %d of %d bytes kept, in %.1f s",
             target.topic_partition,
             target.first_dirty_offset,
             end,
@@ -279,7 +281,7 @@ class LogCleaner:
             stats.elapsed_seconds,
         )
         if stats.invalid_messages:
-            logger.warning("%s: %d records without a key are dropped", target.topic_partition, stats.invalid_messages)
+            logger.warning("%s: dropped %d records without a key", target.topic_partition, stats.invalid_messages)
 
     # ---- metrics
 

@@ -109,7 +109,9 @@ class Cleaner:
                 new_cleaned_segment, log.directory, config=log.config, now_ms=env.clock.wall_ms(), bound=env.bound
             )
             split_live_segment(log, segment, self._batches(log, segment), new, self._check, self._on_step)
-        raise LogCleaningAbortedError(f"{log.topic_partition}: {error}; its segments are split first") from error
+        raise LogCleaningAbortedError(
+            f"{log.topic_partition}: {error}; splitting its segments before cleaning"
+        ) from error
 
     def _batches(self, log: PartitionLog, segment: LogSegment) -> Iterator[RecordBatch | LegacyBatch]:
         for _, data in segment.records.batches(read_bytes=self._io_buffer_size):

@@ -248,7 +248,7 @@ class CleanerManager:
                 except OSError as error:
                     # A segment that retention has just taken away, or a failing disk that an append will notice.
                     if self._failures.is_new(tp, of_error(error)):
-                        logger.warning("%s: cannot be looked at for cleaning: %s", tp, error)
+                        logger.warning("%s: cannot check whether the log needs cleaning: %s", tp, error)
                     continue
                 self.facts.max_dirty_ratio = max(self.facts.max_dirty_ratio, target.dirty_ratio)
                 self.facts.max_compaction_delay_ms = max(self.facts.max_compaction_delay_ms, target.compaction_delay_ms)

@@ -20,7 +20,7 @@ class OffsetMap:
     def __init__(self, memory: int) -> None:
         self.slots = memory // SLOT_SIZE
         if self.slots < 1:
-            raise ValueError(f"{memory} bytes are too few for an offset map")
+            raise ValueError(f"{memory} bytes are not enough for an offset map")
         # Pages that no key is in take no memory: a bytearray would write zeros to all, and of a shared mapping those
         # would be there too that are only looked at.
         try:
@@ -28,8 +28,8 @@ class OffsetMap:
         except OSError as error:
             # No fault of a disk, for which it would be taken.
             raise MemoryError(
-                f"there are no {memory} bytes for the cleaner's table of keys: log.cleaner.dedupe.buffer.size says how "
-                f"many its threads have together ({error})"
+                f"cannot allocate {memory} bytes for the cleaner's offset map; reduce log.cleaner.dedupe.buffer.size, "
+                f"the total for all cleaner threads ({error})"
             ) from error
         self.size = 0
         self.latest_offset = -1

@@ -80,7 +80,7 @@ def split_live_segment(
             part.flush()
             part.set_modified(segment.modified_ms)
         bases = [part.base_offset for part in parts]
-        logger.warning("%s: segment %d is split into %s", log.topic_partition, segment.base_offset, bases)
+        logger.warning("%s: split segment %d into %s", log.topic_partition, segment.base_offset, bases)
         with log.lock:
             check(log.topic_partition)
             replace_segments(log, parts, [segment], on_step)

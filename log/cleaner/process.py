@@ -104,11 +104,11 @@ class CleaningProcess:
         try:
             return start_helper("odradek.log.cleaner.process", subprocess.PIPE, subprocess.PIPE)
         except OSError as error:
-            raise CleaningProcessDiedError(f"the process of the cleaner cannot be started: {error}") from error
+            raise CleaningProcessDiedError(f"the cleaner process cannot be started: {error}") from error
 
     def _died(self) -> CleaningProcessDiedError:
         status = self.close()
-        return CleaningProcessDiedError(f"the process of the cleaner has ended with status {status}")
+        return CleaningProcessDiedError(f"the cleaner process exited with status {status}")
 
     def close(self) -> int | None:
         """End it, idle or not, and return its exit status; None if there is none."""
@@ -184,7 +184,7 @@ def _serve(broker: _Broker) -> None:
         except LogCleaningAbortedError:
             broker.tell(_STOPPED, None)
         except Exception as error:
-            error.add_note(f"in the process of the cleaner:\n{traceback.format_exc()}")
+            error.add_note(f"in the cleaner process:\n{traceback.format_exc()}")
             broker.tell(_FAILED, _portable(error))
         else:
             broker.tell(_DONE, result)

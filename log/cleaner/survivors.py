@@ -160,7 +160,7 @@ def rebuild_batch(batch: RecordBatch, kept: list[Record], delete_horizon_ms: int
         for record in kept:
             builder.append(record.timestamp, record.key, record.value, record.headers, record.offset)
     except ValueError as error:
-        raise CorruptRecordError(f"the batch at offset {batch.base_offset} cannot be written again: {error}") from None
+        raise CorruptRecordError(f"the batch at offset {batch.base_offset} cannot be rewritten: {error}") from None
     return bytes(builder.build(last_offset=batch.last_offset))
 
 

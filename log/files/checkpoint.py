@@ -132,9 +132,9 @@ class CheckpointFile(NamedFile, Generic[T]):
             try:
                 entries.append(self._parse(line.split()))
             except ValueError:
-                raise self._corrupt(number, f"no entry: {line!r}") from None
+                raise self._corrupt(number, f"malformed entry: {line!r}") from None
         if len(entries) != count:
-            raise self._corrupt(2, f"{count} entries announced but {len(entries)} found")
+            raise self._corrupt(2, f"expected {count} entries but found {len(entries)}")
         return entries
 
     def _number(self, text: str, line: int, what: str) -> int:
@@ -182,8 +182,8 @@ def _parse_offset(fields: list[str]) -> tuple[TopicPartition, int]:
 def parse_integer(text: str, bits: int) -> int:
     """A number of so many bits, as Java reads it. Raises ValueError for any other text."""
     if not _NUMBER.fullmatch(text):
-        raise ValueError(f"{text[:40]!r} is no number")
+        raise ValueError(f"{text[:40]!r} is not a number")
     number = int(text)
     if not -(1 << (bits - 1)) <= number < 1 << (bits - 1):
-        raise ValueError(f"{text} does not fit {bits} bits")
+        raise ValueError(f"{text} does not fit in {bits} bits")
     return number

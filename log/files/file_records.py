@@ -107,7 +107,7 @@ class FileRecords(MovableFile):
     def truncate(self, size: int) -> int:
         """Cut the file to `size` bytes; returns the bytes cut. Raises `ValueError` if `size` is beyond the end."""
         if not 0 <= size <= self.size:
-            raise ValueError(f"cannot cut {self.path} of {self.size} bytes to {size}")
+            raise ValueError(f"cannot truncate {self.path} of {self.size} bytes to {size}")
         cut = self.size - size
         if size < os.stat(self.path).st_size:
             self.dirty = True
@@ -159,7 +159,7 @@ class FileRecords(MovableFile):
             while at <= limit:
                 offset, length = head(chunk, at)
                 if length < MIN_RECORD_SIZE:
-                    raise CorruptRecordError(f"size field {length} at position {position + at} of {self.path}")
+                    raise CorruptRecordError(f"invalid size field {length} at position {position + at} of {self.path}")
                 size = length + LOG_OVERHEAD
                 last = offset + delta(chunk, at + 23)[0] if chunk[at + 16] >= 2 else offset
                 if last >= target:
@@ -192,7 +192,7 @@ class FileRecords(MovableFile):
                     return
             offset, length = _OFFSET_AND_SIZE.unpack_from(chunk, at)
             if length < MIN_RECORD_SIZE:
-                raise CorruptRecordError(f"size field {length} at position {position} of {self.path}")
+                raise CorruptRecordError(f"invalid size field {length} at position {position} of {self.path}")
             size = length + LOG_OVERHEAD
             if position + size > end:
                 return
@@ -222,7 +222,7 @@ class FileRecords(MovableFile):
             if at + need <= len(chunk):
                 length = _INT.unpack_from(chunk, at + 8)[0]
                 if length < MIN_RECORD_SIZE:
-                    raise CorruptRecordError(f"size field {length} at position {position} of {self.path}")
+                    raise CorruptRecordError(f"invalid size field {length} at position {position} of {self.path}")
                 need = length + LOG_OVERHEAD
                 if position + need > end:
                     return

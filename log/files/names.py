@@ -128,7 +128,7 @@ def parse_dir_name(name: str) -> tuple[TopicPartition, DirectoryKind]:
     if not dash or not topic or not (number.isascii() and number.isdigit()):
         raise LogError(
             f"found directory {os.fspath(name)!r}, which is not in the form topic-partition or "
-            "topic-partition.uniqueId-delete (-future, -stray): a log directory may hold nothing else"
+            "topic-partition.uniqueId-delete (-future, -stray): a log directory must not contain other directories"
         )
     # Interned: a start reads the name of a topic once for each of its partitions.
     return TopicPartition(sys.intern(topic), int(number)), kind

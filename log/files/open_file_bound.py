@@ -50,7 +50,7 @@ class OpenFileBound:
 
     def __init__(self, limit: int) -> None:
         if limit < 1:
-            raise ValueError("the bound on open files must be at least 1")
+            raise ValueError("the limit on open files must be at least 1")
         self.limit = limit
         self.in_flight: WeakSet[object] = WeakSet()
         """Files that logs have let go of but that are still open, because a fetch response has yet to send them."""

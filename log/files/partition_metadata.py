@@ -55,7 +55,7 @@ class PartitionMetadataFile:
         except (binascii.Error, ValueError):
             found = b""
         if len(found) != 16 or found == _ZERO_ID:
-            raise InconsistentMetadataError(f"{self.path}: {topic_id!r} is no topic id")
+            raise InconsistentMetadataError(f"{self.path}: {topic_id!r} is not a valid topic id")
         return found
 
     def write(self, topic_id: bytes, *, sync_name: bool = True) -> None:
@@ -64,7 +64,7 @@ class PartitionMetadataFile:
         Raises ValueError for an id that is none, and StorageError.
         """
         if len(topic_id) != 16 or topic_id == _ZERO_ID:
-            raise ValueError(f"{topic_id.hex()} is no topic id")
+            raise ValueError(f"{topic_id.hex()} is not a valid topic id")
         encoded = base64.urlsafe_b64encode(topic_id).decode().rstrip("=")
         try:
             replace_file(self.path, f"version: 0\ntopic_id: {encoded}".encode(), sync_name=sync_name)

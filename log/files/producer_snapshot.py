@@ -59,14 +59,16 @@ def encode_snapshot(entries: Iterable[ProducerStateEntry]) -> bytes:
 def decode_snapshot(data: bytes) -> list[ProducerStateEntry]:
     """The entries. Raises CorruptSnapshotError on another version, a wrong checksum or a wrong length."""
     if len(data) < _HEAD.size:
-        raise CorruptSnapshotError(f"{len(data)} bytes are too few for a producer snapshot")
+        raise CorruptSnapshotError(f"the producer snapshot is too short ({len(data)} bytes)")
     version, crc, count = _HEAD.unpack_from(data)
     if version != VERSION:
         raise CorruptSnapshotError(f"producer snapshot version {version} is not supported, only {VERSION}")
     if crc32c(data[_CRC_END:]) != crc:
         raise CorruptSnapshotError("the producer snapshot's checksum is wrong")
     if count < 0 or len(data) != _HEAD.size + count * _ENTRY.size:
-        raise CorruptSnapshotError(f"a producer snapshot of {count} entries does not have {len(data)} bytes")
+        raise CorruptSnapshotError(
+            f"the producer snapshot's entry count {count} does not match its size of {len(data)} bytes"
+        )
     entries = []
     for fields in _ENTRY.iter_unpack(data[_HEAD.size :]):
         producer_id, epoch, sequence, offset, delta, timestamp, coordinator_epoch, txn_first = fields

@@ -71,7 +71,7 @@ def _unescape(text: str) -> str:
         if character == "u":
             digits = text[position : position + 4]
             if len(digits) < 4:
-                raise ValueError(f"cut-off unicode escape in {text!r}")
+                raise ValueError(f"truncated unicode escape in {text!r}")
             if not re.fullmatch("[0-9a-fA-F]{4}", digits):
                 raise ValueError(f"malformed unicode escape \\u{digits}: expected four hexadecimal digits")
             out.append(chr(int(digits, 16)))

@@ -36,7 +36,7 @@ def salvage_tail(records: FileRecords, position: int) -> None:
         unlink_if_exists(target)
         raise
     fsync_directory(os.path.dirname(target))
-    logger.warning("%s: the bytes from position %d on are saved in %s", records.path, position, target)
+    logger.warning("%s: saved the bytes from position %d to the end in %s", records.path, position, target)
 
 
 def salvage_segment(records: FileRecords) -> None:
@@ -44,7 +44,7 @@ def salvage_segment(records: FileRecords) -> None:
     if records.size:
         target = _unused_path(records.path)
         os.rename(records.path, target)
-        logger.warning("%s is removed from the log and saved as %s", records.path, target)
+        logger.warning("removed %s from the log and saved it as %s", records.path, target)
 
 
 def _unused_path(segment: str) -> str:

@@ -48,7 +48,7 @@ class SparseIndex(IndexFile, Generic[E]):
         """Entry number `slot`. Raises `IndexError`."""
         with self._lock:
             if not 0 <= slot < self.entries:
-                raise IndexError(f"entry {slot} of an index with {self.entries} entries")
+                raise IndexError(f"entry {slot} is out of range for an index with {self.entries} entries")
             return self._entry(slot)
 
     def last_entry(self) -> E:

@@ -146,7 +146,7 @@ class TransactionIndex(MovableFile):
         for position in range(0, whole, ENTRY_SIZE):
             # Kafka's reader looks at the first byte of the version only.
             if data[position] > VERSION:
-                raise _FutureVersion(f"{self.path}: entry at {position} has version {data[position]}")
+                raise _FutureVersion(f"{self.path}: entry at {position} has unsupported version {data[position]}")
             yield position, AbortedTxn(*ENTRY.unpack_from(data, position)[1:])
 
     def _read_last(self) -> int | None:

@@ -197,7 +197,7 @@ class _Loader:
                 if name.endswith(SWAP_SUFFIX) or not is_of_segment(name):
                     continue
                 if low <= offset_of(name) < high:
-                    logger.info("%s: removing %s, which a complete swap file replaces", self.tp, name)
+                    logger.info("%s: removing %s, which is replaced by a complete swap file", self.tp, name)
                     unlink_if_exists(self._in_dir(name))
         for name in swaps:
             if os.path.exists(self._in_dir(name)):
@@ -330,7 +330,7 @@ class _Loader:
         start = self.options.log_start_offset
         if end >= start:
             return end
-        logger.warning("%s: dropping all segments: they end at %d, before the log start %d", self.tp, end, start)
+        logger.warning("%s: dropping all segments: they end at %d, before the log start offset %d", self.tp, end, start)
         self._delete_later(list(self.segments))
         self.epochs.clear()
         self.producers.truncate_fully_and_start_at(start)

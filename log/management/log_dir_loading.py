@@ -87,7 +87,7 @@ def load_log_dir(log_dir: LogDir, threads: int, open_one: Open, progress: LoadPr
     for directory in log_dir.partition_directories():
         tp, kind = parse_dir_name(os.path.basename(directory))
         if kind is DirectoryKind.STRAY:
-            logger.warning("%s: the stray replica in %s is not served; see docs/storage-recovery.md", tp, directory)
+            logger.warning("%s: ignoring the stray replica in %s; its files are kept", tp, directory)
         else:
             directories.append(directory)
     progress.logs_total = len(directories)

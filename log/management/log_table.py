@@ -37,7 +37,7 @@ class LogTable:
             other = logs.get(tp)
             if other is not None:
                 raise LogError(
-                    f"partition {tp} is in both {log.directory} and {other.directory}; remove one of them by hand"
+                    f"partition {tp} is in both {log.directory} and {other.directory}; move one of them out of log.dirs"
                 )
             logs[tp] = log
             self._by_topic.setdefault(tp.topic, set()).add(tp)

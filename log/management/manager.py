@@ -244,7 +244,7 @@ class LogManager:
             try:
                 log_dir.unlock()
             except OSError:
-                logger.exception("%s: could not give the lock back", log_dir.path)
+                logger.exception("%s: could not release the lock", log_dir.path)
 
     def _close_logs(self, log_dir: str) -> bool:
         """Flush and close all logs of a directory; False if one failed."""
@@ -282,7 +282,7 @@ class LogManager:
             if directory in self._failed or directory not in self._dirs:
                 return
             self._failed = self._failed | {directory}
-        logger.error("log directory %s goes offline: %s", directory, message)
+        logger.error("taking log directory %s offline: %s", directory, message)
         if self._on_dir_failure is not None:
             self._on_dir_failure(directory)
         elif self._started:
@@ -316,7 +316,7 @@ class LogManager:
             try:
                 log_dir.unlock(remove=False)
             except OSError:
-                logger.exception("%s: could not give the lock back", path)
+                logger.exception("%s: could not release the lock", path)
         return gone
 
     # ---- logs
@@ -499,5 +499,5 @@ def _absolute(log_dirs: Sequence[str]) -> list[str]:
     if not paths:
         raise ValueError("at least one log directory is needed")
     if len(set(paths)) != len(paths):
-        raise LogDirLayoutError(f"a log directory is named twice: {', '.join(log_dirs)}; list it once in log.dirs")
+        raise LogDirLayoutError(f"a log directory is listed twice: {', '.join(log_dirs)}; list it once in log.dirs")
     return paths

@@ -74,9 +74,9 @@ class LogMoves:
         preferred = self._preferred.get(tp)
         current = self._table.get(tp)
         if preferred is None:
-            raise LogDirNotFoundError(f"no log directory is asked for to move {tp} to")
+            raise LogDirNotFoundError(f"no destination log directory was requested for {tp}")
         if current is not None and current.parent_dir == preferred:
-            raise LogDirNotFoundError(f"{tp} is in {preferred} already")
+            raise LogDirNotFoundError(f"{tp} is already in {preferred}")
 
     # ---- the cleaner
 
@@ -124,7 +124,7 @@ class LogMoves:
         self._maintenance.checkpoint(future.parent_dir)
         if source is not None:
             self._retire(source)
-        logger.info("%s: the log is in %s now", tp, future.directory)
+        logger.info("%s: moved the log to %s", tp, future.directory)
         return future
 
     def _move_cleaning(self, tp: TopicPartition, source: PartitionLog | None, target: PartitionLog) -> None:
@@ -174,7 +174,9 @@ class LogMoves:
                 raise LogDirLayoutError(
                     f"{kept.directory} and {spare.directory} are the same directory; list it once in log.dirs"
                 )
-            logger.warning("%s: found twice; %s is used, %s is set aside", tp, kept.directory, spare.directory)
+            logger.warning(
+                "%s: found two logs; using %s and keeping %s as a stray", tp, kept.directory, spare.directory
+            )
         spare.close_handles()
         self._table.strays[tp] = spare
 

@@ -59,10 +59,10 @@ def recover_segment(
     try:
         scan.run()
     except (CorruptRecordError, InvalidRecordError) as error:
-        logger.warning("%s: invalid data at position %d, the log is cut there: %s", segment.path, scan.valid, error)
+        logger.warning("%s: invalid data at position %d, truncating the log there: %s", segment.path, scan.valid, error)
     cut = segment.size - scan.valid
     if cut:
-        logger.warning("%s: cutting %d bytes behind the last whole batch", segment.path, cut)
+        logger.warning("%s: truncating %d bytes after the last complete batch", segment.path, cut)
         if not is_in_tail or not is_torn_write(segment.records, scan.valid, segment.config.max_message_bytes):
             salvage_tail(segment.records, scan.valid)
     segment.finish_recovery(scan.valid, TimestampOffset(scan.max_timestamp, scan.offset_of_max_timestamp))
@@ -118,7 +118,7 @@ class _Scan:
         while end - at > MIN_SIZE_FOR_MAGIC:
             length = counted(chunk, at + 8)[0]
             if length < MIN_COUNTED_SIZE:
-                raise CorruptRecordError(f"the size field {length} is impossible")
+                raise CorruptRecordError(f"invalid size field {length}")
             total = length + LOG_OVERHEAD
             if total > end - at:
                 return at, total

@@ -95,8 +95,9 @@ class StrayReview:
                 logger.error("%s", conflicts[-1])
         if conflicts:
             raise LogDirLayoutError(
-                f"cannot restore {len(conflicts)} stray partition(s) automatically: {conflicts[0]}; rename each stray "
-                "to its partition's name to serve it, or move it out of log.dirs (see docs/storage-recovery.md)"
+                f"cannot restore {len(conflicts)} stray partition(s) automatically: {conflicts[0]}; if another "
+                "replica has the records, move each stray out of log.dirs; otherwise stop all brokers with a replica "
+                "and rename each stray to its partition's name"
             )
         if all_dirs_online:
             # The move would resume from a new, empty log and truncate the copy to match it.
@@ -109,9 +110,7 @@ def apply_rename(directory: str, name: str) -> None:
     parent = os.path.dirname(directory)
     os.rename(directory, os.path.join(parent, name))
     fsync_directory(parent)
-    logger.warning(
-        "renamed %s to %s to preserve the partition's records; see docs/storage-recovery.md", directory, name
-    )
+    logger.warning("renamed %s to %s to preserve the partition's records", directory, name)
 
 
 def _obstacle(strays: list[str], current: list[str], replicas: int) -> str | None:

@@ -206,7 +206,7 @@ class LogBase:
         disk is well and stays in use."""
         if error.errno in NO_DESCRIPTOR:
             if self.env.faults.is_new("descriptors"):
-                logger.error("%s: no descriptor is left while %s: %s", self.parent_dir, what, error)
+                logger.error("%s: out of file descriptors while %s: %s", self.parent_dir, what, error)
             return NoDescriptorError(f"I/O error while {what}: {error}", self.parent_dir)
         return self.storage_error(what, error)
 

@@ -78,7 +78,7 @@ class LogOffsets(LogBase):
     def _set_high_watermark(self, mark: LogOffsetMetadata) -> None:
         if mark.message_offset < self._high_watermark.message_offset:
             logger.warning(
-                "%s: high watermark goes back from %d to %d",
+                "%s: high watermark decreased from %d to %d",
                 self.topic_partition,
                 self._high_watermark.message_offset,
                 mark.message_offset,
@@ -88,7 +88,9 @@ class LogOffsets(LogBase):
             self.producers.on_high_watermark_updated(mark.message_offset)
             self.update_first_unstable_offset()
         # That the last stable offset is not above it is how that is made.
-        assert self.log_start_offset <= mark.message_offset <= self.local.end.message_offset, f"out of order: {self!r}"
+        assert self.log_start_offset <= mark.message_offset <= self.local.end.message_offset, (
+            f"inconsistent log offsets: {self!r}"
+        )
 
     @property
     def last_stable_offset(self) -> int:
@@ -147,7 +149,7 @@ class LogOffsets(LogBase):
                 )
             if offset <= self.log_start_offset:
                 return False
-            logger.info("%s: log start offset goes up to %d: %s", self.topic_partition, offset, reason)
+            logger.info("%s: log start offset increased to %d: %s", self.topic_partition, offset, reason)
             self.set_log_start_offset(offset)
             with self.io("writing leader epochs"):
                 self.leader_epoch_cache.truncate_from_start(offset)

@@ -143,7 +143,7 @@ class RecordBatch(CodecAttributes):
             ) = HEADER.unpack_from(buffer, position)
         except struct.error:
             raise CorruptRecordError(
-                f"{len(buffer) - position} bytes are too few for a record batch header of {HEADER_SIZE} bytes"
+                f"{len(buffer) - position} bytes are not enough for a record batch header of {HEADER_SIZE} bytes"
             ) from None
 
     def __repr__(self) -> str:
@@ -224,11 +224,12 @@ class RecordBatch(CodecAttributes):
             error = CorruptRecordError(f"a record batch of {size} bytes is smaller than its header")
             raise error.counted_as(RecordFault.CHECKSUM)
         if size > len(self.buffer) - self.position:
-            raise CorruptRecordError(f"a record batch of {size} bytes is cut off")
+            raise CorruptRecordError(f"a record batch of {size} bytes is truncated")
         computed = self.compute_crc()
         if computed != self.crc:
             raise CorruptRecordError(
-                f"record batch at offset {self.base_offset} has checksum {self.crc} but its bytes give {computed}"
+                f"record batch at offset {self.base_offset} has checksum {self.crc} but the computed checksum is "
+                f"{computed}"
             ).counted_as(RecordFault.CHECKSUM)
 
     # Changes in place.
@@ -269,7 +270,7 @@ class RecordBatch(CodecAttributes):
 
     def _writable(self) -> bytearray | memoryview:
         if isinstance(self.buffer, bytes):
-            raise TypeError("the batch lies in read-only bytes; hand in a bytearray or a writable memoryview")
+            raise TypeError("the batch is read-only; pass a bytearray or a writable memoryview")
         return self.buffer
 
 

@@ -254,7 +254,7 @@ def _decompress_snappy(data: Buffer, limit: int) -> bytes:
                 raise DecompressionError("snappy: the stream ends inside a header")
             continue
         if not 0 <= size <= _XERIAL_MAX_BLOCK or size > len(view) - position:
-            raise DecompressionError(f"snappy: impossible block length {size}")
+            raise DecompressionError(f"snappy: invalid block length {size}")
         part = _snappy_block(view[position : position + size], limit - total)
         total += len(part)
         parts.append(part)
@@ -350,7 +350,7 @@ def _decompress_lz4(data: Buffer, limit: int, check_header: bool) -> Iterator[Bu
             return
         size = word & ~_LZ4_STORED
         if size > block_max or size > len(view) - position:
-            raise DecompressionError(f"lz4: impossible block length {size}")
+            raise DecompressionError(f"lz4: invalid block length {size}")
         block = view[position : position + size]
         position += size
         if block_checksums:
@@ -373,7 +373,7 @@ def _decompress_lz4(data: Buffer, limit: int, check_header: bool) -> Iterator[Bu
 def _lz4_header(view: memoryview, check: bool) -> tuple[int, int, bool]:
     """(position of the first block, block size, whether blocks carry checksums)."""
     if len(view) < 7 or view[:4] != _LZ4_MAGIC:
-        raise DecompressionError("lz4: no frame starts here")
+        raise DecompressionError("lz4: invalid frame magic number")
     flags, descriptor = view[4], view[5]
     if flags >> 6 != 1:
         raise DecompressionError(f"lz4: frame version {flags >> 6} is not supported")

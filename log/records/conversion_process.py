@@ -119,7 +119,9 @@ class ConversionProcess:
         try:
             given = _in_memory(question)
         except OSError as error:
-            raise ConversionProcessDiedError(f"no file for the process for conversions: {error}") from error
+            raise ConversionProcessDiedError(
+                f"cannot create a temporary file for the conversion process: {error}"
+            ) from error
         made = self._ask(_REQUEST.pack(0, len(question), 0, _UP), given.fd)
         if made is None:
             return None
@@ -154,7 +156,7 @@ class ConversionProcess:
 
     def _start(self) -> socket.socket:
         if self._interrupted:
-            raise ConversionProcessDiedError("no more conversions")
+            raise ConversionProcessDiedError("the conversion process is closed")
         try:
             ours, its = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
             with its:
@@ -166,7 +168,7 @@ class ConversionProcess:
                     ours.close()
                     raise
         except OSError as error:
-            raise ConversionProcessDiedError(f"the process for conversions cannot be started: {error}") from error
+            raise ConversionProcessDiedError(f"the conversion process cannot be started: {error}") from error
         ours.settimeout(ANSWER_S)
         self._socket = ours
         # An `interrupt` that came before there was a process to end has left it to us.
@@ -177,7 +179,7 @@ class ConversionProcess:
     def _died(self, *, kill: bool = False) -> ConversionProcessDiedError:
         if kill and self._process is not None:
             self._process.kill()
-        return ConversionProcessDiedError(f"the process for conversions has ended with status {self.close()}")
+        return ConversionProcessDiedError(f"the conversion process exited with status {self.close()}")
 
     def interrupt(self) -> None:
         """Have a `convert` of another thread fail now, and any later one. There is nothing that a kill could leave half
@@ -203,7 +205,7 @@ def _error(text: str) -> Exception:
     name, _, message = text.partition("\n")
     kind = _ERRORS.get(name)
     if kind is None:
-        return ConversionProcessDiedError(f"the process for conversions has failed: {name}: {message}")
+        return ConversionProcessDiedError(f"the conversion process failed: {name}: {message}")
     return kind(message)
 
 

@@ -139,7 +139,7 @@ class LegacyBatch(CodecAttributes):
         """Raises CorruptRecordError when the entry is too small, cut off or its checksum is wrong."""
         if not self.is_valid():
             raise CorruptRecordError(
-                f"message of magic {self.magic} at offset {self.last_offset} is too small, cut off, or has a wrong "
+                f"message of magic {self.magic} at offset {self.last_offset} is too small, truncated, or has a wrong "
                 "checksum"
             ).counted_as(RecordFault.CHECKSUM)
 
@@ -159,7 +159,7 @@ class LegacyBatch(CodecAttributes):
         """
         for index, (offset, timestamp, entry) in enumerate(self.inner_entries(limit)):
             if entry is not self and (entry.is_compressed or entry.magic != self.magic):
-                message = f"inner message {index} is compressed or of another magic than its wrapper"
+                message = f"inner message {index} is compressed or its magic differs from the wrapper's"
                 if record_errors is None:
                     raise InvalidRecordError(message)
                 error = WrongMagic if entry.magic != self.magic else RecordError
@@ -202,12 +202,12 @@ class LegacyBatch(CodecAttributes):
         key, position = self._field(position, end)
         value, position = self._field(position, end)
         if position != end:
-            raise InvalidRecordError("key and value do not take the bytes that the message announces")
+            raise InvalidRecordError("the key and value sizes do not match the message size")
         return key, value
 
     def _field(self, position: int, end: int) -> tuple[bytes | None, int]:
         if position + 4 > end:
-            raise InvalidRecordError("a message ends inside a length")
+            raise InvalidRecordError("a message ends inside a length field")
         (length,) = _INT32.unpack_from(self.buffer, position)
         position += 4
         if length < 0:
@@ -222,7 +222,7 @@ def _strict_entries(data: bytes) -> Iterator[LegacyBatch]:
     while position < len(data):
         head = peek(data, position)
         if head is None or position + head[1] > len(data):
-            raise InvalidRecordError("an inner message is cut off")
+            raise InvalidRecordError("an inner message is truncated")
         yield LegacyBatch(data, position)
         position += head[1]
 
@@ -323,7 +323,7 @@ def down_converted(
             continue
         codec = batch.codec
         if codec == Codec.ZSTD:
-            raise UnsupportedCompressionTypeError("old Fetch versions cannot carry zstd")
+            raise UnsupportedCompressionTypeError("old Fetch versions do not support zstd")
         found = [
             record
             for record in iter_records(batch, limit)

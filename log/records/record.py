@@ -100,7 +100,7 @@ def _iter_records_v2(batch: RecordBatch, limit: int) -> Iterator[Record]:
         if header_count:
             headers, position = _headers(data, position, record_end, header_count)
         if position != record_end:
-            raise InvalidRecordError(f"a record announces {length} bytes but its fields end elsewhere")
+            raise InvalidRecordError(f"a record declares {length} bytes, which does not match the size of its fields")
         yield Record(
             base_offset + offset_delta,
             base_timestamp + timestamp_delta if append_time is None else append_time,
@@ -110,7 +110,7 @@ def _iter_records_v2(batch: RecordBatch, limit: int) -> Iterator[Record]:
             NO_SEQUENCE if base_sequence < 0 else increment_sequence(base_sequence, offset_delta),
         )
     if position != end:
-        raise InvalidRecordError(f"{end - position} bytes are left behind the {count} declared records")
+        raise InvalidRecordError(f"{end - position} bytes remain after the {count} declared records")
 
 
 def iter_keys(
@@ -162,7 +162,7 @@ def iter_keys(
     except IndexError:
         raise InvalidRecordError("the data ends inside a record") from None
     if position != end:
-        raise InvalidRecordError(f"{end - position} bytes are left behind the declared records")
+        raise InvalidRecordError(f"{end - position} bytes remain after the declared records")
 
 
 def _nullable_bytes(data: bytes, position: int, end: int) -> tuple[bytes | None, int]:
@@ -177,7 +177,7 @@ def _nullable_bytes(data: bytes, position: int, end: int) -> tuple[bytes | None,
 
 def _headers(data: bytes, position: int, end: int, count: int) -> tuple[tuple[Header, ...], int]:
     if not 0 <= count <= end - position:
-        raise InvalidRecordError(f"header count {count} is impossible")
+        raise InvalidRecordError(f"invalid header count {count}")
     headers = []
     for _ in range(count):
         key, position = _nullable_bytes(data, position, end)

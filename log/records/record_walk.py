@@ -127,7 +127,7 @@ def _walk(data: bytes | bytearray, count: int, position: int, end: int) -> WalkR
             length, position = decode_varint(data, position)
         record_end = position + length
         if length < 0 or record_end > end:
-            raise InvalidRecordError(f"record {index} announces {length} bytes, but {end - position} are left")
+            raise InvalidRecordError(f"record {index} declares {length} bytes, but only {end - position} remain")
         position += 1  # attributes, without meaning yet
         byte = data[position]
         if byte < 0x80:
@@ -179,7 +179,7 @@ def _walk(data: bytes | bytearray, count: int, position: int, end: int) -> WalkR
         else:
             position = _skip_headers(data, position, record_end)
         if position != record_end:
-            raise InvalidRecordError(f"the fields of record {index} do not take the bytes that it announces")
+            raise InvalidRecordError(f"the fields of record {index} do not match its declared size")
         index += 1
         size = record_end - start
         if not previous_size and record_end < end and data[record_end] == data[start]:
@@ -214,14 +214,14 @@ def _walk(data: bytes | bytearray, count: int, position: int, end: int) -> WalkR
                 in_sequence = in_sequence and sequential
                 previous_size = changes = 0
     if position != end:
-        raise InvalidRecordError(f"{end - position} bytes are left behind the {count} declared records")
+        raise InvalidRecordError(f"{end - position} bytes remain after the {count} declared records")
     return WalkResult(largest, smallest, in_sequence, null_keys) if count else WalkResult(0, 0, True, False)
 
 
 def _skip_headers(data: bytes | bytearray, position: int, end: int) -> int:
     count, position = decode_varint(data, position)
     if not 0 <= count <= end - position:
-        raise InvalidRecordError(f"header count {count} is impossible")
+        raise InvalidRecordError(f"invalid header count {count}")
     for _ in range(count):
         length, position = decode_varint(data, position)
         if length < 0:

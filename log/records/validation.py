@@ -280,11 +280,15 @@ def _check_client_batch(batch: RecordBatch) -> None:
     if batch.record_count <= 0:
         raise _offset_fault(f"the record count {batch.record_count} is not positive")
     if batch.last_offset_delta + 1 != batch.record_count:
-        raise _offset_fault(f"{batch.record_count} records do not fit the last offset delta {batch.last_offset_delta}")
+        raise _offset_fault(
+            f"the record count {batch.record_count} does not match the last offset delta {batch.last_offset_delta}"
+        )
     if batch.is_control:
         raise _offset_fault("clients may not write control batches")
     if batch.has_producer_id and batch.base_sequence < 0:
-        raise _offset_fault(f"the batch of producer {batch.producer_id} has the sequence number {batch.base_sequence}")
+        raise _offset_fault(
+            f"the batch of producer {batch.producer_id} has the invalid sequence number {batch.base_sequence}"
+        )
 
 
 def _offset_fault(message: str) -> InvalidRecordError:
@@ -307,7 +311,7 @@ def _check_records(batch: RecordBatch, config: LogConfig, now_ms: int, limit: in
         largest = batch.base_timestamp + largest_delta
         smallest = batch.base_timestamp + smallest_delta
         if largest > MAX_INT64 and config.message_timestamp_type != "LogAppendTime":
-            raise InvalidTimestampError(f"the timestamp {largest} does not fit 64 bits")
+            raise InvalidTimestampError(f"the timestamp {largest} does not fit in 64 bits")
     if (null_keys and config.compact) or not _timestamps_pass(batch, largest, smallest, config, now_ms):
         # Some record is at fault: look at each, so that the answer names them all.
         _raise_record_errors(
@@ -370,7 +374,7 @@ def _raise_record_errors(found: Iterable[RecordError | None]) -> None:
         return
     plain = [RecordError(error.batch_index, error.message) for error in errors]
     kind = InvalidTimestampError if any(isinstance(error, _TimestampFault) for error in errors) else InvalidRecordError
-    refusal = kind(f"{len(errors)} record(s) are refused, the first: {plain[0].message}", plain)
+    refusal = kind(f"{len(errors)} record(s) were rejected; first error: {plain[0].message}", plain)
     for fault, cause in ((RecordFault.NO_KEY, _NoKey), (RecordFault.MAGIC, WrongMagic)):
         count = sum(isinstance(error, cause) for error in errors)
         if count:

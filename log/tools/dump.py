@@ -90,7 +90,7 @@ def dump_file(path: str | os.PathLike[str], options: DumpOptions) -> Iterator[It
     elif name in _READERS_BY_NAME:
         yield from _READERS_BY_NAME[name](path)
     else:
-        raise ValueError("no file of a data directory that this tool knows")
+        raise ValueError("unrecognized file type; expected a segment, index, snapshot, checkpoint or metadata file")
 
 
 def _base_offset(path: Path) -> int:
@@ -301,7 +301,7 @@ def _sanity(path: Path, size: int, entry_size: int, below: bool, last_offset: in
     if below:
         raise CorruptIndexError(f"{path}: the last offset {last_offset} is below the base offset {_base_offset(path)}")
     if size % entry_size:
-        raise CorruptIndexError(f"{path}: its size {size} is no multiple of {entry_size}")
+        raise CorruptIndexError(f"{path}: its size {size} is not a multiple of {entry_size}")
     yield Item("note", {"text": f"{path} passed sanity check."})
 
 

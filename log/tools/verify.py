@@ -165,7 +165,7 @@ class Verifier:
             for tp, offset in entries.items():
                 end = ends.get(str(tp))
                 if end is None:
-                    yield Finding(Severity.NOTE, str(path / name), f"names {tp}, which is not here")
+                    yield Finding(Severity.NOTE, str(path / name), f"lists {tp}, which is not in this log directory")
                 elif offset > end:
                     text = f"has offset {offset} for {tp}, whose log ends at {end}"
                     yield Finding(Severity.WARNING, str(path / name), text)
@@ -182,7 +182,7 @@ class Verifier:
         for number, path in enumerate(logs):
             segment = _Segment(int(path.stem), path)
             if previous is not None and segment.base_offset <= previous:
-                text = f"begins at {segment.base_offset}, but the segment before ends at {previous}"
+                text = f"begins at {segment.base_offset}, but the previous segment ends at {previous}"
                 yield Finding(Severity.ERROR, str(path), text)
             yield from self._walk(segment, last=number == len(logs) - 1, clean=clean)
             for _, base, last, _ in segment.batches:
@@ -192,7 +192,9 @@ class Verifier:
             yield from self._indexes(segment, trimmed=clean or number < len(logs) - 1)
             segments.append(segment)
         if gaps:
-            yield Finding(Severity.NOTE, str(directory), f"{gaps} gap(s) between offsets, as compaction leaves them")
+            yield Finding(
+                Severity.NOTE, str(directory), f"{gaps} gap(s) between offsets, which is normal after compaction"
+            )
         if logs:
             last_base = int(logs[-1].stem)
             ends[directory.name] = max(last_base, previous + 1 if previous is not None else 0)
@@ -203,11 +205,17 @@ class Verifier:
         own |= {LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA}
         for path in sorted(directory.iterdir()):
             if path.is_dir() and path.name in own:
-                yield Finding(Severity.ERROR, str(path), "is a directory in the place of a file; a start fails")
+                yield Finding(
+                    Severity.ERROR, str(path), "is a directory where a file is expected; loading the log will fail"
+                )
             elif path.is_dir():
-                yield Finding(Severity.WARNING, str(path), "is a directory, which a start leaves alone")
+                yield Finding(Severity.WARNING, str(path), "is a directory; the broker ignores it")
             elif path.suffix in (".cleaned", ".swap"):
-                yield Finding(Severity.WARNING, str(path), "is left over from a cleaning; a start completes it")
+                yield Finding(
+                    Severity.WARNING,
+                    str(path),
+                    "is left over from log cleaning; the broker completes or discards it at startup",
+                )
 
     def _walk(self, segment: _Segment, *, last: bool, clean: bool) -> Iterator[Finding]:
         self.totals.segments += 1
@@ -240,8 +248,8 @@ class Verifier:
                 yield Finding(Severity.ERROR, path, str(error))
             if valid < size:
                 torn = last and not clean
-                text = f"{size - valid} bytes behind the last whole batch" + (
-                    ", which a start cuts off" if torn else ""
+                text = f"{size - valid} bytes after the last complete batch" + (
+                    ", which the broker truncates at startup" if torn else ""
                 )
                 yield Finding(Severity.WARNING if torn else Severity.ERROR, path, text)
                 self._progress(size - valid)
@@ -280,11 +288,11 @@ class Verifier:
 
     def _offset_index(self, segment: _Segment, path: Path, trimmed: bool) -> Iterator[Finding]:
         if not path.exists():
-            yield Finding(Severity.WARNING, str(path), "is missing; a start rebuilds it")
+            yield Finding(Severity.WARNING, str(path), "is missing; the broker rebuilds it at startup")
             return
         data = path.read_bytes()
         if len(data) % _OFFSET_ENTRY.size and trimmed:
-            yield Finding(Severity.ERROR, str(path), f"its size {len(data)} is no multiple of {_OFFSET_ENTRY.size}")
+            yield Finding(Severity.ERROR, str(path), f"its size {len(data)} is not a multiple of {_OFFSET_ENTRY.size}")
         starts = {position: base for position, base, _, _ in segment.batches}
         previous_offset, previous_position = -1, -1
         for delta, position in _entries(_OFFSET_ENTRY, data):
@@ -311,7 +319,7 @@ class Verifier:
             return
         data = path.read_bytes()
         if len(data) % _TIME_ENTRY.size and trimmed:
-            yield Finding(Severity.ERROR, str(path), f"its size {len(data)} is no multiple of {_TIME_ENTRY.size}")
+            yield Finding(Severity.ERROR, str(path), f"its size {len(data)} is not a multiple of {_TIME_ENTRY.size}")
         previous = -1
         batches = iter(segment.batches)
         largest = -1
@@ -329,7 +337,7 @@ class Verifier:
                     break
                 last_seen, largest = batch[2], max(largest, batch[3])
             if largest > timestamp:
-                text = f"entry {timestamp} at offset {offset}: a record before has timestamp {largest}"
+                text = f"entry {timestamp} at offset {offset}: an earlier record has timestamp {largest}"
                 yield Finding(Severity.ERROR, str(path), text)
 
     def _txn_index(self, segment: _Segment, path: Path) -> Iterator[Finding]:
@@ -357,7 +365,9 @@ class Verifier:
             try:
                 read_snapshot(path)
             except CorruptSnapshotError as error:
-                yield Finding(Severity.WARNING, str(path), f"{error}; a start takes an older one")
+                yield Finding(
+                    Severity.WARNING, str(path), f"{error}; the broker falls back to an older snapshot at startup"
+                )
         try:
             entries = leader_epoch_checkpoint(directory).read()
             for before, after in pairwise(entries):
@@ -376,7 +386,7 @@ class Verifier:
         bases = {segment.base_offset for segment in segments}
         for path in sorted([*directory.glob("*.index"), *directory.glob("*.timeindex"), *directory.glob("*.txnindex")]):
             if path.is_file() and (base := offset_in(path.stem)) is not None and base not in bases:
-                yield Finding(Severity.WARNING, str(path), "has no .log file; a start deletes it")
+                yield Finding(Severity.WARNING, str(path), "has no .log file; the broker deletes it at startup")
 
 
 def _entries(entry: struct.Struct, data: bytes) -> Iterator[tuple[int, ...]]:

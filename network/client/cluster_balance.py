@@ -104,8 +104,8 @@ class _Balancer:
         if not free:
             placement = self.placements[index]
             raise PlanError(
-                f"{placement.topic}-{placement.partition} has {len(placement.replicas)} replicas; "
-                f"{len(self.brokers)} brokers are too few for it"
+                f"{placement.topic}-{placement.partition} has {len(placement.replicas)} replicas, which cannot be "
+                f"placed on {len(self.brokers)} brokers"
             )
         return min(free, key=lambda b: (self.crowding_after(index, source, b), self.load[b], b))
 
@@ -236,7 +236,7 @@ def drain_plan(brokers: Sequence[Broker], placements: Sequence[Placement], leavi
 
 def _balancer(brokers: Sequence[Broker], placements: Sequence[Placement]) -> _Balancer:
     if not brokers:
-        raise PlanError("a plan needs a broker")
+        raise PlanError("a reassignment plan requires at least one broker")
     total = sum((p.size + _EMPTY_REPLICA_BYTES) * len(p.replicas) for p in placements)
     traffic = sum(p.traffic * len(p.replicas) for p in placements)
     weights = [(p.size + _EMPTY_REPLICA_BYTES) / total + (p.traffic / traffic if traffic else 0.0) for p in placements]

@@ -337,7 +337,7 @@ class ClusterClient:
             return response
         if isinstance(failure, ApiError):
             raise failure
-        raise ClusterUnavailable(f"no answer to {type(message).__name__}: {failure}") from failure
+        raise ClusterUnavailable(f"no response to {type(message).__name__}: {failure}") from failure
 
     def _pause(self, duration_ms: int) -> None:
         """Wait, but not beyond `close`."""
@@ -388,7 +388,7 @@ def parse_bootstrap(bootstrap: str | Sequence[str]) -> list[BrokerAddress]:
             raise ValueError(f"{item!r} is not host:port")
         addresses.append(BrokerAddress(_FIRST_BOOTSTRAP_ID - len(addresses), host.strip("[]"), int(port)))
     if not addresses:
-        raise ValueError("no bootstrap server is given")
+        raise ValueError("no bootstrap server was specified")
     return addresses
 
 

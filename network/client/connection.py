@@ -220,7 +220,7 @@ class Connection:
         self.close()
         where = f"{self.host}:{self.port}"
         if isinstance(error, TimeoutError):
-            raise RequestTimedOut(f"{where} did not answer in time") from error
+            raise RequestTimedOut(f"{where} did not respond in time") from error
         raise ConnectionFailed(f"connection to {where} was closed" if was_closed else f"{where}: {error}") from error
 
     def _wait_limit(self, deadline_ms: int) -> None:

@@ -122,7 +122,7 @@ class ConnectionPool:
                     break
                 left = deadline_ms - self._clock.monotonic_ms()
                 if left <= 0:
-                    raise RequestTimedOut(f"no connection to {broker} came free in time")
+                    raise RequestTimedOut(f"timed out waiting for a free connection to {broker}")
                 self._clock.wait(self._condition, left)
         opened: Connection | None = None
         try:
@@ -160,7 +160,9 @@ class ConnectionPool:
             connection = self._connect(broker, deadline_ms)
             response = connection.call(ApiVersionsRequest(), _ANSWERED_ALWAYS, self._left(deadline_ms))
         if response.error_code:
-            raise UnsupportedVersion(f"{broker} answers ApiVersions with {ErrorCode.of(response.error_code).name}")
+            raise UnsupportedVersion(
+                f"ApiVersions request to {broker} failed with {ErrorCode.of(response.error_code).name}"
+            )
         versions = {each.api_key: (each.min_version, each.max_version) for each in response.api_keys}
         with self._condition:
             self._versions[(broker.host, broker.port)] = versions
@@ -194,12 +196,12 @@ def choose_version(api_key: int, served: Versions, max_version: int | None = Non
     """The newest version of an API that we and the broker know. Raises `UnsupportedVersion`."""
     spec = API[api_key]
     if api_key not in served:
-        raise UnsupportedVersion(f"the broker does not serve {spec.name}")
+        raise UnsupportedVersion(f"the broker does not support {spec.name}")
     low, high = served[api_key]
     newest = spec.max_version if max_version is None else min(spec.max_version, max_version)
     version = min(high, newest)
     if version < max(low, spec.min_version):
         raise UnsupportedVersion(
-            f"the broker serves {spec.name} in versions {low} to {high}, wanted is at most {newest}"
+            f"the broker supports {spec.name} versions {low} to {high}, but this client needs version {newest} or lower"
         )
     return version

@@ -105,7 +105,7 @@ class _Translation:
         if name := self._accept(_NAME):
             self._groups += 1
             return f"(?P<{name[1]}>"
-        on, off, end = self._expect(r"([a-zA-Z]*)(?:-([a-zA-Z]*))?([:)])", "(? starts no known group").groups("")
+        on, off, end = self._expect(r"([a-zA-Z]*)(?:-([a-zA-Z]*))?([:)])", "unknown group type after (?").groups("")
         if unknown := set(on + off) - _FLAGS:
             raise PatternError(f"the flag (?{min(unknown)}) can't be translated")
         self._flags = self._flags.union(on).difference(off)
@@ -169,7 +169,7 @@ class _Translation:
             return first
         last = self._member()
         if last.bit_count() != 1 or last < first:
-            raise PatternError("a range goes backwards or ends in a class")
+            raise PatternError("a character range is reversed or ends in a class")
         return 2 * last - first
 
     def _member(self) -> int:
@@ -185,7 +185,7 @@ class _Translation:
         return self._at
 
     def _take(self) -> str:
-        return self._expect("(?s:.)", "it ends in the middle")[0]
+        return self._expect("(?s:.)", "unexpected end of the pattern")[0]
 
     def _accept(self, expression: str) -> re.Match[str] | None:
         match = re.compile(expression).match(self._text, self._at)
@@ -244,6 +244,6 @@ def _expanded(match: re.Match[str], replacement: str) -> str:
                 return (match[int(number)] or "") + digits[len(number) :]
             return match[part["name"]] or ""
         except IndexError:
-            raise PatternError(f"{part[0]} in the replacement names no group of the pattern") from None
+            raise PatternError(f"{part[0]} in the replacement does not refer to a group of the pattern") from None
 
     return re.sub(r"(?s)\\(?P<literal>.)|\$(?P<digits>[0-9]+)|\$\{(?P<name>\w+)\}|[\\$]", value, replacement)

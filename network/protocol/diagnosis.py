@@ -50,7 +50,7 @@ def _explain_value(value: Any, field: Field, version: int, flexible: bool, path:
         _encode(value, field.kind)
     except (struct.error, AttributeError, TypeError, ValueError) as error:
         detail = f" ({error})" if field.kind == "string" else ""
-        return f"{path} is {_short(value)}, which is no {field.kind}{detail}"
+        return f"{path} is {_short(value)}, which is not a valid {field.kind}{detail}"
     return None
 
 

@@ -87,10 +87,10 @@ def decode_request_header(frame: Buffer) -> tuple[RequestHeader, int]:
     if length > 0:
         position += length
         if position > size:
-            raise ProtocolError(f"the client id has a length of {length}, of which only {size - 10} bytes are there")
+            raise ProtocolError(f"the client id has a length of {length}, but only {size - 10} bytes remain")
         client_id = str(frame[10:position], "utf-8", "replace")
     elif length < -1:
-        raise ProtocolError(f"the client id has the length {length}")
+        raise ProtocolError(f"the client id has the invalid length {length}")
     if version < versions[2]:
         return RequestHeader(key, version, correlation_id, client_id), position
     if position >= size:
@@ -200,5 +200,7 @@ def decode_response(header: RequestHeader, frame: Buffer) -> Response:
     except (struct.error, IndexError):
         raise ProtocolError("the response header ends too early") from None
     if correlation_id != header.correlation_id:
-        raise ProtocolError(f"the answer to {header.correlation_id} was expected, {correlation_id} came")
+        raise ProtocolError(
+            f"expected a response with correlation id {header.correlation_id}, received {correlation_id}"
+        )
     return spec.response.decode(frame, version, position)

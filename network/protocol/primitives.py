@@ -25,7 +25,7 @@ def encode_unsigned_varint(value: int) -> bytes:
     if 0 <= value < 16384:
         return _UNSIGNED[value]
     if not 0 <= value <= 0xFFFFFFFF:
-        raise ProtocolError(f"{value} is no unsigned varint")
+        raise ProtocolError(f"{value} is out of range for an unsigned varint")
     out = bytearray()
     while value > 127:
         out.append(value & 0x7F | 0x80)
@@ -119,13 +119,13 @@ def finish_string_length(data: Buffer, position: int, first: int) -> tuple[int, 
 
 
 def too_long(field: str, length: int, left: int) -> ProtocolError:
-    return ProtocolError(f"{field} has a length of {length}, of which only {max(left, 0)} bytes are there")
+    return ProtocolError(f"{field} has a length of {length}, but only {max(left, 0)} bytes remain")
 
 
 def bad_length(field: str, length: int) -> ProtocolError:
     if length == -1:
         return ProtocolError(f"{field} is null")
-    return ProtocolError(f"{field} has the length {length}")
+    return ProtocolError(f"{field} has the invalid length {length}")
 
 
 def decode_unknown_tags(data: Buffer, position: int, count: int, end: int) -> tuple[dict[int, bytes] | None, int]:
@@ -211,5 +211,5 @@ def no_such_field(message: str, version: int, field: str, value: Any) -> Protoco
 
 def check_uuid(value: bytes) -> bytes:
     if len(value) != 16:
-        raise ProtocolError(f"a uuid has 16 bytes, not {len(value)}")
+        raise ProtocolError(f"a uuid must have 16 bytes, not {len(value)}")
     return value

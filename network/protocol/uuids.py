@@ -25,7 +25,7 @@ def new_uuid(chance: Chance) -> bytes:
 def to_text(value: bytes) -> str:
     """The 22 characters that Kafka prints. Raises ValueError unless `value` has 16 bytes."""
     if len(value) != 16:
-        raise ValueError(f"a uuid has 16 bytes, not {len(value)}")
+        raise ValueError(f"a uuid must have 16 bytes, not {len(value)}")
     return urlsafe_b64encode(value).rstrip(b"=").decode("ascii")
 
 

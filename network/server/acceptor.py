@@ -140,7 +140,7 @@ class Acceptor:
                             pause.select(_PAUSE_S)  # out of descriptors: do not spin on the readable socket
                     self._close_delayed(self._clock.monotonic_ms())
                 except Exception:
-                    logger.exception("acceptor of %s goes on after a failure", self.listener.name)
+                    logger.exception("the acceptor of %s failed unexpectedly; continuing", self.listener.name)
                     pause.select(_PAUSE_S)
         for _, _, sock in self._delayed:
             sock.close()

@@ -115,10 +115,10 @@ class ConnectionTable:
         self._logins.done(connection)
 
     def _close_handshake(self, connection: ServerConnection) -> None:
-        self.close(connection, "closed: its handshake took too long, or too many are under way")
+        self.close(connection, "closed: the handshake timed out, or too many handshakes are in progress")
 
     def _close_login(self, connection: ServerConnection) -> None:
-        self.close(connection, "closed: it has not logged in in time")
+        self.close(connection, "closed: authentication was not completed in time")
 
     def start_reading(self, connection: ServerConnection) -> None:
         if not connection.reading:

@@ -48,7 +48,7 @@ class HandlerPool:
         idle_meter: Meter | None = None,
     ) -> None:
         if threads < 1:
-            raise ValueError("a handler pool needs a thread")
+            raise ValueError("a handler pool requires at least one thread")
         self.channel = channel
         self._handler = handler
         self._plane = plane
@@ -70,7 +70,7 @@ class HandlerPool:
     def resize(self, threads: int) -> None:
         """Change the number of threads; running handlers are never interrupted."""
         if threads < 1:
-            raise ValueError("a handler pool needs a thread")
+            raise ValueError("a handler pool requires at least one thread")
         with self._lock:
             for _ in range(threads - self._size):
                 self._start_thread()

@@ -64,5 +64,5 @@ def next_state(state: int, event: int) -> int:
     """The state after `event`. Raises `InvalidMuteTransition`."""
     target = TRANSITIONS[event][state]
     if target == REFUSED:
-        raise InvalidMuteTransition(f"{EVENT_NAMES[event]} in state {STATE_NAMES[state]}")
+        raise InvalidMuteTransition(f"invalid event {EVENT_NAMES[event]} in state {STATE_NAMES[state]}")
     return target

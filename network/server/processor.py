@@ -220,7 +220,7 @@ class Processor:
         try:
             loop.run_forever()
         except BaseException:
-            logger.exception("%s ended by an error", self._thread.name)
+            logger.exception("%s stopped because of an error", self._thread.name)
         finally:
             self._table.close_all()
             self._writer.stop()

@@ -20,10 +20,13 @@ def refusal(header: RequestHeader, reason: str) -> str:
 
 def unserved(header: RequestHeader, served: tuple[int, int] | None) -> str:
     """`refusal` of an API, or a version, that is not among those `served` (lowest and highest), with the cure."""
-    text = refusal(header, "is not served")
+    text = refusal(header, "is not supported")
     if served is None:
-        return f"{text}: the client needs another kind of broker"
+        return f"{text}: this broker does not implement the API"
     lowest, highest = served
     if header.api_version < lowest:
-        return f"{text}, only {lowest} to {highest}: the client is too old, update it"
-    return f"{text}, only {lowest} to {highest}: the client is newer than this broker and did not ask what it serves"
+        return f"{text} (supported versions: {lowest} to {highest}): the client is too old, update it"
+    return (
+        f"{text} (supported versions: {lowest} to {highest}): the client is newer than this broker and did not "
+        "negotiate versions with ApiVersions"
+    )

@@ -398,7 +398,7 @@ class RequestReader(Admission):
         try:
             header, offset = decode_request_header(frame)
         except ProtocolError as error:
-            self._refuse(connection, pooled, f"sent a frame of {len(frame)} bytes that is no request: {error}")
+            self._refuse(connection, pooled, f"sent a frame of {len(frame)} bytes that is not a valid request: {error}")
             return
         spec = API.get(header.api_key)
         if spec is None or not (
@@ -431,4 +431,4 @@ class RequestReader(Admission):
             run_request(request, self._handler, self._now())
         elif not channel.put(request):
             request.release_buffer()
-            self._table.close(request.link, "the server shuts down", logging.DEBUG)
+            self._table.close(request.link, "the server is shutting down", logging.DEBUG)

@@ -235,7 +235,7 @@ class ResponseWriter:
             self._table.close(connection, f"lost while responding: {error}", logging.DEBUG)
             return
         except Exception:
-            logger.exception("closing %s: what it shall be sent cannot be read", connection.info.id)
+            logger.exception("closing %s: cannot read the data for its response", connection.info.id)
             self._table.close(connection)
             return
         if status == DONE:
@@ -304,7 +304,7 @@ class ResponseWriter:
             return
         error = done.exception()
         if error is not None:
-            self._table.close(connection, f"cannot read what it asked for: {error}", logging.ERROR)
+            self._table.close(connection, f"cannot read the requested data: {error}", logging.ERROR)
             return
         connection.outbox.warmed()
         self.flush(connection)

@@ -85,7 +85,7 @@ class SocketServer:
     ) -> None:
         names = [listener.name for listener in config.listeners]
         if not names or len(set(names)) != len(names):
-            raise ValueError("a socket server needs listeners, each with its own name")
+            raise ValueError("a socket server requires at least one listener, and listener names must be unique")
         if config.control_plane_listener_name is not None and config.control_plane_listener_name not in names:
             raise ValueError(f"the control plane listener {config.control_plane_listener_name} is not a listener")
         self._config = config
@@ -176,7 +176,7 @@ class SocketServer:
         Removed ones are the last; their connections are closed. Raises ValueError for less than one.
         """
         if count < 1:
-            raise ValueError("a listener needs a network thread")
+            raise ValueError("a listener requires at least one network thread")
         for acceptor in self._data.acceptors:
             own = acceptor.listener.num_network_threads is not None
             if acceptor.listener.name == listener or (listener is None and not own):

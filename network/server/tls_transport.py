@@ -167,7 +167,7 @@ class TlsTransport:
         with contextlib.suppress(BlockingIOError):
             self._flush()
         if len(self._unsent) > _UNREAD and not self._owed:
-            raise ConnectionError("the peer takes no answers of TLS itself")
+            raise ConnectionError("the peer is not reading TLS protocol messages")
 
     # -- output --------------------------------------------------------------------------------------------------
 

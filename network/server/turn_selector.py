@@ -54,7 +54,7 @@ class TurnSelector(TimedSelector):
             try:
                 self.on_turn(ready)
             except Exception:  # asyncio survives a failing callback, but not a failing selector
-                logger.exception("a turn of %d connections failed", len(ready))
+                logger.exception("an event loop iteration over %d connections failed", len(ready))
         return self._for_asyncio(others) if others else []
 
     def _for_asyncio(self, events: list[tuple[int, int]]) -> list[tuple[selectors.SelectorKey, int]]:

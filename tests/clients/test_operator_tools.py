@@ -346,7 +346,7 @@ def test_what_execute_refuses(cluster: Cluster, tmp_path: Path) -> None:
     with pytest.raises(CommandError, match="brokers that do not run: 17"):
         run(cluster, "reassign", "generate", "--topic", "refused", "--broker-list", "0,17")
     create(cluster, "wide", [[0, 1, 2]])
-    with pytest.raises(CommandError, match="too few"):
+    with pytest.raises(CommandError, match="cannot be placed on 2 brokers"):
         run(cluster, "reassign", "generate", "--topic", "wide", "--broker-list", "0,1")
     assert replicas(cluster, "refused") == {0: [0]}
 
@@ -555,7 +555,7 @@ def test_a_broker_is_drained_and_safe_to_stop(cluster: Cluster, tmp_path: Path) 
         in_sync(cluster, "drained")
         assert len(read_back(cluster, "drained", 90)) == 90
         create(cluster, "everywhere", [[0, 1, 3]])
-        with pytest.raises(CommandError, match=r"cannot leave: .* too few"):
+        with pytest.raises(CommandError, match=r"cannot leave: .* cannot be placed on \d+ brokers"):
             run(cluster, "brokers", "decommission", 3)
     finally:
         cluster.brokers[2].start()

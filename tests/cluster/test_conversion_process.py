@@ -38,7 +38,10 @@ def test_old_consumers_are_served_with_and_without_it(tmp_path: Path, zookeeper:
         assert fetch(topic, version=0) == VALUES
         os.kill(pid, signal.SIGKILL)
         assert fetch(topic) == VALUES
-        assert "the broker converts by itself until another one works" in broker.log_file.read_text()
+        assert (
+            "converting in the broker process until a new conversion process is available"
+            in broker.log_file.read_text()
+        )
 
         def another() -> bool:
             assert fetch(topic) == VALUES

@@ -94,8 +94,8 @@ def test_who_is_not_trusted(server: TlsZooKeeper, authority: Authority, zookeepe
     good = {**ENABLED, **stores(authority, tmp_path)}
     other = {"zookeeper.ssl.truststore.location": str(Authority("Other CA").pem_file(tmp_path / "other.pem"))}
     cases = [
-        (server.secure, {k: v for k, v in good.items() if "keystore" not in k}, "or wants one"),
-        (server.secure, {**good, **other}, "the certificate of ZooKeeper on 127.0.0.1 is not taken"),
+        (server.secure, {k: v for k, v in good.items() if "keystore" not in k}, "or requires one"),
+        (server.secure, {**good, **other}, "cannot verify the certificate of ZooKeeper on 127.0.0.1"),
         (server.connect, good, "secureClientPort"),
         (zookeeper, good, "secureClientPort"),
     ]
@@ -109,7 +109,9 @@ def test_a_name_that_the_certificate_lacks(authority: Authority, tmp_path: Path)
     try:
         strange.wait_until_ready(CLOCK)
         trusting = {**ENABLED, "zookeeper.ssl.truststore.location": str(authority.pem_file(tmp_path / "ca.pem"))}
-        with pytest.raises(ConnectTimeoutError, match=r"not taken: .*127\.0\.0\.1"):
+        with pytest.raises(
+            ConnectTimeoutError, match=r"cannot verify the certificate of ZooKeeper on \S+: .*127\.0\.0\.1"
+        ):
             session(strange.secure, trusting, timeout_ms=2_000).start()
         made = session(strange.secure, {**trusting, "zookeeper.ssl.endpoint.identification.algorithm": ""})
         made.start()

@@ -106,10 +106,10 @@ def test_the_connection_is_closed_and_logged(broker: Broker, raw: RawClient, wha
 @pytest.mark.parametrize(
     ("key", "version", "client_id", "said"),
     [
-        (999, 4, b"old-tool", "API key 999 version 4 of client 'old-tool' is not served"),
-        (52, 0, b"old-tool", "API key 52 version 0 of client 'old-tool' is not served"),
-        (METADATA, 99, b"old-tool", "Metadata (API key 3) version 99 of client 'old-tool' is not served"),
-        (999, 0, b"\x00\xff", "API key 999 version 0 of a client without a readable id is not served"),
+        (999, 4, b"old-tool", "API key 999 version 4 of client 'old-tool' is not supported"),
+        (52, 0, b"old-tool", "API key 52 version 0 of client 'old-tool' is not supported"),
+        (METADATA, 99, b"old-tool", "Metadata (API key 3) version 99 of client 'old-tool' is not supported"),
+        (999, 0, b"\x00\xff", "API key 999 version 0 of a client without a readable id is not supported"),
     ],
 )
 def test_one_line_says_what_was_not_served(
@@ -120,7 +120,7 @@ def test_one_line_says_what_was_not_served(
     assert raw.is_closed()
     if broker.kind == "odradek":
         added = broker.log_file.read_bytes()[before:].decode().splitlines()
-        (line,) = [each for each in added if "is not served" in each]
+        (line,) = [each for each in added if "is not supported" in each]
         assert said in line
         assert " ERROR " in line  # as Apache Kafka logs it
         address, port = raw.socket.getsockname()

@@ -79,7 +79,7 @@ def set_configs(cluster: Cluster, kind: int, *, broker: str = "0", **values: str
 
 def test_what_happens_is_written_to_the_file_it_belongs_to(cluster: Cluster, logs: Path) -> None:
     assert {path.name for path in logs.iterdir()} == FILES
-    wait_for_line(logs, "server.log", "levels of loggers are those of")
+    wait_for_line(logs, "server.log", "read log levels from")
     assert {line["logger"].split(".")[0] for line in lines(logs, "controller.log")} == {"controller"}
     assert all(not line["logger"].startswith("controller") for line in lines(logs, "server.log"))
 
@@ -156,5 +156,5 @@ def test_a_wrong_log_directory_stops_the_start_in_one_line(zookeeper: str, tmp_p
     assert wait_until(lambda: not process.is_running, CLOCK, 60_000)
     assert process.poll() == 2
     said = broker.log_tail()
-    assert "odradek.log.dir: log files cannot be made in" in said
+    assert "odradek.log.dir: cannot create log files in" in said
     assert "Traceback" not in said

@@ -47,8 +47,8 @@ def test_a_killed_broker_that_is_started_at_once_serves_again(make_cluster: Call
     answer = wire.call(broker, MetadataRequest(topics=[]), 9)
     assert [each.node_id for each in answer.brokers] == [broker.broker_id]
     (line,) = lines(broker, HELD.format(broker.broker_id))
-    assert re.search(rf"waiting for the end of that session, at most {(LONG_SESSION_MS + MARGIN_MS) // 1000} s", line)
-    assert len(lines(broker, "the id is free after")) == 1
+    assert re.search(rf"waiting up to {(LONG_SESSION_MS + MARGIN_MS) // 1000} s for that session to expire", line)
+    assert len(lines(broker, "the broker id became available after")) == 1
     assert "Traceback" not in broker.log_tail(1_000)
 
 
@@ -75,5 +75,5 @@ def test_a_stop_while_it_waits_ends_it_at_once(make_cluster: Callable[..., Clust
     wait_held(broker, broker.broker_id)
     assert broker.stop() == 0
     assert len(lines(broker, "stopped while waiting")) == 1
-    assert not lines(broker, "the id is free"), "it has waited for the session"
+    assert not lines(broker, "the broker id became available"), "it has waited for the session"
     assert "Traceback" not in broker.log_tail(1_000)

@@ -94,7 +94,7 @@ def test_a_start_that_has_lost_zookeeper_exits_on_sigterm(new_cluster, zookeeper
         )
         (broker,) = new_cluster(proxy.address + root).brokers
         broker.start()
-        assert wait_until(lambda: "waiting for the end of that session" in broker.log_tail(), CLOCK, 60_000)
+        assert wait_until(lambda: "s for that session to expire" in broker.log_tail(), CLOCK, 60_000)
         proxy.cut()
         assert wait_until(lambda: "Connection to ZooKeeper" in broker.log_tail(), CLOCK, 60_000)
         assert not wait_until(lambda: not broker.process.is_running, CLOCK, 2000)

@@ -111,7 +111,7 @@ def test_who_speaks_tls_is_told_of_in_the_log(embedded_server: str, tmp_path_fac
     with _connected(embedded_server) as plain, pytest.raises(OSError):
         context.wrap_socket(plain, server_hostname="localhost")
     log = tmp_path_factory.getbasetemp() / LOG
-    assert wait_until(lambda: "TLS, which the embedded ZooKeeper does not speak" in log.read_text(), CLOCK, 60_000)
+    assert wait_until(lambda: "the embedded ZooKeeper does not support TLS" in log.read_text(), CLOCK, 60_000)
 
 
 @pytest.mark.parametrize("what", ANSWERED)

@@ -59,7 +59,9 @@ class ClassicGroupCoordinator:
             for member in group:
                 self._rebalancer.restart_session(group, member)
             if group.size > self._config.max_size:
-                self._rebalancer.rebalance(group, f"{group.size} members are more than {self._config.max_size}")
+                self._rebalancer.rebalance(
+                    group, f"the group has {group.size} members, more than group.max.size ({self._config.max_size})"
+                )
 
     def on_unloaded(self, group: ClassicGroup) -> None:
         """Whoever waits is told to look for the new coordinator."""
@@ -175,7 +177,7 @@ class ClassicGroupCoordinator:
             error = group.member_error(member_id, leaving.group_instance_id)
             if error is not ErrorCode.NONE:
                 return error
-        reason = f"member {member_id} leaves: {leaving.reason or 'not provided'}"
+        reason = f"member {member_id} left: {leaving.reason or 'not provided'}"
         logger.info("group %s: %s", group.group_id, reason)
         self._rebalancer.remove_member(group, group.members[member_id], reason)
         return ErrorCode.NONE

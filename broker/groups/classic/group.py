@@ -73,7 +73,9 @@ class ClassicGroup(GroupBase):
         """
         found = TABLE[self._state].get(event)
         if found is None:
-            raise IllegalTransitionError(f"group {self.group_id}: {event.name} in {self._state.value}")
+            raise IllegalTransitionError(
+                f"group {self.group_id}: event {event.name} is invalid in state {self._state.value}"
+            )
         effect, state = found
         if state is not self._state:
             self._state = state
@@ -117,7 +119,7 @@ class ClassicGroup(GroupBase):
             self.protocol_type = member.protocol_type
         if member.group_instance_id is not None:
             if member.group_instance_id in self.static_members:
-                raise AssertionError(f"instance {member.group_instance_id} is in group {self.group_id} already")
+                raise AssertionError(f"instance {member.group_instance_id} is already in group {self.group_id}")
             self.static_members[member.group_instance_id] = member.member_id
         if self.leader_id is None:
             self.leader_id = member.member_id
@@ -368,7 +370,7 @@ class ClassicGroup(GroupBase):
 def subscription_topics(metadata: bytes) -> list[str]:
     """Topics in the metadata of a consumer protocol: the fields of version 0 stand first in every version."""
     if len(metadata) < 2:
-        raise ProtocolError("a subscription needs a version")
+        raise ProtocolError("the subscription has no version")
     if int.from_bytes(metadata[:2], "big", signed=True) < 0:
         raise ProtocolError("a subscription has a negative version")
     subscription, _ = ConsumerProtocolSubscription.decode_from(metadata, 2, 0)

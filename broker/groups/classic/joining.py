@@ -156,13 +156,13 @@ class Joining:
         group.add(member, callback)
         # No heartbeats come before the first answer, so this bounds how long a lost client stays.
         self._rebalancer.start_new_member_session(group, member)
-        self._rebalancer.rebalance(group, f"member {member_id} joins: {request.reason or 'not provided'}")
+        self._rebalancer.rebalance(group, f"member {member_id} joined: {request.reason or 'not provided'}")
 
     def _update_and_rebalance(
         self, group: ClassicGroup, member: Member, request: JoinRequest, callback: JoinCallback
     ) -> None:
         self._update(group, member, request, callback)
-        self._rebalancer.rebalance(group, f"member {member.member_id} joins again: {request.reason or 'not provided'}")
+        self._rebalancer.rebalance(group, f"member {member.member_id} rejoined: {request.reason or 'not provided'}")
 
     @staticmethod
     def _update(group: ClassicGroup, member: Member, request: JoinRequest, callback: JoinCallback) -> None:
@@ -188,10 +188,10 @@ class Joining:
         self._update(group, member, request, callback)
         self._rebalancer.restart_session(group, member)
         if group.is_in(GroupState.COMPLETING_REBALANCE):
-            self._rebalancer.rebalance(group, f"static member {instance_id} came back")
+            self._rebalancer.rebalance(group, f"static member {instance_id} rejoined")
         elif group.is_in(GroupState.STABLE):
             if group.select_protocol() != group.protocol_name:
-                self._rebalancer.rebalance(group, f"static member {instance_id} changes the protocol")
+                self._rebalancer.rebalance(group, f"static member {instance_id} changed the group's protocol")
                 return
 
             def stored(error: ErrorCode) -> None:

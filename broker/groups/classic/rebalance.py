@@ -135,7 +135,7 @@ class Rebalancer:
     def _end_sync_phase(self, group: ClassicGroup, reason: str) -> None:
         group.pending_sync.clear()
         self._rebalances.check_and_complete(sync_key(group.group_id))
-        logger.info("group %s rebalances from generation %d: %s", group.group_id, group.generation_id, reason)
+        logger.info("group %s is rebalancing from generation %d: %s", group.group_id, group.generation_id, reason)
 
     # --- the join phase: its operations ---
 
@@ -160,7 +160,7 @@ class Rebalancer:
                 self.fire(group, Event.JOINED)
             else:
                 # They have as long again, until their sessions end.
-                self.fire(group, Event.NOBODY_BACK, Occasion("only static members are left, and none has come"))
+                self.fire(group, Event.NOBODY_BACK, Occasion("only static members remain, and none has rejoined"))
 
     @staticmethod
     def join_result(group: ClassicGroup, member: Member) -> JoinResult:

@@ -63,7 +63,7 @@ def refresh_epoch(
         group.seen_layout = cluster.layout_version
     if is_subscription_changed or is_metadata_changed:
         update.make(SetEpoch(group.epoch + 1))
-        logger.info("group %s: epoch %d", group.group_id, group.epoch)
+        logger.info("group %s: epoch increased to %d", group.group_id, group.epoch)
 
 
 def assign(update: Update, assignors: Mapping[str, Assignor]) -> None:

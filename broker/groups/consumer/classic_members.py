@@ -180,7 +180,7 @@ class ClassicMembers:
 
     def _must_join(self, group: ConsumerGroup, member_id: str) -> None:
         if member_id not in group.deadlines:
-            self._groups.start_deadline(group, member_id, "did not join again in time")
+            self._groups.start_deadline(group, member_id, "did not rejoin in time")
 
     # --- LeaveGroup ---
 

@@ -39,7 +39,7 @@ from odradek.timer.purgatory import DelayedOperation, Purgatory
 logger = logging.getLogger("broker.groups.consumer.coordinator")
 
 
-_DID_NOT_REVOKE = "did not give its partitions up in time"
+_DID_NOT_REVOKE = "did not revoke its partitions in time"
 
 
 class ConsumerGroupCoordinator:
@@ -122,7 +122,10 @@ class ConsumerGroupCoordinator:
         member_id = request.member_id or self._new_id()
         try:
             if member_id not in group.members and len(group.members) >= self.config.max_size:
-                raise ApiError(ErrorCode.GROUP_MAX_SIZE_REACHED, f"the group has {self.config.max_size} members")
+                raise ApiError(
+                    ErrorCode.GROUP_MAX_SIZE_REACHED,
+                    f"the group has reached its maximum size of {self.config.max_size} members",
+                )
             before = self._identify(group, update, request, member_id)
             subscription = request.updated(group.members.get(member_id))
             self.subscribe(update, member_id, subscription, request.may_describe)
@@ -165,7 +168,7 @@ class ConsumerGroupCoordinator:
         group = update.group
         before = group.members.get(member_id)
         if before is None:
-            logger.info("group %s: member %s joins", group.group_id, member_id)
+            logger.info("group %s: member %s joined", group.group_id, member_id)
             is_changed = bool(after.topics or after.regex)
         else:
             is_changed = (before.topics, before.regex) != (after.topics, after.regex)
@@ -188,7 +191,7 @@ class ConsumerGroupCoordinator:
             return before
         update.make(SetCurrent(member_id, after))
         logger.info(
-            "group %s: member %s at epoch %d is %s with %d partitions, %d to give up",
+            "group %s: member %s at epoch %d is %s with %d partitions assigned and %d pending revocation",
             group.group_id,
             member_id,
             after.epoch,
@@ -232,7 +235,7 @@ class ConsumerGroupCoordinator:
             SetCurrent(member_id, CurrentAssignment(STATIC_LEAVE_EPOCH, current.epoch, current.state, current.assigned))
         )
         self.timers.end_deadline(group, member_id)
-        logger.info("group %s: static member %s leaves for a while", group.group_id, member_id)
+        logger.info("group %s: static member %s left temporarily", group.group_id, member_id)
         self.write(update, done)
 
     def remove(self, group: ConsumerGroup, member_ids: Iterable[str], reason: str, done: Done) -> None:
@@ -311,7 +314,7 @@ class ConsumerGroupCoordinator:
 
 
 def _not_found(group_id: str) -> ApiError:
-    return ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no consumer group {group_id}")
+    return ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"consumer group {group_id} does not exist")
 
 
 def _answer(callback: HeartbeatCallback, result: HeartbeatResult) -> Done:

@@ -61,7 +61,7 @@ def encode_assignment(partitions: Partitions, cluster: ClusterTopics, metadata: 
 
 def _known(version: int, last: int) -> int:
     if version < 0:
-        raise ProtocolError(f"an embedded payload has version {version}")
+        raise ProtocolError(f"unsupported version {version} of the embedded consumer protocol")
     return min(version, last)
 
 

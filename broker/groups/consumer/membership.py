@@ -24,7 +24,8 @@ def check_epoch(current: CurrentAssignment, epoch: int, owned: Partitions | None
     if epoch > current.epoch or not missed_an_answer:
         raise ApiError(
             ErrorCode.FENCED_MEMBER_EPOCH,
-            f"the member is at epoch {epoch}, known is {current.epoch}: it must give up all its partitions and rejoin",
+            f"the member sent epoch {epoch}, but its current epoch is {current.epoch}: it must give up all its "
+            "partitions and rejoin",
         )
 
 
@@ -35,7 +36,8 @@ def require_static(group: ConsumerGroup, member_id: str, instance_id: str) -> st
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"instance {instance_id} is not in group {group.group_id}")
     if known != member_id:
         raise ApiError(
-            ErrorCode.FENCED_INSTANCE_ID, f"instance {instance_id} of group {group.group_id} is another member now"
+            ErrorCode.FENCED_INSTANCE_ID,
+            f"instance {instance_id} of group {group.group_id} now belongs to another member",
         )
     return known
 

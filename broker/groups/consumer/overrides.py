@@ -27,7 +27,7 @@ class GroupOverrides:
                 if name in GROUP_KEYS:
                     values[name] = parse_value(GROUP_KEYS[name], text)
             except ConfigError as error:
-                logger.error("group %s: a stored config is ignored: %s", group_id, error)
+                logger.error("group %s: ignoring an invalid stored config: %s", group_id, error)
         if values:
             self._by_group[group_id] = values
         else:

@@ -85,16 +85,16 @@ def check(request: HeartbeatRequest, assignors: Collection[str]) -> None:
         raise _invalid("MemberId is empty")
     if request.epoch == 0:
         if request.rebalance_timeout_ms == -1:
-            raise _invalid("a member that joins must give RebalanceTimeoutMs")
+            raise _invalid("RebalanceTimeoutMs is required when joining")
         if request.owned is None or request.owned:
-            raise _invalid("a member that joins must give TopicPartitions, and own none")
+            raise _invalid("TopicPartitions must be an empty list when joining")
         if request.topics is None and request.regex is None:
-            raise _invalid("a member that joins must give SubscribedTopicNames or SubscribedTopicRegex")
+            raise _invalid("SubscribedTopicNames or SubscribedTopicRegex is required when joining")
     elif request.epoch == STATIC_LEAVE_EPOCH:
         if request.instance_id is None:
-            raise _invalid("only a member with an InstanceId leaves for a while")
+            raise _invalid("InstanceId is required to leave the group temporarily")
     elif request.epoch < STATIC_LEAVE_EPOCH:
-        raise _invalid(f"MemberEpoch is {request.epoch}")
+        raise _invalid(f"MemberEpoch {request.epoch} is invalid")
     if request.assignor is not None and request.assignor not in assignors:
         raise ApiError(
             ErrorCode.UNSUPPORTED_ASSIGNOR, f"assignor {request.assignor} is not one of {', '.join(assignors)}"

@@ -73,7 +73,9 @@ class Update:
                     group.classic_record_stands = group.is_unsettled = False
                 else:
                     group.is_unsettled |= not is_appending
-                    logger.warning("%d records of group %s: %s", len(entries), group.group_id, error.name)
+                    logger.warning(
+                        "could not store %d records of group %s: %s", len(entries), group.group_id, error.name
+                    )
                 if group.pending is pending:
                     group.pending = None
                 for waiter in pending.waiters:

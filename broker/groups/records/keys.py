@@ -77,7 +77,7 @@ def _key(version: int, *strings: str) -> bytes:
     for text in strings:
         encoded = text.encode("utf-8")
         if len(encoded) > 0x7FFF:
-            raise ValueError(f"a string of {len(encoded)} bytes does not fit a key")
+            raise ValueError(f"a string of {len(encoded)} bytes is too long for a record key")
         parts += (_INT16.pack(len(encoded)), encoded)
     return b"".join(parts)
 

@@ -89,10 +89,10 @@ class _Pass:
     def _skip(self, key: bytes) -> None:
         version = keys.version_of(key)
         if version < 0:
-            raise ProtocolError(f"a key has version {version}")
+            raise ProtocolError(f"invalid record key version {version}")
         if version not in self._unknown:
             self._unknown.add(version)
-            logger.warning("records with keys of version %d are skipped: nothing here writes them", version)
+            logger.warning("skipping records with unknown key version %d", version)
 
 
 def load(batches: Iterable[Batch], clock: Clock) -> LoadedGroups:

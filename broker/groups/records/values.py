@@ -76,7 +76,7 @@ def decode_offset_value(value: bytes) -> OffsetAndMetadata:
             try:
                 metadata = str(value[16:end], "utf-8")
             except UnicodeDecodeError as error:
-                raise ProtocolError(f"the metadata of an offset is no text: {error}") from None
+                raise ProtocolError(f"the offset metadata is not valid text: {error}") from None
             return OffsetAndMetadata(offset, epoch, metadata, _INT64.unpack_from(value, end)[0])
     decoded = OffsetCommitValue.decode_versioned(value)
     expire = decoded.expire_timestamp
@@ -105,7 +105,7 @@ def decode_group_value(
     group.protocol_name = decoded.protocol
     for stored in decoded.members:
         if stored.group_instance_id is not None and stored.group_instance_id in group.static_members:
-            raise ProtocolError(f"instance {stored.group_instance_id!r} is twice in group {group_id!r}")
+            raise ProtocolError(f"instance {stored.group_instance_id!r} appears twice in group {group_id!r}")
         rebalance = stored.rebalance_timeout if stored.rebalance_timeout != -1 else stored.session_timeout
         protocols = () if decoded.protocol is None else ((decoded.protocol, bytes(stored.subscription)),)
         group.add(

@@ -118,14 +118,14 @@ class FetchSessionClient:
                 self._restart(0)
                 return False
             if unknown or answers.keys() != self._partitions.keys():
-                logger.warning("%s: the answer to a full fetch has other partitions than asked for", self._name)
+                logger.warning("%s: the full fetch response does not match the requested partitions", self._name)
                 self._restart(0)
                 return False
             self._session_id = response.session_id
             self._epoch = INITIAL_EPOCH if response.session_id == 0 else 1
             return True
         if unknown or not answers.keys() <= self._partitions.keys():
-            logger.warning("%s: the answer has partitions that are not in the session", self._name)
+            logger.warning("%s: the fetch response contains partitions that are not in the session", self._name)
             self._restart(self._session_id)
             return False
         if response.session_id == 0:

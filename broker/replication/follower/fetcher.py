@@ -211,7 +211,7 @@ class ReplicaFetcher:
         try:
             answers = self._leader.epoch_end_offsets(asked)
         except (OSError, ApiError, ProtocolError) as error:
-            self._log_failure("asking for the ends of epochs", error)
+            self._log_failure("requesting leader epoch end offsets", error)
             answers = dict.fromkeys(asked, ErrorCode.NETWORK_EXCEPTION)
         with self._lock:
             for tp, answer in answers.items():
@@ -240,7 +240,7 @@ class ReplicaFetcher:
                 logger.info("%s: truncating from %d to %d", tp, log.log_end_offset, target.offset)
             partition.truncate_to(target.offset)
         except (LogError, OSError) as error:
-            logger.error("%s: cannot be truncated", tp, exc_info=error)
+            logger.error("%s: truncation failed", tp, exc_info=error)
             self._mark_failed(tp)
             return
         done = target.completed or self._truncates_on_fetch
@@ -305,12 +305,12 @@ class ReplicaFetcher:
             self._apply_one(tp, asked, answer, state)
         except (CorruptRecordError, InvalidRecordError) as error:
             if self._failures.is_new(tp, (asked.fetch_offset, str(error))):
-                logger.error("%s: bad data at offset %d: %s", tp, asked.fetch_offset, error)
+                logger.error("%s: invalid records at offset %d: %s", tp, asked.fetch_offset, error)
             self._delay(tp)
         except NoDescriptorError:
             self._delay(tp)
         except Exception:
-            logger.exception("%s: cannot apply what was fetched at offset %d", tp, asked.fetch_offset)
+            logger.exception("%s: cannot append the records fetched at offset %d", tp, asked.fetch_offset)
             self._mark_failed(tp)
 
     def _apply_one(
@@ -328,7 +328,7 @@ class ReplicaFetcher:
         elif error is ErrorCode.FENCED_LEADER_EPOCH:
             self._on_fenced(tp, asked.current_leader_epoch)
         else:
-            logger.log(_LEVELS.get(error, logging.WARNING), "%s: the leader answers %s", tp, error.name)
+            logger.log(_LEVELS.get(error, logging.WARNING), "%s: the leader returned %s", tp, error.name)
             self._delay(tp)
 
     def _append(self, tp: TopicPartition, answer: PartitionData, state: PartitionFetchState) -> None:
@@ -371,14 +371,24 @@ class ReplicaFetcher:
         try:
             leader_end = self._leader.offset(tp, LATEST, epoch)
             if leader_end < log.log_end_offset:
-                logger.warning("%s: the leader ends at %d, before our %d", tp, leader_end, log.log_end_offset)
+                logger.warning(
+                    "%s: the leader's log end offset %d is below this replica's log end offset %d",
+                    tp,
+                    leader_end,
+                    log.log_end_offset,
+                )
                 partition.truncate_to(leader_end)
                 self._restart_at(tp, state, log, leader_end, lag=0)
                 return
             leader_start = self._leader.offset(tp, EARLIEST, epoch)
             offset = max(leader_start, log.log_end_offset)
             if leader_start > log.log_end_offset:
-                logger.warning("%s: the leader starts at %d, after our %d", tp, leader_start, log.log_end_offset)
+                logger.warning(
+                    "%s: the leader's log start offset %d is above this replica's log end offset %d",
+                    tp,
+                    leader_start,
+                    log.log_end_offset,
+                )
                 partition.truncate_fully_and_start_at(leader_start)
             self._restart_at(tp, state, log, offset, lag=max(0, leader_end - offset))
         except ApiError as error:
@@ -417,7 +427,7 @@ class ReplicaFetcher:
             self._states.put_last(tp, state.with_(delay_until_ms=now + self._backoff_ms))
 
     def _mark_failed(self, tp: TopicPartition) -> None:
-        logger.warning("%s: is not fetched until the controller sends a newer leader epoch", tp)
+        logger.warning("%s: fetching is suspended until the controller sends a newer leader epoch", tp)
         self._states.pop(tp, None)
         self._lags.remove((tp,))
         self._failed.add(tp)

@@ -107,7 +107,7 @@ class FetcherManager:
         with self._lock:
             if num_fetchers == self._num_fetchers:
                 return
-            logger.info("num.replica.fetchers changes from %d to %d", self._num_fetchers, num_fetchers)
+            logger.info("num.replica.fetchers changed from %d to %d", self._num_fetchers, num_fetchers)
             self._num_fetchers = num_fetchers
             again: dict[TopicPartition, InitialFetchState] = {}
             for fetcher_id, (node, fetcher) in list(self._fetchers.items()):

@@ -145,7 +145,7 @@ class AlterPartitionManager:
             try:
                 callback(answer)
             except Exception:
-                logger.exception("handling an AlterPartition answer failed")
+                logger.exception("failed to handle an AlterPartition response")
         if complete:
             self._maybe_send()
 
@@ -163,7 +163,7 @@ class AlterPartitionManager:
                 try:
                     recovery_state = LeaderRecoveryState(partition.leader_recovery_state)
                 except ValueError as error:
-                    logger.error("%s: an answer that cannot be used, asking again: %s", tp, error)
+                    logger.error("%s: invalid AlterPartition response, retrying: %s", tp, error)
                     continue
                 answers[tp] = LeaderAndIsr(
                     partition.leader_id,

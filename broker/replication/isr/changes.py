@@ -81,7 +81,7 @@ def maybe_shrink_isr(partition: Partition) -> None:
         if pending is None:
             return
         logger.info(
-            "%s: shrinking ISR %s by %s; leader end %d, high watermark %d, followers %s",
+            "%s: shrinking ISR %s by removing %s; log end offset %d, high watermark %d, follower end offsets %s",
             partition.topic_partition, list(isr), sorted(out_of_sync), log.log_end_offset, log.high_watermark,
             {id_: replica.log_end_offset for id_, replica in partition.remote_replicas.items()},
         )  # fmt: skip
@@ -111,10 +111,10 @@ def propose(
     asserted: a member without replica may come from it, and be dropped.
     """
     local, name = partition.environment.broker_id, partition.topic_partition
-    assert partition.is_leader, f"{name}: {isr} proposed by a broker that does not lead"
+    assert partition.is_leader, f"{name}: {isr} was proposed by a broker that is not the leader"
     new = set(isr).difference(partition.isr_state.isr)
     assert new <= set(partition.assignment), f"{name}: {isr} has members with no replica here"
-    assert local in isr, f"{name}: {isr} leaves the leader out"
+    assert local in isr, f"{name}: {isr} does not include the leader"
     proposal = LeaderAndIsr(
         local, partition.leader_epoch, isr, LeaderRecoveryState.RECOVERED, partition.partition_epoch, joins
     )
@@ -177,7 +177,7 @@ def _failed(level: int, then: str) -> Callable[[Partition, IsrState, LeaderAndIs
 EFFECTS = {
     IsrEffect.NOTHING: _ignore,
     IsrEffect.COMMIT: _commit,
-    IsrEffect.REVERT: _failed(logging.INFO, "the ISR stays as it was"),
+    IsrEffect.REVERT: _failed(logging.INFO, "the ISR is unchanged"),
     IsrEffect.KEEP: _failed(logging.WARNING, "waiting for the controller"),
     IsrEffect.ASK_AGAIN: _failed(logging.WARNING, "trying again"),
 }

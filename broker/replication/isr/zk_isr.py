@@ -67,7 +67,7 @@ class ZkIsrManager:
                 written = self._zk.set_partition_state_as_leader(topic_partition, state)
             except Exception as error:
                 if self._failures.is_new(topic_partition, of_error(error)):
-                    logger.exception("%s: cannot write its state to ZooKeeper, trying on", topic_partition)
+                    logger.exception("%s: cannot write the partition state to ZooKeeper, retrying", topic_partition)
                 self._scheduler.schedule_once("retry-isr-change", write, delay_ms=1000)
                 return
             self._failures.is_over(topic_partition)
@@ -103,6 +103,6 @@ class ZkIsrManager:
             self._zk.propagate_isr_changes(changed)
         except Exception as error:
             if self._failures.is_new("announcement", of_error(error)):
-                logger.exception("cannot announce ISR changes, trying on")
+                logger.exception("cannot propagate ISR changes, retrying")
             with self._lock:
                 self._changed.update(changed)

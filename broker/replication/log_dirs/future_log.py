@@ -137,7 +137,7 @@ def _align(partition: Partition, current: PartitionLog, future: PartitionLog) ->
         answer = EpochEndOffset(*current.end_offset_for_epoch(latest))
         target = truncation_target(future, current.high_watermark, answer)
         if target.offset < future.log_end_offset or not target.completed:
-            logger.info("%s: cutting the future log to %d", partition.topic_partition, target.offset)
+            logger.info("%s: truncating the future log to %d", partition.topic_partition, target.offset)
             partition.truncate_to(target.offset, is_future=True)
         if target.completed or future.latest_epoch == latest:
             return
@@ -157,4 +157,4 @@ def _append(partition: Partition, current: PartitionLog, future: PartitionLog, d
     if future.high_watermark != current.high_watermark:
         future.update_high_watermark(current.high_watermark)
     if current.log_start_offset > future.log_start_offset and current.log_start_offset <= future.high_watermark:
-        future.maybe_increment_log_start_offset(current.log_start_offset, "the current log's start")
+        future.maybe_increment_log_start_offset(current.log_start_offset, "following the current log's start offset")

@@ -109,7 +109,7 @@ class LogDirMover:
             if not self._all.is_moving(tp):
                 self.remove(tp)  # cancelled or its directory failed in the middle of the slice
                 return 0
-            logger.error("%s: its move between log directories has failed", tp, exc_info=error)
+            logger.error("%s: the move between log directories failed", tp, exc_info=error)
             with self._lock:
                 self._partitions.discard(tp)
                 self.failed.add(tp)
@@ -194,7 +194,9 @@ class LogDirMoves:
     def _alter_one(self, tp: TopicPartition, path: str) -> None:
         logs = self._log_manager
         if not has_room_for_future(tp):
-            raise ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"the name of {tp} is too long for a move")
+            raise ApiError(
+                ErrorCode.INVALID_TOPIC_EXCEPTION, f"the name of {tp} is too long to move it to another log directory"
+            )
         if path not in logs.log_dirs:
             raise ApiError(ErrorCode.LOG_DIR_NOT_FOUND, f"{path} is not a log directory of this broker")
         if path not in logs.live_log_dirs:
@@ -208,7 +210,7 @@ class LogDirMoves:
         logs.moves.prefer(tp, path)
         partition = self._partitions.get_or_raise(tp)
         if partition.log is None:
-            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"there is no replica of {tp} here yet")
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this broker has no replica of {tp} yet")
         if future_log.begin(partition, logs, path):
             self._mover(tp).add(tp)
 
@@ -224,7 +226,7 @@ class LogDirMoves:
                 if future_log.begin(partition, logs, found.parent_dir):
                     self._mover(tp).add(tp)
             except Exception:
-                logger.exception("%s: its move between log directories cannot go on", tp)
+                logger.exception("%s: the move between log directories cannot continue", tp)
 
     def stop(self, partitions: Iterable[TopicPartition]) -> None:
         """These are deleted here, or their directory has failed."""

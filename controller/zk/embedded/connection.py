@@ -118,7 +118,11 @@ class ClientProtocol(asyncio.Protocol):
             length = int.from_bytes(unread[at : at + 4], "big", signed=True)
             if not 0 <= length <= limit:
                 is_tls = not self._is_connected and unread[at : at + 2] == _TLS_HANDSHAKE
-                what = "TLS, which the embedded ZooKeeper does not speak," if is_tls else f"a frame of {length} bytes"
+                what = (
+                    "a TLS handshake (the embedded ZooKeeper does not support TLS)"
+                    if is_tls
+                    else f"a frame of {length} bytes"
+                )
                 if length > limit and not is_tls:
                     what += f" (jute.maxbuffer is {limit})"
                 self._server.warn(f"{what} from {self._address()}: closed")
@@ -179,7 +183,7 @@ class ClientProtocol(asyncio.Protocol):
         self.transport.write(b"".join(self.outgoing))
         self.outgoing.clear()
         if self.transport.get_write_buffer_size() > CUT_OFF_BYTES:
-            self._server.warn(f"{self._address()} does not read what it is sent: cut off")
+            self._server.warn(f"closing the connection from {self._address()}: the client is not reading its responses")
             self.transport.abort()
         self._reading()
 

@@ -93,14 +93,14 @@ def _set_watches2(reader: Reader) -> records.SetWatches:
 def _add_watch(reader: Reader) -> records.AddWatch:
     path, mode = reader.text(), reader.int32()
     if mode not in (0, 1):
-        raise JuteError(f"watch mode {mode}")
+        raise JuteError(f"unknown watch mode {mode}")
     return records.AddWatch(path, mode == 1)
 
 
 def _watch_kind(reader: Reader) -> records.WatchKind:
     path, kind = reader.text(), reader.int32()
     if not codes.WATCHES_CHILDREN <= kind <= codes.WATCHES_RECURSIVE:
-        raise JuteError(f"watch kind {kind}")
+        raise JuteError(f"unknown watch type {kind}")
     return records.WatchKind(path, kind)
 
 
@@ -127,10 +127,10 @@ def _multi(reader: Reader) -> records.Multi:
     while (kind := _next_op(reader)) is not None:
         decode = _WRITES.get(kind)
         if decode is None:
-            raise JuteError(f"operation {kind} in a multi")
+            raise JuteError(f"unsupported operation {kind} in a multi")
         op = decode(reader)
         if isinstance(op, records.Create) and kind != codes.CREATE_TTL and not 0 <= op.flags <= codes.MAX_FLAG:
-            raise JuteError(f"create flags {op.flags}")
+            raise JuteError(f"invalid create flags {op.flags}")
         ops.append(op)
     return records.Multi(ops)
 
@@ -139,7 +139,7 @@ def _multi_read(reader: Reader) -> records.MultiRead:
     ops: list[tuple[int, records.Read]] = []
     while (kind := _next_op(reader)) is not None:
         if kind not in (codes.GET_DATA, codes.GET_CHILDREN):
-            raise JuteError(f"operation {kind} in a multi of reads")
+            raise JuteError(f"unsupported operation {kind} in a multiRead")
         # Whether to watch is read and not done.
         ops.append((kind, records.Read(_read(reader).path)))
     return records.MultiRead(ops)

@@ -31,13 +31,16 @@ def read_frames(path: Path, magic: bytes) -> tuple[list[bytes], int]:
     if not data.startswith(magic):
         if len(data) < len(magic) and magic.startswith(data):
             return [], 0
-        raise StoreError(f"{path} is not a file of this server, or its first bytes are damaged")
+        raise StoreError(f"{path} is not an embedded ZooKeeper file, or its header is damaged")
     payloads, at = [], len(magic)
     while at < len(data):
         payload = _frame_at(data, at)
         if payload is None:
             if any(True for _ in _later_frames(data, at + 1)):
-                raise StoreError(f"{path} is damaged at byte {at}: what follows is whole, so nothing of it is taken")
+                raise StoreError(
+                    f"{path} is damaged at byte {at}: valid records follow, so this is not a torn write and the file "
+                    "cannot be loaded"
+                )
             break
         payloads.append(payload)
         at += _FRAME.size + len(payload)

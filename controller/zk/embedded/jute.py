@@ -58,7 +58,7 @@ class Reader:
             return None
         at = self._at
         if length < 0 or at + length > self._end:
-            raise JuteError(f"a buffer of {length} bytes")
+            raise JuteError(f"invalid buffer length {length}")
         self._at = at + length
         return self._data[at : at + length]
 
@@ -66,7 +66,7 @@ class Reader:
         """A string. Null, which hardly any request has a use for, is an error here."""
         found = self.buffer()
         if found is None:
-            raise JuteError("a null string")
+            raise JuteError("unexpected null string")
         return found.decode("utf-8", "replace")
 
     def text_or_empty(self) -> str:
@@ -81,7 +81,7 @@ class Reader:
         if count == -1:
             return []
         if count < 0 or count > self.remaining():
-            raise JuteError(f"a vector of {count} items")
+            raise JuteError(f"invalid vector length {count}")
         return [item() for _ in range(count)]
 
 

@@ -98,7 +98,7 @@ class Server:
     def admit(self, client: ClientProtocol) -> bool:
         """False at the bound of connections."""
         if len(self._clients) >= self.settings.max_connections:
-            self.warn(f"{self.settings.max_connections} connections are open: a further one is closed")
+            self.warn(f"the limit of {self.settings.max_connections} connections is reached; closing a new connection")
             return False
         assert client.connection is not None
         self._clients[client.connection] = client
@@ -166,7 +166,7 @@ class Server:
         except OSError as error:
             self.failure = f"the transaction log can't be written: {error}"
         except Exception as error:
-            self.failure = f"an answer failed: {error!r}"
+            self.failure = f"failed to send a response: {error!r}"
         else:
             self._is_writing = False
             return

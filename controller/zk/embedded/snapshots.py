@@ -65,7 +65,7 @@ def read_snapshot(path: Path, sessions: Sessions, limits: Limits, monotonic_ms: 
     try:
         tree = Tree.restored(nodes)
     except KeyError as error:
-        raise StoreError(f"{path} is damaged: there is no znode {error} for its child") from error
+        raise StoreError(f"{path} is damaged: parent znode {error} is missing") from error
     return Machine(sessions, limits, tree, zxid)
 
 
@@ -99,8 +99,8 @@ def _replay(machine: Machine, path: Path, payload: bytes, monotonic_ms: int) -> 
                 continue
             if transaction.zxid != machine.zxid + 1:
                 raise StoreError(
-                    f"{path} goes on at zxid {transaction.zxid:#x} after {machine.zxid:#x}: a log is missing"
+                    f"{path} continues at zxid {transaction.zxid:#x} after {machine.zxid:#x}: a log is missing"
                 )
             machine.replay(transaction, monotonic_ms)
     except (JuteError, KeyError, AssertionError) as error:
-        raise StoreError(f"{path} is damaged: a transaction can't be done ({error})") from error
+        raise StoreError(f"{path} is damaged: a transaction cannot be replayed ({error})") from error

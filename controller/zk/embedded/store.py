@@ -78,7 +78,7 @@ class FileStore:
                 # The compaction of a server that was killed has just put these files into a snapshot.
                 sessions.live.clear()
         else:
-            raise StoreError(f"files come and go in {self.directory}")
+            raise StoreError(f"the files in {self.directory} kept changing while they were being loaded")
         self._last_zxid = machine.zxid
         self._open(machine.zxid + 1)
         if size > self._log_bytes or len(logs) > _MAX_LOGS:

@@ -115,7 +115,7 @@ def _decode_change(reader: Reader, kind: int) -> Change:
 def _decode_part(reader: Reader, kind: int) -> Part:
     decode_part = _PARTS.get(kind)
     if decode_part is None:
-        raise JuteError(f"a transaction of kind {kind}")
+        raise JuteError(f"unknown transaction type {kind}")
     found: Part = decode_part(reader)
     return found
 

@@ -53,7 +53,7 @@ STATE_TARGETS = {
         LogError,
         "LogFiles.transactionIndex",
         # Kafka checks only the first byte of the version, and only for an upper limit.
-        stricter="has version",
+        stricter="has unsupported version",
     ),
     "leader-epochs": Target(
         log_files.leader_epochs,
@@ -61,7 +61,7 @@ STATE_TARGETS = {
         LogError,
         "LogFiles.leaderEpochs",
         # Kafka accepts negative epochs and offsets.
-        stricter="no entry: .*-",
+        stricter="malformed entry: .*-",
         # We strip whitespace around a line.
         laxer=r"Malformed line.*: ([ \t].*|.*[ \t])$",
     ),
@@ -101,7 +101,7 @@ STATE_TARGETS = {
         StoreError,
         "ZooKeeperData.tree",
         # ZooKeeper ignores the version, trailing bytes, negative counts and a missing root.
-        stricter="version 2|wrong checksum|vector of -|null string|no root",
+        stricter="version 2|wrong checksum|vector length -|null string|no root",
         # We check ACLs and parents after replaying the log, and read a null id as empty.
         laxer="acls|this.id|valid snapshots",
     ),

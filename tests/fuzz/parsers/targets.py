@@ -23,10 +23,12 @@ from tests.fuzz.parsers.harness import Target
 from tests.fuzz.parsers.state_targets import STATE_TARGETS
 
 # Kafka ignores the payload of a batch that declares no records.
-_NO_RECORDS = "behind the 0 declared"
+_NO_RECORDS = "after the 0 declared"
 # Kafka replaces invalid UTF-8, drops the excess bits of a varint, reads every negative length as null, and ignores
 # the size of a known tagged field.
-_STRICT_WIRE = "'utf-8' codec|larger than 32 bits|has the length -|disagrees with its size|tagged field . has a length"
+_STRICT_WIRE = (
+    "'utf-8' codec|larger than 32 bits|has the invalid length -|disagrees with its size|tagged field . has a length"
+)
 
 
 def _messages(classes):
@@ -50,7 +52,7 @@ TARGETS = {
         LogError,
         "records",
         # Kafka ignores what follows a value or the last complete inner message.
-        stricter="do not take the bytes|inner message is cut off",
+        stricter="sizes do not match the message size|do not match its declared size|inner message is truncated",
         # A size near 2**31 overflows in Kafka; to us the message is incomplete.
         laxer="newLimit < 0",
     ),
@@ -60,7 +62,7 @@ TARGETS = {
         CorruptSnapshotError,
         "snapshot",
         # Kafka ignores trailing bytes.
-        stricter="entries does not have",
+        stricter="does not match its size",
     ),
     "checkpoint": Target(
         stored.checkpoint,
@@ -68,7 +70,7 @@ TARGETS = {
         CorruptCheckpointError,
         "checkpoint",
         # Kafka reads leading whitespace as an empty topic name.
-        stricter=r"no entry: .( |\\t)",
+        stricter=r"malformed entry: .( |\\t)",
         # We strip whitespace around a line.
         laxer=r"Malformed line.*: ([ \t].*|.*[ \t])$",
     ),
@@ -92,7 +94,7 @@ TARGETS = {
         JuteError,
         "jute",
         # ZooKeeper checks these after decoding, and reads a negative count as 0.
-        stricter="null string|watch kind|vector of -|in a multi",
+        stricter="null string|watch type|vector length -|in a multi",
         # We check the ACL after decoding.
         laxer="acl is mandatory",
     ),

@@ -376,6 +376,6 @@ def test_log_cleaner_ends_as_kafkas_does_and_tells(loops: Loops, caplog: pytest.
     assert loops.metrics.value("kafka.log", "LogCleaner", "DeadThreadCount") == 1
     assert len(loops.workers.dead()) == 1
     assert "kafka-log-cleaner-thread-" in caplog.text
-    assert "ends: a step failed unexpectedly" in caplog.text
+    assert "is stopping: a step failed unexpectedly" in caplog.text
     cleaner.shutdown()
     assert list(loops.workers) == []

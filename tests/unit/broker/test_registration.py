@@ -48,7 +48,7 @@ def test_it_registers_as_soon_as_the_session_is_over(caplog: pytest.LogCaptureFi
     assert 17_950 <= clock.monotonic_ms() < 18_100
     warnings = [record.getMessage() for record in caplog.records if record.levelname == "WARNING"]
     assert warnings == [
-        "Broker id 1 is already registered by session 0xabc; waiting for the end of that session, at most 24 s"
+        "Broker id 1 is already registered by session 0xabc; waiting up to 24 s for that session to expire"
     ]
 
 

@@ -43,7 +43,7 @@ def test_a_value_stands_once() -> None:
 
 def test_a_session_that_ends_during_the_start_is_no_unforeseen_failure() -> None:
     said = explain(SessionExpiredError(), KafkaConfig(GIVEN))
-    assert said == "ZooKeeper session expired while this broker started; start it again"
+    assert said == "ZooKeeper session expired during startup; start the broker again"
 
 
 def test_no_password_is_told() -> None:

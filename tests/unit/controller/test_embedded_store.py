@@ -125,7 +125,7 @@ def test_a_snapshot_whose_parents_are_missing_is_named(tmp_path: Path) -> None:
     machine = Machine(Sessions(1, b"secret"))
     machine.tree.nodes["/gone/child"] = machine.tree.nodes["/zookeeper"]
     snapshots.write_snapshot(tmp_path, machine)
-    with pytest.raises(StoreError, match="no znode '/gone' for its child"):
+    with pytest.raises(StoreError, match="parent znode '/gone' is missing"):
         opened(tmp_path)
 
 

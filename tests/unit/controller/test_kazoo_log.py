@@ -51,8 +51,8 @@ def test_zookeeper_goes_and_comes_back(tmp_path: Path, caplog: pytest.LogCapture
             running = zookeeper()
             assert wait_until(lambda: session.is_connected, CLOCK, 60_000, 50)
             assert lines("ZooKeeper at") == [
-                f"ZooKeeper at {server} cannot be reached, trying on: Connection refused",
-                f"ZooKeeper at {server} is reached again",
+                f"ZooKeeper at {server} cannot be reached, retrying: Connection refused",
+                f"ZooKeeper at {server} is reachable again",
             ]
             (lost,) = lines("Connection to ZooKeeper")
             assert lost.startswith(f"Connection to ZooKeeper at {server} lost, session 0x")

@@ -297,7 +297,7 @@ def test_every_pair_of_a_replica_has_its_effect_or_is_refused(
 def test_the_leader_is_not_introduced_as_new(caplog: pytest.LogCaptureFixture) -> None:
     machines = partition_in(P.ONLINE)
     machines.replicas.change([PartitionReplica(PARTITION, 1)], R.NEW)
-    assert "Replica 1 of t-0 cannot be new: it leads the partition" in caplog.text
+    assert "Replica 1 of t-0 cannot move to NewReplica: it is the partition's leader" in caplog.text
     assert machines.context.replica_state(PartitionReplica(PARTITION, 1)) is R.NON_EXISTENT
     assert machines.take() == Told()
 

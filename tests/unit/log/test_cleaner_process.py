@@ -186,7 +186,7 @@ def test_a_killed_process_loses_nothing(
         cleaner._on_step = on_step
     with caplog.at_level(logging.WARNING):
         assert cleaner.step() == 0
-    assert "ended with status -9; this thread cleans the log instead" in caplog.text
+    assert "exited with status -9; cleaning the log in the broker process instead" in caplog.text
     assert not list(Path(log.directory).glob("*.cleaned"))
     assert _records(Path(segment.path).read_bytes() for segment in log.segments) == _records(
         data for name, data in expected.items() if name.endswith(".log")

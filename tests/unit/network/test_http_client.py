@@ -117,7 +117,7 @@ def test_the_timeout_covers_the_whole_response(serve):
 def test_the_size_is_limited(serve):
     url = f"{serve().url}/123456789"
     assert get(url, max_bytes=10).body == b"/123456789"
-    with pytest.raises(OSError, match="more than 9 bytes"):
+    with pytest.raises(OSError, match="larger than 9 bytes"):
         get(url, max_bytes=9)
 
 

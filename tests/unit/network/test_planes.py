@@ -221,7 +221,7 @@ def test_network_threads_can_be_added_and_removed(servers: Servers, broker: Echo
         client = servers.connect(server)
         client.send(produce_frame(number))
         assert client.correlation_id() == number
-    with pytest.raises(ValueError, match="needs a network thread"):
+    with pytest.raises(ValueError, match="requires at least one network thread"):
         server.resize_network_threads(0)
 
 

@@ -13,7 +13,7 @@ def test_manual_clock_moves_only_when_told() -> None:
     assert (clock.monotonic_ms(), clock.monotonic_ns(), clock.wall_ms()) == (5, 5_000_000, 1_000)
     clock.advance(1.5)
     assert (clock.monotonic_ms(), clock.monotonic_ns(), clock.wall_ms()) == (6, 6_500_000, 1_001)
-    with pytest.raises(ValueError, match="go back"):
+    with pytest.raises(ValueError, match="move the clock backwards"):
         clock.advance(-1)
 
 

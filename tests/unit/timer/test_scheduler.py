@@ -120,7 +120,7 @@ def test_a_stopped_scheduler_ignores_tasks(clock: ManualClock, caplog: pytest.Lo
 def test_background_threads_run_tasks_and_stop() -> None:
     scheduler = BackgroundScheduler(2, SystemClock(), "test-scheduler")
     scheduler.startup()
-    with pytest.raises(RuntimeError, match="running already"):
+    with pytest.raises(RuntimeError, match="already running"):
         scheduler.startup()
     done = threading.Event()
     runs: list[str] = []

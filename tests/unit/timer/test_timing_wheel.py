@@ -132,7 +132,7 @@ def test_remove_is_exact_and_idempotent() -> None:
 
 @pytest.mark.parametrize(("tick", "size"), [(0, 20), (1, 1), (-1, 20)])
 def test_nonsense_wheels_are_refused(tick: int, size: int) -> None:
-    with pytest.raises(ValueError, match="a wheel needs"):
+    with pytest.raises(ValueError, match="a timing wheel requires"):
         TimingWheel(tick, size)
 
 

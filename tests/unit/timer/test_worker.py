@@ -126,7 +126,7 @@ def test_an_unexpected_error_is_logged_once_with_its_cause_and_counted(
     assert workers.failing() == []
     assert worker.last_error is None
     assert worker.failures == 9
-    assert "w goes on after 9 failures in a row" in caplog.text
+    assert "w recovered after 9 consecutive failures" in caplog.text
 
 
 def test_another_error_in_a_row_is_logged_too(clock: ManualClock, caplog: pytest.LogCaptureFixture) -> None:
@@ -164,7 +164,7 @@ def test_one_that_ends_on_errors_is_dead_and_seen_as_such(
     worker = start(started, Worker("w", Steps(ValueError("x")), clock, on_error=OnError.END, workers=workers))
     eventually(lambda: worker.is_dead, "the worker")
     assert workers.dead() == [worker]
-    assert "w ends" in caplog.text
+    assert "w is stopping" in caplog.text
     assert metrics.value(GROUP, TYPE, "DeadWorkerCount") == 1
 
 
@@ -176,7 +176,7 @@ def test_what_no_policy_covers_is_told_and_leaves_a_dead_worker(
 
     worker = start(started, Worker("w", step, clock))
     eventually(lambda: worker.is_dead, "the worker")
-    assert "w has ended" in caplog.text
+    assert "w has stopped" in caplog.text
 
 
 def test_after_step_follows_every_step_also_one_that_failed(clock: ManualClock) -> None:
@@ -220,7 +220,7 @@ def test_stop_is_bounded(caplog: pytest.LogCaptureFixture) -> None:
     worker = Worker("stubborn", lambda: None if gate.wait(30) else 0, SystemClock())
     worker.start()
     assert not worker.stop(timeout_ms=20)
-    assert "stubborn did not end in 20 ms" in caplog.text
+    assert "stubborn did not stop within 20 ms" in caplog.text
     gate.set()
     assert worker.join()
 

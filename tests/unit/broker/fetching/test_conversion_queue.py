@@ -111,9 +111,7 @@ def test_the_worker_converts_until_another_process_works(
         for _ in range(3):
             assert stepped.converted(_range(tmp_path, LARGE)) == expected
             assert queue.pid is None
-    assert [record.message.partition(" with")[0] for record in caplog.records] == [
-        "the process for conversions has ended"
-    ]
+    assert [record.message.partition(" with")[0] for record in caplog.records] == ["the conversion process exited"]
     stepped.clock.advance(BACKOFF_MS)
     assert stepped.converted(_range(tmp_path, LARGE)) == expected
     assert queue.pid not in (None, first)
@@ -178,7 +176,7 @@ def test_without_a_queue_a_job_that_fails_is_told(caplog: pytest.LogCaptureFixtu
 
     assert run_at_once(fails, told.append)
     assert told == [error]
-    assert "a conversion for an old client failed" in caplog.text
+    assert "message format conversion for an old client failed" in caplog.text
 
 
 def test_what_the_process_may_not_do_the_worker_does(
@@ -196,7 +194,7 @@ def test_what_the_process_may_not_do_the_worker_does(
     stepped.queue.run(job, said.append)
     stepped.queue.step()
     assert [type(error) for error in said] == [DecompressionError]  # from here
-    assert "the process for conversions has failed: DecompressionError" in caplog.text
+    assert "the conversion process failed: DecompressionError" in caplog.text
 
 
 def test_a_job_that_fails_is_told_and_the_next_is_done(
@@ -211,7 +209,7 @@ def test_a_job_that_fails_is_told_and_the_next_is_done(
     stepped.queue.run(fails, told.append)
     assert stepped.queue.step() == 0
     assert told == [error]
-    assert "a conversion for an old client failed" in caplog.text
+    assert "message format conversion for an old client failed" in caplog.text
     assert stepped.converted(_range(tmp_path, SMALL)) == _expected(tmp_path, SMALL)
 
 

@@ -56,7 +56,7 @@ def test_a_check_that_fails_is_a_problem() -> None:
     for each in CHECKS:
         health.add(each, broken)
     status, checks = ready(health)
-    assert (status, set(checks.values())) == (503, {"cannot be told: no snapshot"})
+    assert (status, set(checks.values())) == (503, {"the check failed: no snapshot"})
 
 
 def test_checks_have_known_names() -> None:
@@ -103,10 +103,10 @@ def test_metadata_is_known_when_the_controller_has_told_of_this_broker() -> None
     cache = MetadataCache(1)
     check = metadata_check(cache)
     cache.begin_with(LiveBroker(1, {"PLAINTEXT": ("127.0.0.1", 9092)}, None))
-    assert check() == "nothing heard from the controller yet"
+    assert check() == "no metadata received from the controller yet"
     told = UpdateMetadataRequest(controller_id=0, live_brokers=[UpdateMetadataBroker(id=0, endpoints=[])])
     cache.update(told, 8)
-    assert check() == "this broker is not among the live ones"
+    assert check() == "the controller does not list this broker as live"
     told.live_brokers.append(UpdateMetadataBroker(id=1, endpoints=[]))
     cache.update(told, 8)
     assert check() is None

@@ -114,7 +114,7 @@ def test_nobody_waits_for_the_disk_and_lost_lines_are_counted(tmp_path: Path) ->
     written = (tmp_path / "server.log").read_text()
     assert f"line {QUEUED_LINES - 1} (" in written
     assert f"line {QUEUED_LINES} (" not in written
-    assert "5 lines were dropped, because more came than could be written" in written
+    assert "5 lines were dropped because the log queue was full" in written
     assert written.splitlines()[-1].endswith("last (broker.server)")
 
 

@@ -89,7 +89,7 @@ def test_a_narrower_name_wins_wherever_it_stands(tmp_path: Path) -> None:
 def test_a_level_that_is_none_is_refused_by_name(tmp_path: Path) -> None:
     path = tmp_path / log4j.FILE_NAME
     path.write_text("log4j.logger.kafka.controller=LOUD, x\n")
-    with pytest.raises(ConfigError, match=r"kafka\.controller has the level LOUD; allowed are DEBUG"):
+    with pytest.raises(ConfigError, match=r"kafka\.controller has the invalid level LOUD; valid levels: DEBUG"):
         log4j.read(path)
 
 
@@ -104,5 +104,5 @@ def test_where_it_is_looked_for(tmp_path: Path) -> None:
     assert log4j.find(config, None, {}) == beside
     assert log4j.find(config, str(named), {}) == named
     assert log4j.find(config, str(named), options) == other
-    with pytest.raises(ConfigError, match=r"odradek\.log\.log4j\.file: there is no file .*missing"):
+    with pytest.raises(ConfigError, match=r"odradek\.log\.log4j\.file: file .*missing.* does not exist"):
         log4j.find(config, str(tmp_path / "missing"), {})

@@ -57,7 +57,7 @@ def test_a_cluster_without_a_controller_is_answered_after_a_while(
     clock.advance(2)
     scheduler.tick()
     assert served == [True]
-    assert "no controller has told of the live brokers" in caplog.text
+    assert "no metadata received from a controller yet" in caplog.text
 
 
 def test_who_waits() -> None:

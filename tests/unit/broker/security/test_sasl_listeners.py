@@ -234,7 +234,7 @@ def test_a_new_login_to_other_brokers_that_cannot_be_used_leaves_the_old_one(cap
                 JAAS.format("plain"): f"{PLAIN} required;",
                 HANDLER.format("plain"): "com.example.Handler",
             },
-            "is a Java class; name a Python one",
+            "is a Java class; specify a Python class",
         ),
         (
             {

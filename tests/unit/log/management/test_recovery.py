@@ -332,7 +332,7 @@ def test_a_directory_in_the_place_of_a_file_is_an_error(harness: Harness, name: 
     with pytest.raises((IsADirectoryError, StorageError)):
         harness.open()
     found = list(Verifier().verify(harness.partition_dir))
-    assert (Severity.ERROR, f"{place}", "is a directory in the place of a file; a start fails") in {
+    assert (Severity.ERROR, f"{place}", "is a directory where a file is expected; loading the log will fail") in {
         (finding.severity, finding.path, finding.message) for finding in found
     }
     assert not any("missing" in finding.message for finding in found)

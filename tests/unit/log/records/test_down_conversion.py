@@ -216,7 +216,7 @@ def test_what_the_process_may_not_do_is_no_fault_of_records(
 ) -> None:
     answer = _ANSWER.pack(2, 0, 0) + b"PermissionError\n[Errno 13] Permission denied"
     monkeypatch.setattr("socket.recv_fds", lambda *_: (answer, [], 0, None))
-    with pytest.raises(ConversionProcessDiedError, match=r"has failed: PermissionError: .* denied"):
+    with pytest.raises(ConversionProcessDiedError, match=r"process failed: PermissionError: .* denied"):
         process.convert(source(MIXED), 1, 0)
 
 
@@ -251,7 +251,7 @@ def test_an_interrupt_while_it_starts(
         process.convert(source(MIXED), 1, 0)
     (pid,) = started
     assert not _is_there(pid)
-    with pytest.raises(ConversionProcessDiedError, match="no more conversions"):
+    with pytest.raises(ConversionProcessDiedError, match="the conversion process is closed"):
         process.convert(source(MIXED), 1, 0)
     assert len(started) == 1
     assert opened() == 0

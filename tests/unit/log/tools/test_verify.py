@@ -23,7 +23,7 @@ def test_golden_directories_are_sound() -> None:
         verifier = Verifier()
         findings = list(verifier.verify(data))
         assert [f for f in findings if f.severity is Severity.ERROR] == [], data
-        torn = [f for f in findings if "a start cuts off" in f.message]
+        torn = [f for f in findings if "the broker truncates at startup" in f.message]
         assert len(torn) == ("4_unclean" in str(data))
         assert verifier.totals.bytes == log_bytes(data)
         verified += verifier.totals.partitions
@@ -75,7 +75,7 @@ def test_damage_is_found(directory: Path, name: str, position: int, expected: st
 def test_torn_and_missing_files(directory: Path) -> None:
     last = max(directory.glob("*.log"))
     last.write_bytes(last.read_bytes()[:-5])
-    assert any("bytes behind the last whole batch" in error for error in _errors(directory))
+    assert any("bytes after the last complete batch" in error for error in _errors(directory))
     (directory.parent / ".kafka_cleanshutdown").unlink()
     assert _errors(directory) == []
     for suffix in (".index", ".timeindex"):

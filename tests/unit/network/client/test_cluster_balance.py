@@ -146,7 +146,7 @@ def test_leaders_of_a_drained_broker_are_shared_out() -> None:
 
 
 def test_draining_the_last_broker_that_could_hold_a_replica() -> None:
-    with pytest.raises(PlanError, match="2 brokers are too few"):
+    with pytest.raises(PlanError, match="cannot be placed on 2 brokers"):
         drain_plan([Broker(n) for n in range(3)], [Placement("t", 0, [0, 1, 2])], {2})
-    with pytest.raises(PlanError, match="needs a broker"):
+    with pytest.raises(PlanError, match="requires at least one broker"):
         drain_plan([Broker(0)], [Placement("t", 0, [0])], {0})

@@ -209,9 +209,9 @@ def test_a_last_handshake_without_time_does_not_hide_the_cause(cluster: Cluster)
 
 
 def test_no_version_in_common(cluster: Cluster) -> None:
-    with cluster.client() as client, pytest.raises(UnsupportedVersion, match="CreateTopics in versions 2 to 7"):
+    with cluster.client() as client, pytest.raises(UnsupportedVersion, match="CreateTopics versions 2 to 7"):
         client.call_controller(CreateTopicsRequest(), max_version=1)
-    with pytest.raises(UnsupportedVersion, match="does not serve Produce"):
+    with pytest.raises(UnsupportedVersion, match="does not support Produce"):
         choose_version(0, {})
 
 

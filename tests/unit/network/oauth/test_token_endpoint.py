@@ -118,7 +118,7 @@ def test_no_answer_holds_a_login(server: TokenServer, caplog: pytest.LogCaptureF
         handler.rfile.read(1)
         handler.close_connection = True
 
-    for script, limit, why in ((drip, "60000", "more than 131072 bytes"), (silent, "300", "timed out")):
+    for script, limit, why in ((drip, "60000", "larger than 131072 bytes"), (silent, "300", "timed out")):
         server.scripted = [script]
         once = {"sasl.login.retry.backoff.max.ms": "0", "sasl.login.read.timeout.ms": limit}
         with pytest.raises(NoTokenNow, match=why):

@@ -106,7 +106,7 @@ def test_the_api_versions_response_has_header_version_0() -> None:
 def test_a_response_is_matched_with_its_request() -> None:
     frame = encode_response(RequestHeader(12, 4, 6), HeartbeatResponse(error_code=27))
     assert decode_response(RequestHeader(12, 4, 6), frame[4:]) == HeartbeatResponse(error_code=27)
-    with pytest.raises(ProtocolError, match="answer to 7"):
+    with pytest.raises(ProtocolError, match="response with correlation id 7"):
         decode_response(RequestHeader(12, 4, 7), frame[4:])
     for end in range(4, len(frame)):
         with pytest.raises(ProtocolError):

@@ -193,7 +193,9 @@ def test_values_without_an_encoding_are_refused(request_: FetchRequest) -> None:
 
 def test_the_wrong_value_is_named() -> None:
     topics = [FetchTopic(partitions=[FetchPartition(), FetchPartition(fetch_offset=1 << 63)])]
-    with pytest.raises(ProtocolError, match=r"topics\.partitions\.fetch_offset is 92233\d+, which is no int64"):
+    with pytest.raises(
+        ProtocolError, match=r"topics\.partitions\.fetch_offset is 92233\d+, which is not a valid int64"
+    ):
         FetchRequest(topics=topics).encode(17)
     with pytest.raises(ProtocolError, match=r"topics is 5, not a list"):
         FetchRequest(topics=5).encode(17)  # type: ignore[arg-type]

@@ -225,7 +225,11 @@ def test_what_is_no_file_or_too_large_is_not_read(tmp_path: Path, key: str) -> N
     os.mkfifo(pipe)
     with large.open("wb") as file:
         file.truncate(MAX_BYTES + 1)
-    reasons = {"/dev/zero": "it is no file", str(pipe): "it is no file", str(large): "it has more than 4194304 bytes"}
+    reasons = {
+        "/dev/zero": "it is not a regular file",
+        str(pipe): "it is not a regular file",
+        str(large): "it is larger than 4194304 bytes",
+    }
     for location, reason in reasons.items():
         with pytest.raises(TlsConfigError, match=f"ssl.{key}.location: {location} cannot be read: {reason}"):
             read_settings({f"ssl.{key}.location": location}.get)

@@ -63,7 +63,7 @@ def test_every_pair_has_its_effect_or_is_refused_without_one(state: GroupState, 
     clock.advance(5)
     expected = EXPECTED.get((state, event))
     if expected is None:
-        with pytest.raises(IllegalTransitionError, match=f"{event.name} in {state.value}"):
+        with pytest.raises(IllegalTransitionError, match=f"{event.name} is invalid in state {state.value}"):
             group.take(event)
         assert (group.state, group.current_state_timestamp) == (state, before)
         return

@@ -124,7 +124,7 @@ def test_a_group_changes_its_protocol_there_and_back(coordinator: Coordinator) -
     coordinator.stable()
     coordinator.commit({"t-0": 1}, Committer("g", coordinator.owned.find_as("g", ClassicGroup).leader_id, None, 1))  # type: ignore[union-attr, arg-type]
     consumer = Client(coordinator, "m", "t")
-    with pytest.raises(Exception, match="there is no consumer group"):
+    with pytest.raises(Exception, match=r"consumer group \S+ does not exist"):
         consumer.join()
     coordinator.advance(11_000)
     assert coordinator.state() == "Empty"

@@ -30,7 +30,7 @@ def test_what_cannot_be_read_does_not_apply(caplog: pytest.LogCaptureFixture) ->
     overrides = GroupOverrides(ConsumerGroupConfig())
     overrides.on_change("g", {SESSION_TIMEOUT_MS: "soon", HEARTBEAT_INTERVAL_MS: "7000", "other": "1"})
     assert both(overrides) == (45_000, 7_000)
-    assert "group g: a stored config is ignored" in caplog.text
+    assert "group g: ignoring an invalid stored config" in caplog.text
 
 
 @pytest.mark.parametrize("name", ["g", "a/b", ".", "..", "a.b", "50%", "a+b c", "<default>", "é"])

@@ -67,7 +67,7 @@ def test_broken_values_are_refused(value: bytes) -> None:
 def test_an_instance_that_is_twice_in_a_stored_group_is_refused() -> None:
     twice = [MemberMetadata(member_id=name, group_instance_id="i") for name in ("a", "b")]
     stored = GroupMetadataValue(protocol_type="consumer", generation=1, members=twice)
-    with pytest.raises(ProtocolError, match="'i' is twice"):
+    with pytest.raises(ProtocolError, match="'i' appears twice"):
         values.decode_group_value("g", stored.encode_versioned(3), ManualClock())
 
 

@@ -333,11 +333,11 @@ def test_a_change_of_the_isr_that_breaks_its_rules_is_noticed(tmp_path: Path) ->
     before = partition.isr_state
     with pytest.raises(AssertionError, match="no replica"):
         changes.propose(partition, IsrEvent.CAUGHT_UP, (1, 2, 9))
-    with pytest.raises(AssertionError, match="leaves the leader out"):
+    with pytest.raises(AssertionError, match="does not include the leader"):
         changes.propose(partition, IsrEvent.CAUGHT_UP, (2, 3))
     assert partition.isr_state is before
     partition.make_follower(state(2, 6, [1, 2]), ZERO_UUID)
-    with pytest.raises(AssertionError, match="does not lead"):
+    with pytest.raises(AssertionError, match="that is not the leader"):
         changes.propose(partition, IsrEvent.CAUGHT_UP, (1, 2, 3))
     assert partition.isr_state.isr == ()
     assert not environment.submitted
