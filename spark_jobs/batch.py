@@ -103,14 +103,14 @@ def plan_batch(metadata: TopicMetadata, options: ReadOptions, only: list[Partiti
     for (topic, partition), start in starts.items():
         if start > (end := ends[topic, partition]):
             raise OptionError(
-                f"the start {start} of {topic}-{partition} lies beyond its end {end}: compare the starting and ending "
-                "options with each other and with what is in the topic"
+                f"the starting offset {start} of {topic}-{partition} is after its ending offset {end}; check the "
+                "starting and ending options against each other and the topic's offsets"
             )
     if isinstance(options.ending, ByOffset):
         report = data_loss_reporter(options, logger.warning)
         for place, there in latest(metadata, partitions).items():
             if ends[place] > there:
-                report(f"{place[0]}-{place[1]} ends at {there}, before the end {ends[place]} that is asked for")
+                report(f"{place[0]}-{place[1]} ends at {there}, before the requested ending offset {ends[place]}")
                 ends[place] = there
     return [
         Range(topic, partition, starts[topic, partition], ends[topic, partition]) for topic, partition in partitions

@@ -300,7 +300,7 @@ def data_loss_reporter(options: ReadOptions, warn: Callable[[str], None]) -> Cal
 
     def report(what: str) -> None:
         if options.fail_on_data_loss:
-            raise DataLossError(f"{what}; set failOnDataLoss to false to read on without them")
-        warn(f"{what}; reading on because failOnDataLoss is false")
+            raise DataLossError(f"{what}; set failOnDataLoss to false to skip the missing records")
+        warn(f"{what}; continuing because failOnDataLoss is false")
 
     return report

@@ -95,7 +95,7 @@ def required_bootstrap(given: Mapping[str, str]) -> str:
     except ValueError as error:
         raise _told(error) from None
     if not servers:
-        raise OptionError(f"option {BOOTSTRAP} is missing: give host:port[,host:port...]")
+        raise OptionError(f"option {BOOTSTRAP} is missing; set it to host:port[,host:port...]")
     return servers
 
 

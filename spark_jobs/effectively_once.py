@@ -41,7 +41,7 @@ BATCH_ID = "streaming.sql.batchId"
 _BACKOFF_MS = 20
 _MIX = np.uint64(0x9E3779B97F4A7C15)
 _SHIFT = np.uint64(29)
-_CURE = "run the query with the options and the plan of its last run once more"
+_CURE = "rerun the query with the same options and plan as in its last run"
 _CONNECT_TAG = "SparkConnect_OperationTag"
 _MICRO_BATCH = "cached_remote_relation"
 _CONNECT_CURE = (
@@ -104,8 +104,8 @@ def place_of(options: WriteOptions, context: Any) -> Place:
     name = options.write_id
     if query is None and name is None:
         raise ReplayError(
-            "odradek.delivery is effectively-once and this is no streaming query: name the write in odradek.write.id, "
-            f"and use the name again only to repeat it. {_CONNECT_CURE}"
+            "odradek.delivery=effectively-once needs odradek.write.id outside a streaming query; reuse an id only to "
+            f"retry the same write. {_CONNECT_CURE}"
         )
     write = "-".join(part for part in ("odradek", query, name) if part is not None)
     if options.batch_id is not None:
@@ -115,7 +115,9 @@ def place_of(options: WriteOptions, context: Any) -> Place:
     is_connect = _CONNECT_TAG in (context.getLocalProperty("spark.job.tags") or "")
     # The call site is the abbreviated plan, so a micro-batch shows in it only below a shallow one.
     if is_connect and _MICRO_BATCH in (context.getLocalProperty("callSite.long") or ""):
-        raise ReplayError(f"odradek.delivery is effectively-once and the batch has no number. {_CONNECT_CURE}")
+        raise ReplayError(
+            f"odradek.delivery=effectively-once needs a batch id, but this batch has none. {_CONNECT_CURE}"
+        )
     return Place(write, 0, context.partitionId(), is_ambiguous=is_connect)
 
 
@@ -151,12 +153,12 @@ class Rows:
             )
         if self.records != marker.records:
             raise ReplayError(
-                f"{what} was committed with {marker.records} records and is repeated with {self.records}: {_CURE}"
+                f"{what} was committed with {marker.records} records but replayed with {self.records}; {_CURE}"
             )
         if content and self.checksum != marker.checksum:
             raise ReplayError(
-                f"{what} was committed and is repeated with other rows: {_CURE}. If its rows differ from run to run "
-                "(uuid(), rand()), odradek.replay.check=count compares only their number"
+                f"{what} was committed and is replayed with different rows; {_CURE}. If its rows differ from run to "
+                "run (uuid(), rand()), set odradek.replay.check=count to compare only the row count"
             )
 
 
@@ -201,8 +203,9 @@ def begin(
     marker = last_marker(client, clock, options, place.transactional_id)
     if marker is not None and marker.batch > place.batch:
         raise ReplayError(
-            f"group {place.transactional_id} says that batch {marker.batch} is written, and this is batch "
-            f"{place.batch}: the checkpoint was set back, or the query runs twice. Delete the group to write again"
+            f"cannot write batch {place.batch}: group {place.transactional_id} shows that batch {marker.batch} is "
+            "already written. Either the checkpoint was rolled back or the query is running twice. Delete the group "
+            "to write again"
         )
     return transaction, marker
 
@@ -234,8 +237,8 @@ def commit(client: ClusterClient, clock: Clock, options: WriteOptions, tasks: Se
             _, marker = begin(client, clock, options, place)
             if marker is not None and marker.batch == place.batch:
                 raise ReplayError(
-                    f"batch {place.batch} ({place.write}) is repeated in {len(tasks)} tasks, and task {number} of "
-                    f"{before} was committed before: {_CURE}"
+                    f"batch {place.batch} ({place.write}) is replayed in {len(tasks)} tasks, but task {number} of "
+                    f"{before} was already committed; {_CURE}"
                 )
         if before != len(tasks):
             assert first.topic is not None
@@ -266,4 +269,4 @@ def write_down(client: ClusterClient, group: str, marker: Marker) -> None:
     place = (marker.topic, 0)
     code = commit_offsets(client, group, {place: (marker.batch + 1, marker.text())})[place]
     if code is not ErrorCode.NONE:
-        raise ApiError(code, f"the number of tasks could not be written down in group {group}")
+        raise ApiError(code, f"cannot store the number of tasks in group {group}")

@@ -217,10 +217,10 @@ class PartitionFetcher:
         self._leader = None
         if self._clock.monotonic_ms() >= deadline:
             raise TimeoutError(
-                f"no answer for {self._name} within kafkaConsumer.pollTimeoutMs "
-                f"({self._options.poll_timeout_ms} ms); last reason: {why}"
+                f"fetching {self._name} did not succeed within kafkaConsumer.pollTimeoutMs "
+                f"({self._options.poll_timeout_ms} ms); last error: {why}"
             )
-        logger.info("fetch of %s: %s; looking for its leader", self._name, why)
+        logger.info("fetch of %s failed: %s; looking up its leader", self._name, why)
         with self._idle:
             self._clock.wait(self._idle, self._options.client.retry_backoff_ms)
         self._cluster.refresh(self._range.topic)
@@ -231,7 +231,7 @@ class PartitionFetcher:
         end = self._cluster.offsets({partition: LATEST})[partition]
         if offset < begin:
             self._on_data_loss(
-                f"offsets {offset} to {min(begin, self._range.end) - 1} of {self._name} are no longer there"
+                f"offsets {offset} to {min(begin, self._range.end) - 1} of {self._name} are no longer available"
             )
             return min(begin, self._range.end)
         if offset <= end:  # a replica that lags behind the leader
@@ -252,7 +252,7 @@ class PartitionFetcher:
             if self._preferred is None and answer.high_watermark <= offset:
                 return self._truncated(answer.high_watermark)
             raise TimeoutError(
-                f"{self._name} gave no record from offset {offset} on within kafkaConsumer.pollTimeoutMs "
+                f"{self._name} returned no records from offset {offset} within kafkaConsumer.pollTimeoutMs "
                 f"({self._options.poll_timeout_ms} ms); its high watermark is {answer.high_watermark}"
             )
         return offset

@@ -24,10 +24,10 @@ logger = logging.getLogger("spark_jobs.group_offsets")
 COMMIT_TIMEOUT_MS = 3_000
 PAUSE_MS = 10_000
 _CURES = {
-    ErrorCode.UNKNOWN_MEMBER_ID: "the group has living members: give the query a group of its own",
-    ErrorCode.ILLEGAL_GENERATION: "the group has living members: give the query a group of its own",
-    ErrorCode.GROUP_AUTHORIZATION_FAILED: "allow the principal READ on the group",
-    ErrorCode.TOPIC_AUTHORIZATION_FAILED: "allow the principal READ on the topic",
+    ErrorCode.UNKNOWN_MEMBER_ID: "the group has active members; set odradek.group.id to an unused group",
+    ErrorCode.ILLEGAL_GENERATION: "the group has active members; set odradek.group.id to an unused group",
+    ErrorCode.GROUP_AUTHORIZATION_FAILED: "grant the principal READ on the group",
+    ErrorCode.TOPIC_AUTHORIZATION_FAILED: "grant the principal READ on the topic",
 }
 
 
@@ -76,7 +76,7 @@ class GroupCommits:
         self.failures += 1
         self._not_before_ms = self._clock.monotonic_ms() + PAUSE_MS
         logger.warning(
-            "group %s did not take offsets of the query (%s); the query goes on, %d commits failed so far",
+            "offset commit to group %s failed (%s); the query continues, %d commits failed so far",
             self._group,
             ", ".join(f"{why}: {count} partitions" for why, count in refused.items()),
             self.failures,

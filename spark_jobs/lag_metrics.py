@@ -16,7 +16,7 @@ MAX_PARTITIONS = 10_000
 
 _BY_PARTITION: dict[str, tuple[str, Callable[[SourceLag, Partition], int]]] = {
     "odradek_spark_records_behind": (
-        "Offsets between where the query is and the end of the partition.",
+        "Offsets between the query's position and the end of the partition.",
         lambda lag, partition: lag.by_partition[partition],
     ),
     "odradek_spark_position": (
@@ -41,7 +41,7 @@ def prometheus_text(listener: LagListener) -> str:
     lines.append(f"{name} {max(0, len(places) - MAX_PARTITIONS)}")
     for name, text, field in (
         ("odradek_spark_group_commits_total", "Commits to the consumer group.", "commits"),
-        ("odradek_spark_group_commit_failures_total", "Commits that the group refused.", "failures"),
+        ("odradek_spark_group_commit_failures_total", "Failed commits to the consumer group.", "failures"),
     ):
         lines += [f"# HELP {name} {text}", f"# TYPE {name} counter"]
         lines += [f"{name}{_labels(lag)} {getattr(lag, field)}" for lag in sources]

@@ -21,10 +21,10 @@ class OptionError(ValueError):
 class Taken(Enum):
     """What happens to an option."""
 
-    HONOURED = "as the connector"
-    DIFFERENT = "taken, differs"
-    OURS = "only here"
-    NEEDLESS = "taken, nothing to do"
+    HONOURED = "same"
+    DIFFERENT = "differs"
+    OURS = "Odradek only"
+    NEEDLESS = "accepted, no effect"
     IGNORED = "ignored with a warning"
     REFUSED = "refused"
 
@@ -44,19 +44,19 @@ _H, _D, _O, _N, _R = Taken.HONOURED, Taken.DIFFERENT, Taken.OURS, Taken.NEEDLESS
 
 _STORE = "JKS, PKCS12 or PEM; the file must be on driver and executors"
 _TLS = [
-    ("ssl.truststore.location", "the system's", _STORE),
+    ("ssl.truststore.location", "system CAs", _STORE),
     ("ssl.truststore.type", "JKS", ""),
     ("ssl.truststore.password", "none", ""),
-    ("ssl.truststore.certificates", "none", "PEM in the option itself: no file is needed"),
+    ("ssl.truststore.certificates", "none", "inline PEM; no file is needed"),
     ("ssl.keystore.location", "none", _STORE),
     ("ssl.keystore.type", "JKS", ""),
     ("ssl.keystore.password", "none", ""),
-    ("ssl.keystore.key", "none", "PEM in the option itself"),
-    ("ssl.keystore.certificate.chain", "none", "PEM in the option itself"),
+    ("ssl.keystore.key", "none", "inline PEM"),
+    ("ssl.keystore.certificate.chain", "none", "inline PEM"),
     ("ssl.key.password", "none", ""),
     ("ssl.endpoint.identification.algorithm", "https", ""),
     ("ssl.enabled.protocols", "TLSv1.2,TLSv1.3", ""),
-    ("ssl.cipher.suites", "any", "of TLS 1.3 those that OpenSSL offers, all together"),
+    ("ssl.cipher.suites", "any", "TLS 1.3 suites cannot be selected individually"),
 ]
 
 _TOKENS = [
@@ -90,7 +90,7 @@ _SOURCE = [
         "earliest; streams latest",
         "earliest; streams latest",
         _D,
-        "also `group`: where the group of odradek.group.id stands",
+        "also `group`: the committed offsets of odradek.group.id",
     ),
     Option("startingTimestamp", "RS", "none", "none", _H),
     Option("startingOffsetsByTimestamp", "RS", "none", "none", _H),
@@ -101,26 +101,28 @@ _SOURCE = [
         "latest",
         "latest",
         _D,
-        "an end that is not there yet is seen when the query is planned, not after kafkaConsumer.pollTimeoutMs",
+        "an offset past the log end is detected at planning, not after kafkaConsumer.pollTimeoutMs",
     ),
     Option("endingTimestamp", "R", "latest", "latest", _H),
     Option("endingOffsetsByTimestamp", "R", "latest", "latest", _H),
     Option("failOnDataLoss", "RS", "true", "true", _H),
     Option("includeHeaders", "RS", "false", "false", _H),
-    Option("minPartitions", "RS", "none", "none", _D, "at least so many tasks, if there are so many offsets"),
-    Option("maxRecordsPerPartition", "RS", "none", "none", _D, "divides batch reads to the latest offset too"),
+    Option("minPartitions", "RS", "none", "none", _D, "a strict minimum, given enough offsets"),
+    Option("maxRecordsPerPartition", "RS", "none", "none", _D, "also splits batch reads that end at `latest`"),
     Option("maxOffsetsPerTrigger", "S", "none", "none", _H),
     Option("minOffsetsPerTrigger", "S", "none", "none", _H),
     Option("maxTriggerDelay", "S", "15m", "15m", _H),
-    Option("kafkaConsumer.pollTimeoutMs", "RS", "120000", "120000", _D, "how long a task looks for records or leader"),
-    Option("fetchOffset.numRetries", "RS", "3", "3", _D, "while a leader moves it is asked for longer, up to a minute"),
-    Option("fetchOffset.retryIntervalMs", "RS", "10", "10", _D, "at least 100 ms are waited"),
-    Option("groupIdPrefix", "RS", "spark-kafka-source", "no group", _N, "no consumer group is used to read"),
-    Option("kafka.group.id", "RS", "made up", "no group", _N, "no consumer group is used to read"),
-    Option("odradek.group.id", "RS", "-", "none", _O, "streams commit their offsets to this group for all to see"),
-    Option("odradek.group.reset", "RS", "-", "earliest", _O, "start of partitions of which the group has no offset"),
-    Option("columns", "RS", "-", "all", _O, "Spark can't tell a Python source which columns a query needs"),
-    Option("odradek.single.query", "R", "-", "false", _O, "the DataFrame is used once, so filters can be pushed down"),
+    Option(
+        "kafkaConsumer.pollTimeoutMs", "RS", "120000", "120000", _D, "how long a task waits for records or a leader"
+    ),
+    Option("fetchOffset.numRetries", "RS", "3", "3", _D, "a leader change is retried for up to a minute"),
+    Option("fetchOffset.retryIntervalMs", "RS", "10", "10", _D, "the minimum is 100 ms"),
+    Option("groupIdPrefix", "RS", "spark-kafka-source", "no group", _N, "reads use no consumer group"),
+    Option("kafka.group.id", "RS", "generated", "no group", _N, "reads use no consumer group"),
+    Option("odradek.group.id", "RS", "-", "none", _O, "streams commit offsets to this group for lag monitoring"),
+    Option("odradek.group.reset", "RS", "-", "earliest", _O, "where to start without a committed offset"),
+    Option("columns", "RS", "-", "all", _O, "columns to read; Spark does not prune them for Python sources"),
+    Option("odradek.single.query", "R", "-", "false", _O, "enables filter pushdown; use the DataFrame only once"),
     Option("odradek.track.topic.ids", "S", "-", "true", _O, "a recreated topic is reported as data loss"),
     Option("kafka.check.crcs", "RS", "true", "true", _H),
     Option("kafka.request.timeout.ms", "RSW", "30000", "30000", _H),
@@ -132,7 +134,7 @@ _SOURCE = [
     Option("kafka.receive.buffer.bytes", "RS", "65536", "-1", _D, "the operating system sizes the buffer by default"),
     Option("kafka.isolation.level", "RS", "read_uncommitted", "read_uncommitted", _H),
     Option("kafka.client.rack", "RS", "none", "none", _H),
-    Option("kafka.client.id", "RSW", "made up", "odradek-spark", _H),
+    Option("kafka.client.id", "RSW", "generated", "odradek-spark", _H),
     Option("kafka.fetch.max.bytes", "RS", "52428800", "52428800", _H),
     Option(
         "kafka.max.partition.fetch.bytes",
@@ -140,7 +142,7 @@ _SOURCE = [
         "1048576",
         "8388608",
         _D,
-        "one answer at a time is decoded as a whole, and larger ones are faster; a task's memory is a few times this",
+        "larger responses decode faster; a task uses a few times this much memory",
     ),
     Option("kafka.fetch.min.bytes", "RS", "1", "1", _H),
     Option("kafka.fetch.max.wait.ms", "RS", "500", "500", _H),
@@ -157,8 +159,8 @@ _SOURCE = [
     Option("kafka.sasl.jaas.config", "RSW", "none", "none", _H, "also with a delegation token's `tokenauth=true`"),
     *[Option(f"kafka.{name}", "RSW", default, default, _H, why) for name, default, why in _TOKENS],
     *[Option(f"kafka.{name}", "RSW", default, default, _H, why) for name, default, why in _TLS],
-    Option("kafka.sasl.login.connect.timeout.ms", "RSW", "none", "10000", _D, "no login waits for ever"),
-    Option("kafka.sasl.login.read.timeout.ms", "RSW", "none", "10000", _D, "no login waits for ever"),
+    Option("kafka.sasl.login.connect.timeout.ms", "RSW", "none", "10000", _D, "finite by default"),
+    Option("kafka.sasl.login.read.timeout.ms", "RSW", "none", "10000", _D, "finite by default"),
     Option(
         "kafka.config.providers",
         "RSW",
@@ -168,7 +170,7 @@ _SOURCE = [
         "with its `.NAME.class` and `.NAME.param.*` options: Kafka's file, directory and environment providers, for "
         "the bootstrap servers and the security options; an unresolved placeholder is an error",
     ),
-    Option("kafka.ssl.protocol", "RSW", "TLSv1.3", "no use", _N, "kafka.ssl.enabled.protocols says which versions"),
+    Option("kafka.ssl.protocol", "RSW", "TLSv1.3", "unused", _N, "use kafka.ssl.enabled.protocols"),
 ]
 
 _PASSED_BY_SPARK = [
@@ -178,33 +180,35 @@ _PASSED_BY_SPARK = [
     ("__partition_columns", "with partitionBy"),
     ("__clustering_columns", "with clusterBy"),
     ("__v1_save_as_table_overwrite", "with saveAsTable"),
-    ("asyncProgressTrackingEnabled", "on from the query"),
-    ("asyncProgressTrackingCheckpointIntervalMs", "on from the query"),
-    ("_asyncProgressTrackingOverrideSinkSupportCheck", "on from the query"),
+    ("asyncProgressTrackingEnabled", "from the query"),
+    ("asyncProgressTrackingCheckpointIntervalMs", "from the query"),
+    ("_asyncProgressTrackingOverrideSinkSupportCheck", "from the query"),
 ]
 
 _SINK = [
     Option("topic", "W", "the column", "the column", _H),
-    Option("includeTimestamp", "W", "-", "false", _O, "the time of a record from the column timestamp"),
+    Option("includeTimestamp", "W", "-", "false", _O, "take record timestamps from the `timestamp` column"),
     Option("odradek.delivery", "W", "-", "at-least-once", _O, "`effectively-once` writes in transactions"),
-    Option("odradek.write.id", "W", "-", "none", _O, "tells writes of one batch, or batch jobs, apart"),
+    Option("odradek.write.id", "W", "-", "none", _O, "identifies a batch job, or one of several writes in a batch"),
     Option("odradek.batch.id", "W", "-", "none", _O, "the batch id in `foreachBatch` under Spark Connect"),
-    Option("odradek.replay.check", "W", "-", "content", _O, "`count`: rows may differ when a batch is repeated"),
+    Option("odradek.replay.check", "W", "-", "content", _O, "`count` compares only the row count of a replayed batch"),
     Option(
         "kafka.transaction.timeout.ms",
         "W",
         "60000",
         "900000",
         _D,
-        "with odradek.delivery: longer than a batch takes; only a query that is not started again leaves one open",
+        "for effectively-once delivery; must be longer than a batch takes",
     ),
     Option("checkpointLocation", "SW", "Spark's own", "Spark's own", _H),
-    *[Option(name, "RSW", "no use", "no use", _N, f"Spark passes it {when}") for name, when in _PASSED_BY_SPARK],
-    Option("kafka.acks", "W", "all", "all", _D, "0 is refused: nobody would notice a loss"),
+    *[Option(name, "RSW", "unused", "unused", _N, f"Spark passes it {when}") for name, when in _PASSED_BY_SPARK],
+    Option("kafka.acks", "W", "all", "all", _D, "0 is rejected because it would hide lost records"),
     Option("kafka.enable.idempotence", "W", "true", "true", _H),
     Option("kafka.compression.type", "W", "none", "none", _H),
-    Option("kafka.batch.size", "W", "16384", "524288", _D, "the rows are at hand: larger ones cost no time"),
-    Option("kafka.linger.ms", "W", "0", "none", _N, "batches are made of the rows at hand, and none is sent early"),
+    Option(
+        "kafka.batch.size", "W", "16384", "524288", _D, "rows are already in memory, so larger batches add no delay"
+    ),
+    Option("kafka.linger.ms", "W", "0", "none", _N, "batches are built from rows already in memory"),
     Option("kafka.buffer.memory", "W", "33554432", "33554432", _H),
     Option(
         "kafka.max.request.size",
@@ -212,9 +216,9 @@ _SINK = [
         "1048576",
         "1048576",
         _D,
-        "a record that is larger is sent alone",
+        "a larger record is sent in a separate request",
     ),
-    Option("kafka.max.in.flight.requests.per.connection", "W", "5", "1", _N, "one request is in flight, never more"),
+    Option("kafka.max.in.flight.requests.per.connection", "W", "5", "1", _N, "at most one request is in flight"),
     Option("kafka.delivery.timeout.ms", "W", "120000", "120000", _H),
     Option("kafka.max.block.ms", "W", "60000", "60000", _H),
 ]
@@ -225,23 +229,25 @@ def _refused(where: str, why: str, names: str, connector: str = "Kafka's") -> li
 
 
 _REFUSED = [
-    *_refused("RS", "use startingOffsets: the source keeps offsets itself", "auto.offset.reset", "refused"),
-    *_refused("RS", "keys come as binary: decode them with DataFrame operations", "key.deserializer", "refused"),
-    *_refused("RS", "values come as binary: decode them with DataFrame operations", "value.deserializer", "refused"),
-    *_refused("RS", "progress is in the checkpoint; odradek.group.id shows it", "enable.auto.commit", "refused"),
-    *_refused("RS", "could change records: transform the DataFrame instead", "interceptor.classes", "refused"),
-    *_refused("W", "keys are written as they are: use DataFrame operations", "key.serializer", "refused"),
-    *_refused("W", "values are written as they are: use DataFrame operations", "value.serializer", "refused"),
-    *_refused("W", "could change records: transform the DataFrame instead", "interceptor.classes"),
-    *_refused("W", "use odradek.delivery, which gives each task one of its own", "transactional.id"),
-    *_refused("W", "use a column partition: it says where a row goes", "partitioner.class partitioner.ignore.keys"),
-    *_refused("RSW", "drop it: TLS is OpenSSL's, which has no such choice", "ssl.* security.providers"),
-    *_refused("RSW", "drop it: the logins here have no such choice", "sasl.*"),
+    *_refused("RS", "use startingOffsets; the source manages offsets", "auto.offset.reset", "refused"),
+    *_refused("RS", "keys are binary; decode them with DataFrame operations", "key.deserializer", "refused"),
+    *_refused("RS", "values are binary; decode them with DataFrame operations", "value.deserializer", "refused"),
+    *_refused(
+        "RS", "offsets are checkpointed; set odradek.group.id to also commit them", "enable.auto.commit", "refused"
+    ),
+    *_refused("RS", "transform the DataFrame instead", "interceptor.classes", "refused"),
+    *_refused("W", "serialize keys with DataFrame operations", "key.serializer", "refused"),
+    *_refused("W", "serialize values with DataFrame operations", "value.serializer", "refused"),
+    *_refused("W", "transform the DataFrame instead", "interceptor.classes"),
+    *_refused("W", "use odradek.delivery, which assigns an id to each task", "transactional.id"),
+    *_refused("W", "add a `partition` column instead", "partitioner.class partitioner.ignore.keys"),
+    *_refused("RSW", "remove it; TLS uses OpenSSL, which has no equivalent setting", "ssl.* security.providers"),
+    *_refused("RSW", "remove it; the SASL client has no equivalent setting", "sasl.*"),
 ]
 
 
 def _ignored(where: str, why: str, names: str) -> list[Option]:
-    return [Option(f"kafka.{name}", where, "Kafka's", "no use", Taken.IGNORED, why) for name in names.split()]
+    return [Option(f"kafka.{name}", where, "Kafka's", "unused", Taken.IGNORED, why) for name in names.split()]
 
 
 _IGNORED = [
@@ -325,25 +331,26 @@ def _nearest(name: str, where: str) -> str:
     close = difflib.get_close_matches(name, names, 1) or [
         plain[each] for each in difflib.get_close_matches(name.removeprefix("kafka."), plain, 1)
     ]
-    return f"; is {names[close[0]]} meant?" if close else ""
+    return f"; did you mean {names[close[0]]}?" if close else ""
 
 
-_WHERE = {"R": "batch reads", "S": "streams", "W": "writes"}
+_WHERE = {"R": "batch reads", "S": "streams", "W": "writes", "RS": "reads", "RSW": "all"}
 
 
 def markdown() -> str:
     """The table as a page."""
     lines = [
-        "# Options of the `odradek` format beside Spark's Kafka connector",
+        "# Spark options",
         "",
-        "Written by `python -m odradek.spark_jobs.option_table > docs/spark-options.md`; do not edit.",
-        "An option that is not in this table is refused with the name of the nearest; the connector passes over it.",
+        "Generated by `python -m odradek.spark_jobs.option_table > docs/spark-options.md`; do not edit.",
+        "The `odradek` format rejects unknown options and suggests the closest name; Spark's Kafka connector ignores "
+        "them.",
         "",
-        "| option | for | connector | odradek | | difference and why |",
+        "| Option | Applies to | Connector default | `odradek` default | Support | Notes |",
         "|---|---|---|---|---|---|",
     ]
     for option in TABLE:
-        where = "all" if option.where == "RSW" else ", ".join(_WHERE[each] for each in option.where)
+        where = _WHERE.get(option.where) or ", ".join(_WHERE[each] for each in option.where)
         cells = [f"`{option.name}`", where, option.connector, option.ours or "refused", option.taken.value, option.why]
         lines.append(f"| {' | '.join(cells)} |")
     return "\n".join(lines) + "\n"

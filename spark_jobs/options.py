@@ -118,7 +118,7 @@ class ReadOptions:
                     given.pop(name)
         strategy = given.get("startingoffsetsbytimestampstrategy", "error").lower()
         if strategy not in ("error", "latest"):
-            raise OptionError(f"startingOffsetsByTimestampStrategy is {strategy!r}; give 'error' or 'latest'")
+            raise OptionError(f"startingOffsetsByTimestampStrategy is {strategy!r}; expected 'error' or 'latest'")
         max_offsets = positive(given, "maxOffsetsPerTrigger")
         min_offsets = positive(given, "minOffsetsPerTrigger")
         if max_offsets is not None and min_offsets is not None and max_offsets < min_offsets:
@@ -126,7 +126,9 @@ class ReadOptions:
         include_headers = flag(given, "includeHeaders", False)
         isolation = given.get("kafka.isolation.level", "read_uncommitted")
         if isolation not in ("read_committed", "read_uncommitted"):
-            raise OptionError(f"kafka.isolation.level is {isolation!r}; give 'read_committed' or 'read_uncommitted'")
+            raise OptionError(
+                f"kafka.isolation.level is {isolation!r}; expected 'read_committed' or 'read_uncommitted'"
+            )
         return cls(
             bootstrap_servers=required_bootstrap(given),
             security=client_security_of(given),
@@ -188,14 +190,14 @@ def _group_id(given: Mapping[str, str], starting: Limit) -> str | None:
     if group is not None and not group.strip():
         raise OptionError("option odradek.group.id is empty")
     if group is None and starting is Edge.GROUP:
-        raise OptionError("startingOffsets is 'group': name the group in odradek.group.id")
+        raise OptionError("startingOffsets is 'group', but odradek.group.id is not set")
     return group
 
 
 def _group_reset(given: Mapping[str, str]) -> str:
     reset = given.get("odradek.group.reset", "earliest").strip().lower()
     if reset not in ("earliest", "latest", "none"):
-        raise OptionError(f"odradek.group.reset is {reset!r}; give 'earliest', 'latest' or 'none'")
+        raise OptionError(f"odradek.group.reset is {reset!r}; expected 'earliest', 'latest' or 'none'")
     return reset
 
 
@@ -204,7 +206,7 @@ def subscription(given: Mapping[str, str]) -> Subscription:
     names = [name for name in ("assign", "subscribe", "subscribepattern") if name in given]
     if len(names) != 1:
         found = f"found {', '.join(names)}" if names else "found none"
-        raise OptionError(f"give exactly one of the options subscribe, subscribePattern and assign; {found}")
+        raise OptionError(f"set exactly one of the options subscribe, subscribePattern and assign; {found}")
     value = given[names[0]].strip()
     if not value:
         raise OptionError(f"option {names[0]} is empty")
@@ -223,7 +225,7 @@ def subscription(given: Mapping[str, str]) -> Subscription:
 
 
 def _assignment(text: str) -> dict[str, tuple[int, ...]]:
-    example = 'give for example {"topicA":[0,1],"topicB":[2,4]}'
+    example = 'expected JSON such as {"topicA":[0,1],"topicB":[2,4]}'
     parsed = _json_object(text, "assign", example)
     assignment: dict[str, tuple[int, ...]] = {}
     for topic, partitions in parsed.items():
@@ -262,14 +264,16 @@ def _check_batch_limits(starting: Limit, ending: Limit) -> None:
 
 
 def _by_partition(text: str, option: str) -> dict[Partition, int]:
-    example = 'give for example {"topicA":{"0":23,"1":-1},"topicB":{"0":-2}}'
+    example = 'expected JSON such as {"topicA":{"0":23,"1":-1},"topicB":{"0":-2}}'
     found: dict[Partition, int] = {}
     for topic, partitions in _json_object(text, option, example).items():
         if not isinstance(partitions, dict):
             raise OptionError(f"option {option}: {topic!r} needs an object of partitions; {example}")
         for partition, value in partitions.items():
             if not _is_number(partition) or type(value) is not int:
-                raise OptionError(f"option {option}: {topic!r}: {partition!r}: {value!r} is wrong; {example}")
+                raise OptionError(
+                    f"option {option}: invalid entry {partition!r}: {value!r} for topic {topic!r}; {example}"
+                )
             found[topic, int(partition)] = value
     return found
 
@@ -299,7 +303,7 @@ def _timestamp(text: str, option: str) -> int:
     except ValueError:
         value = -1
     if value < 0:
-        raise OptionError(f"option {option} is {text!r}; give milliseconds since 1970-01-01 UTC")
+        raise OptionError(f"option {option} is {text!r}; expected milliseconds since 1970-01-01 UTC")
     return value
 
 
@@ -324,7 +328,7 @@ def flag(given: Mapping[str, str], name: str, default: bool) -> bool:
         return default
     if text.strip().lower() in ("true", "false"):
         return text.strip().lower() == "true"
-    raise OptionError(f"option {name} is {text!r}; give true or false")
+    raise OptionError(f"option {name} is {text!r}; expected true or false")
 
 
 def positive(given: Mapping[str, str], name: str) -> int | None:
@@ -334,7 +338,7 @@ def positive(given: Mapping[str, str], name: str) -> int | None:
         return None
     if _is_number(text.strip()) and int(text) > 0:
         return int(text)
-    raise OptionError(f"option {name} is {text!r}; give a positive integer")
+    raise OptionError(f"option {name} is {text!r}; expected a positive integer")
 
 
 def count(given: Mapping[str, str], name: str, default: int) -> int:
@@ -344,7 +348,7 @@ def count(given: Mapping[str, str], name: str, default: int) -> int:
         return default
     if _is_number(text.strip()):
         return int(text)
-    raise OptionError(f"option {name} is {text!r}; give an integer of at least 0")
+    raise OptionError(f"option {name} is {text!r}; expected an integer of at least 0")
 
 
 _UNITS_MS = {"us": 0.001, "ms": 1, "s": 1000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
@@ -354,5 +358,5 @@ def duration_ms(text: str, option: str) -> int:
     """A Spark duration such as ``15m``, ``500ms`` or ``2h``; a bare number is milliseconds."""
     match = re.fullmatch(r"\s*(\d+)\s*([a-z]*)\s*", text.lower())
     if match is None or (match[2] and match[2] not in _UNITS_MS):
-        raise OptionError(f"option {option} is {text!r}; give for example 500ms, 30s or 15m")
+        raise OptionError(f"option {option} is {text!r}; expected a duration such as 500ms, 30s or 15m")
     return int(int(match[1]) * _UNITS_MS[match[2] or "ms"])

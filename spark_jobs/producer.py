@@ -43,9 +43,9 @@ _FORGOTTEN = frozenset(
 )
 _TOO_LARGE = frozenset({ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE})
 _CURES = {
-    ErrorCode.MESSAGE_TOO_LARGE: "a single record is larger than the topic's max.message.bytes: make that larger",
-    ErrorCode.RECORD_LIST_TOO_LARGE: "a single record is larger than the topic's segment.bytes: make that larger",
-    ErrorCode.INVALID_RECORD: "a compacted topic takes no record without key",
+    ErrorCode.MESSAGE_TOO_LARGE: "a single record is larger than the topic's max.message.bytes; increase that limit",
+    ErrorCode.RECORD_LIST_TOO_LARGE: "a single record is larger than the topic's segment.bytes; increase that limit",
+    ErrorCode.INVALID_RECORD: "records for a compacted topic must have a key",
 }
 
 
@@ -100,13 +100,13 @@ class Producer:
                 return len(self._client.topic(topic).partitions)
             except ApiError as error:
                 if error.code is ErrorCode.INVALID_TOPIC_EXCEPTION:
-                    raise ProduceError(f"{topic!r} is no topic name") from None
+                    raise ProduceError(f"{topic!r} is not a valid topic name") from None
                 if self._clock.monotonic_ms() >= deadline:
-                    raise ProduceError(f"topic {topic} is not there ({error.code.name}): create it first") from None
+                    raise ProduceError(f"topic {topic} is not available ({error.code.name}); create it first") from None
             wanted = [MetadataRequestTopic(name=topic)]
             answer = self._client.call_any(MetadataRequest(topics=wanted, allow_auto_topic_creation=True))
             if answer.topics[0].error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-                raise ProduceError(f"not allowed to write to topic {topic}")
+                raise ProduceError(f"not authorized to write to topic {topic}")
             self._wait()
 
     def send(self, partition: Partition, batches: Iterable[Batch]) -> None:
@@ -236,7 +236,9 @@ class Producer:
             if code is ErrorCode.NONE:
                 break
             if not code.retriable or self._clock.monotonic_ms() >= deadline:
-                raise ProduceError(f"no producer id: {code.name}; set kafka.enable.idempotence to false to go without")
+                raise ProduceError(
+                    f"cannot get a producer id: {code.name}; set kafka.enable.idempotence to false to write without one"
+                )
             self._wait()
         self._producer_id, self._producer_epoch = answer.producer_id, answer.producer_epoch
         self._sequences.clear()
@@ -268,7 +270,7 @@ class Producer:
                 else:
                     cure = f"; {_CURES[code]}" if code in _CURES else ""
                     why = each.error_message or code.message
-                    raise ProduceError(f"{topic.name}-{each.index} refused records: {code.name}, {why}{cure}")
+                    raise ProduceError(f"{topic.name}-{each.index} rejected records: {code.name}, {why}{cure}")
         if again:
             self._check_deadlines()
             self._wait()
@@ -285,7 +287,9 @@ class Producer:
         sequences that it had, so those behind it keep theirs."""
         queue = self._queues[partition]
         whole = queue.popleft()
-        logger.info("%s-%d refused a batch of %d bytes (%s): split", *partition, len(whole.batch.data), code.name)
+        logger.info(
+            "%s-%d rejected a batch of %d bytes (%s); splitting it", *partition, len(whole.batch.data), code.name
+        )
         for part in reversed(whole.batch.split()):
             self._buffered += len(part.data)
             queue.appendleft(_Waiting(part, whole.deadline_ms, stamped=True))
@@ -293,7 +297,7 @@ class Producer:
 
     def _restamp(self, partition: Partition, code: ErrorCode) -> None:
         """The partition's batches go under a new producer id; those of others keep theirs over their tries."""
-        logger.warning("%s-%d has no state of this producer (%s): a new producer id", *partition, code.name)
+        logger.warning("%s-%d has no state for this producer (%s); requesting a new producer id", *partition, code.name)
         self._check_deadlines()
         self._new_producer_id()
         for waiting in self._queues[partition]:
@@ -322,7 +326,7 @@ class Producer:
         try:
             self._client.metadata(topics)
         except (OSError, ApiError) as error:
-            logger.info("metadata of %s: %s", ", ".join(topics), error)
+            logger.info("metadata refresh for %s failed: %s", ", ".join(topics), error)
 
     def _wait(self) -> None:
         with self._pause:

@@ -103,8 +103,8 @@ def _of_group(metadata: TopicMetadata, partitions: list[Partition], reset: str) 
     missing = [partition for partition in partitions if partition not in found]
     if missing and reset == "none":
         raise OptionError(
-            f"the group of odradek.group.id has no offset of {_text(set(missing))}; set odradek.group.reset to "
-            "'earliest' or 'latest' to start there"
+            f"the group in odradek.group.id has no committed offset for {_text(set(missing))}; set "
+            "odradek.group.reset to 'earliest' or 'latest'"
         )
     instead = metadata.offsets(dict.fromkeys(missing, LATEST if reset == "latest" else EARLIEST)) if missing else {}
     return {partition: found.get(partition, instead.get(partition, 0)) for partition in partitions}

@@ -72,11 +72,11 @@ def local_directory(location: str) -> Path:
     path = local_path(location)
     if path is None:
         raise SegmentsError(
-            f"{location} is not a local path: segment files are read only from paths and file: URIs. Copy the "
-            "directories to, or mount the store at, the same path on the driver and every executor, and give that path"
+            f"{location} is not a local path: segment files are read only from paths and file: URIs. Copy or mount "
+            "the directories at the same path on the driver and every executor, and use that path"
         )
     if not path.is_dir():
-        raise SegmentsError(f"{path} is no directory (or the driver can't read it)")
+        raise SegmentsError(f"{path} is not a directory, or the driver cannot read it")
     return path
 
 
@@ -95,7 +95,7 @@ def partition_directories(paths: Iterable[str]) -> dict[TopicPartition, list[Pat
             if kind is DirectoryKind.CURRENT and segment_bases(file_names(candidate)):
                 found.setdefault(tp, []).append(candidate)
         if sum(map(len, found.values())) == before:
-            raise SegmentsError(f"{path} is no partition directory and holds none")
+            raise SegmentsError(f"{path} is not a partition directory and does not contain any")
     return found
 
 
@@ -248,7 +248,7 @@ def read_piece(
                     # Preallocated space behind the last batch.
                     data, piece_ends = data[:torn], True
                 else:
-                    raise CorruptBatchError(f"{segment.path} at position {position + torn}: no batch begins here")
+                    raise CorruptBatchError(f"{segment.path} at position {position + torn}: no valid batch header")
             else:
                 piece_ends = False
                 data = data[:whole]
@@ -258,7 +258,7 @@ def read_piece(
                         continue
                     if segment.next_base is None:
                         return  # The last batch is being written, or was when the broker died.
-                    raise CorruptBatchError(f"{segment.path} at position {position}: the batch is cut off")
+                    raise CorruptBatchError(f"{segment.path} at position {position}: the batch is truncated")
             if verify:
                 _verify(segment, data, position, table, following)
                 following = max(
@@ -282,5 +282,5 @@ def _verify(segment: Segment, data: memoryview, position: int, table: walk.Int64
         if not RecordBatch(data, at).is_valid():
             raise CorruptBatchError(f"{where} has a wrong checksum")
         if not next_offset <= base < end:
-            raise CorruptBatchError(f"{where} is out of order: offsets {next_offset} to {end - 1} can follow here")
+            raise CorruptBatchError(f"{where} is out of order: expected offsets from {next_offset} to {end - 1}")
         next_offset = base + int(row[walk.LAST_OFFSET_DELTA]) + 1

@@ -47,10 +47,12 @@ class SegmentOptions:
         given = {name.lower(): value for name, value in options.items()}
         paths = tuple(part.strip() for part in given.get("path", "").split(",") if part.strip())
         if not paths:
-            raise OptionError("a path is missing: load('/path/of/a/log/directory')")
+            raise OptionError("the path is missing; use load('/path/to/log/directory')")
         isolation = given.get("kafka.isolation.level", "read_uncommitted")
         if isolation not in ("read_committed", "read_uncommitted"):
-            raise OptionError(f"kafka.isolation.level is {isolation!r}; give 'read_committed' or 'read_uncommitted'")
+            raise OptionError(
+                f"kafka.isolation.level is {isolation!r}; expected 'read_committed' or 'read_uncommitted'"
+            )
         selected = any(name in given for name in ("subscribe", "subscribepattern", "assign"))
         return cls(
             paths=paths,

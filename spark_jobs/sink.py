@@ -64,9 +64,9 @@ def check_schema(schema: StructType, options: WriteOptions) -> None:
     """Raise OptionError, naming column and types, when rows of this schema can't be records."""
     types: dict[str, DataType] = {field.name.lower(): field.dataType for field in schema.fields}
     if options.topic is None and "topic" not in types:
-        raise OptionError("a topic is missing: give the option topic or a column 'topic'")
+        raise OptionError("the topic is missing; set the option topic or add a column 'topic'")
     if "value" not in types:
-        raise OptionError(f"the column 'value' is missing; there are {', '.join(schema.names)}")
+        raise OptionError(f"the column 'value' is missing; the columns are {', '.join(schema.names)}")
     _check_type(types, "topic", StringType)
     _check_type(types, "key", *_TEXT_OR_BYTES)
     _check_type(types, "value", *_TEXT_OR_BYTES)
@@ -260,7 +260,7 @@ class _Spread:
             stamps = by_name["timestamp"].cast(pa.timestamp("us", tz="UTC")).cast(pa.int64())
             timestamps = stamps.fill_null(now_ms * 1000).to_numpy(zero_copy_only=False) // 1000
             if len(timestamps) and timestamps.min() < 0:
-                raise RowError("a timestamp is before 1970, which a record can't have")
+                raise RowError("a row has a timestamp before 1970, which Kafka records do not support")
         else:
             timestamps = np.full(count, now_ms, np.int64)
         return Columns(
@@ -295,7 +295,9 @@ class _Spread:
             named = given.is_valid().to_numpy(zero_copy_only=False)[rows]
             wrong = named & ((wanted < 0) | (wanted >= count))
             if wrong.any():
-                raise RowError(f"{topic} has partitions 0 to {count - 1}; a row wants {int(wanted[wrong][0])}")
+                raise RowError(
+                    f"a row specifies partition {int(wanted[wrong][0])}, but {topic} has partitions 0 to {count - 1}"
+                )
             targets[named] = wanted[named]
         return targets
 

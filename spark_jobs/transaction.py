@@ -42,11 +42,11 @@ _FENCED = frozenset(
 # Partitions that are enlisted with another that fails are told so, and are asked for again with it.
 _AGAIN = frozenset({ErrorCode.OPERATION_NOT_ATTEMPTED})
 _CURES = {
-    ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED: "allow the principal WRITE on the transactional id",
-    ErrorCode.GROUP_AUTHORIZATION_FAILED: "allow the principal READ on the group of that name",
-    ErrorCode.TOPIC_AUTHORIZATION_FAILED: "allow the principal READ and WRITE on the topic",
+    ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED: "grant the principal WRITE on the transactional id",
+    ErrorCode.GROUP_AUTHORIZATION_FAILED: "grant the principal READ on the group with the same name",
+    ErrorCode.TOPIC_AUTHORIZATION_FAILED: "grant the principal READ and WRITE on the topic",
     ErrorCode.INVALID_TRANSACTION_TIMEOUT: (
-        "kafka.transaction.timeout.ms is beyond transaction.max.timeout.ms of the brokers"
+        "kafka.transaction.timeout.ms exceeds the brokers' transaction.max.timeout.ms"
     ),
 }
 
@@ -161,8 +161,8 @@ class Transaction:
                 return answer
             if wrong & _FENCED:
                 raise TransactionFencedError(
-                    f"{self.transactional_id}: {_names(wrong)}; another attempt has taken over, or the transaction was "
-                    "open for longer than kafka.transaction.timeout.ms: make that longer than a batch takes"
+                    f"{self.transactional_id}: {_names(wrong)}; another attempt has taken over, or the transaction "
+                    "exceeded kafka.transaction.timeout.ms, which must be longer than a batch takes"
                 )
             lasting = {code for code in wrong - _AGAIN if not code.retriable}
             if lasting or self._clock.monotonic_ms() >= deadline:

@@ -49,24 +49,28 @@ class WriteOptions:
         check_names(given, "W")
         topic = given.get("topic")
         if topic is not None and (not _TOPIC_NAME.fullmatch(topic) or topic in (".", "..")):
-            raise OptionError(f"option topic is {topic!r}, which is no topic name")
+            raise OptionError(f"option topic is {topic!r}, which is not a valid topic name")
         acks = {"all": -1, "-1": -1, "1": 1}.get(given.get("kafka.acks", "all").strip().lower())
         if acks is None:
             raise OptionError(
-                f"option kafka.acks is {given['kafka.acks']!r}; give 'all' or '1' (with 0 nobody would notice a loss)"
+                f"option kafka.acks is {given['kafka.acks']!r}; expected 'all' or '1' (0 would hide lost records)"
             )
         idempotent = flag(given, "kafka.enable.idempotence", acks == -1)
         if idempotent and acks != -1:
-            raise OptionError("kafka.enable.idempotence needs kafka.acks 'all'; drop one of the two options")
+            raise OptionError("kafka.enable.idempotence needs kafka.acks 'all'; remove one of the two options")
         once = _choice(given, "odradek.delivery", ("at-least-once", "effectively-once")) == "effectively-once"
         if once and not idempotent:
             raise OptionError("odradek.delivery 'effectively-once' needs kafka.acks 'all' and idempotence")
         write_id = given.get("odradek.write.id")
         if write_id is not None and not _WRITE_ID.fullmatch(write_id):
-            raise OptionError(f"option odradek.write.id is {write_id!r}; give letters, digits, '.', '_' or '-'")
+            raise OptionError(
+                f"option odradek.write.id is {write_id!r}; expected 1 to 150 letters, digits, '.', '_' or '-'"
+            )
         codec = _CODECS.get(given.get("kafka.compression.type", "none").strip().lower())
         if codec is None:
-            raise OptionError(f"option kafka.compression.type is unknown; choose from {', '.join(_CODECS)}")
+            raise OptionError(
+                f"option kafka.compression.type is not a supported codec; choose from {', '.join(_CODECS)}"
+            )
         return cls(
             bootstrap_servers=required_bootstrap(given),
             security=client_security_of(given),
@@ -95,5 +99,5 @@ def _choice(given: Mapping[str, str], name: str, values: tuple[str, ...]) -> str
     """One of these values, the first without the option. Raises OptionError."""
     found = given.get(name, values[0]).strip().lower()
     if found not in values:
-        raise OptionError(f"option {name} is {found!r}; give {' or '.join(map(repr, values))}")
+        raise OptionError(f"option {name} is {found!r}; expected {' or '.join(map(repr, values))}")
     return found

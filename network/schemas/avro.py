@@ -32,9 +32,11 @@ def parse_avro(schema: Schema) -> tuple[Any, dict[str, Any]]:
             parse_schema(_plain(json.loads(text)), named_schemas=named)
         parsed = parse_schema(_plain(json.loads(schema.text)), named_schemas=named)
     except Exception as error:
-        raise UnsupportedSchemaError(f"schema {schema.id} is no Avro schema: {error}") from None
+        raise UnsupportedSchemaError(f"schema {schema.id} is not a valid Avro schema: {error}") from None
     if has_items_without_bytes(parsed, named):
-        raise UnsupportedSchemaError(f"schema {schema.id}: an array of items that take no bytes has no bound")
+        raise UnsupportedSchemaError(
+            f"schema {schema.id} is not supported: it has an unbounded array of items that take no bytes"
+        )
     if largest_without_bytes(parsed, named) > MAX_VALUES_WITHOUT_BYTES:
         raise UnsupportedSchemaError(
             f"schema {schema.id}: a record expands to more than {MAX_VALUES_WITHOUT_BYTES} values that take no bytes"
@@ -55,7 +57,7 @@ def read_payload(number: int, parsed: Any, payload: bytes, convert: Callable[[An
         raise RecordError(f"schema {number}: {type(error).__name__} {error}".rstrip()) from None
     left = len(payload) - stream.tell()
     if left:
-        raise RecordError(f"schema {number}: {left} bytes are left over")
+        raise RecordError(f"schema {number}: {left} bytes are left over after the value")
     return value
 
 

@@ -37,5 +37,6 @@ class RecordError(SchemaError, ValueError):
 def missing(package: str) -> UnsupportedSchemaError:
     """The error for a package of the extra that is not installed."""
     return MissingPackageError(
-        f"{package} is not installed: pip install 'odradek[schemas]' (with Spark, on executors too)"
+        f"{package} is not installed; install the `schemas` extra: pip install '.[schemas]' in a clone of Odradek "
+        "(with Spark, on the executors too)"
     )

@@ -55,7 +55,7 @@ def message_path(payload: bytes) -> tuple[tuple[int, ...], int]:
     if count == 0:
         return (0,), at
     if not 0 < count <= MAX_DEPTH:
-        raise FrameError(f"a message path of {count} numbers")
+        raise FrameError(f"the Protobuf message path has an invalid length: {count}")
     path = []
     for _ in range(count):
         number, at = _zigzag(payload, at)
@@ -73,4 +73,4 @@ def _zigzag(payload: bytes, at: int) -> tuple[int, int]:
         value |= (byte & 0x7F) << shift
         if byte < 0x80:
             return (value >> 1) ^ -(value & 1), at
-    raise FrameError("the message path is cut off")
+    raise FrameError("the Protobuf message path is truncated")

@@ -10,7 +10,7 @@ from odradek.network.schemas.errors import UnsupportedSchemaError, missing
 from odradek.network.schemas.json_references import bundled
 from odradek.network.schemas.registry import Schema
 
-ONLY_LOCAL = "only references within it and to its registry references are supported"
+ONLY_LOCAL = "only references within the schema and to its registry references are supported"
 
 
 def parse_json_schema(schema: Schema) -> Any:
@@ -18,7 +18,7 @@ def parse_json_schema(schema: Schema) -> Any:
     try:
         return bundled(parse_json(schema.text), {name: parse_json(text) for name, text in schema.references})
     except ValueError as error:
-        raise UnsupportedSchemaError(f"schema {schema.id} is no JSON: {error}") from None
+        raise UnsupportedSchemaError(f"schema {schema.id} is not valid JSON: {error}") from None
 
 
 def validator(schema: Schema) -> Callable[[Any], Any]:
@@ -40,5 +40,5 @@ def validator(schema: Schema) -> Callable[[Any], Any]:
     except UnsupportedSchemaError:
         raise
     except Exception as error:  # also re.error for a pattern, and TypeError for a keyword of the wrong type
-        raise UnsupportedSchemaError(f"schema {schema.id} is no JSON schema: {error}") from None
+        raise UnsupportedSchemaError(f"schema {schema.id} is not a valid JSON schema: {error}") from None
     return found

@@ -23,7 +23,7 @@ def compile_schema(schema: Schema) -> Any:
             pool.Add(each)
         return pool.FindFileByName(MAIN)
     except (KeyError, TypeError) as error:
-        raise UnsupportedSchemaError(f"schema {schema.id} is not whole: {error}") from None
+        raise UnsupportedSchemaError(f"schema {schema.id} is incomplete or invalid: {error}") from None
 
 
 def message_paths(schema: Schema, file: Any) -> dict[str, tuple[int, ...]]:

@@ -49,7 +49,9 @@ def files_of(schema: Schema) -> Iterable[Any]:
                 add(each, required=True)
             compiled[name] = file
         elif required:
-            raise UnsupportedSchemaError(f"schema {schema.id} imports {name}, which it has no reference for")
+            raise UnsupportedSchemaError(
+                f"schema {schema.id} imports {name}, but has no schema reference with that name"
+            )
 
     for name in texts:
         add(name, required=True)
@@ -62,7 +64,7 @@ def _parsed(schema: Schema, name: str, text: str) -> Any:
     try:
         file = descriptor_pb2.FileDescriptorProto.FromString(base64.b64decode(text))
     except (ValueError, message.DecodeError) as error:
-        raise UnsupportedSchemaError(f"schema {schema.id} is no Protobuf file: {error}") from None
+        raise UnsupportedSchemaError(f"schema {schema.id} is not a valid Protobuf file: {error}") from None
     file.name = name
     return file
 
@@ -78,7 +80,7 @@ def _by_protoc(schema: Schema, sources: dict[str, str], compiled: Iterable[Any])
         for name, text in sources.items():
             place = (root / name).resolve()
             if not place.is_relative_to(root):
-                raise UnsupportedSchemaError(f"schema {schema.id} refers to {name}, which leads out of its folder")
+                raise UnsupportedSchemaError(f"schema {schema.id} refers to {name}, which is outside its folder")
             place.parent.mkdir(parents=True, exist_ok=True)
             place.write_text(text)
         given, target = root.with_name("given.bin"), root.with_name("set.bin")
@@ -87,7 +89,7 @@ def _by_protoc(schema: Schema, sources: dict[str, str], compiled: Iterable[Any])
         inputs = [f"-I{root}", f"-I{known}", f"--descriptor_set_in={given}"]
         if protoc.main(["protoc", *inputs, "--include_imports", f"--descriptor_set_out={target}", MAIN]) != 0:
             raise UnsupportedSchemaError(
-                f"schema {schema.id} is no Protobuf file: protoc's words are on standard error"
+                f"schema {schema.id} is not a valid Protobuf file; see protoc's output on standard error"
             )
         files: Iterable[Any] = descriptor_pb2.FileDescriptorSet.FromString(target.read_bytes()).file
         return files

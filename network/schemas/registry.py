@@ -135,7 +135,7 @@ class HttpRegistry:
             if name in found or name in within:
                 continue
             if len(found) + len(within) >= MAX_REFERENCES:
-                raise RegistryError(f"more than {MAX_REFERENCES} references")
+                raise RegistryError(f"the schema has more than {MAX_REFERENCES} references")
             target = _qualified(each["subject"], parent)
             try:
                 referred = self._version(target, str(each["version"]), "?deleted=true")
@@ -155,7 +155,7 @@ class HttpRegistry:
                     failure = error
             if attempt + 1 < _TRIES:
                 _pause(_BACKOFF_MS << attempt)
-        raise RegistryError(f"the registry at {self.url} does not answer {path}: {failure}")
+        raise RegistryError(f"the request for {path} to the schema registry at {self.url} failed: {failure}")
 
     def _ask(self, base: str, path: str) -> dict[str, Any]:
         """Raises OSError and ValueError for what is worth another try."""
@@ -174,10 +174,10 @@ class HttpRegistry:
                 raise UnknownSchemaError(f"the registry has no {path}: {said}")
             if status == 404:
                 raise OSError(f"HTTP 404 without a schema registry error code; check the URL and any proxy: {said}")
-            raise RegistryError(f"the registry answers {status} to {path}: {said}")
+            raise RegistryError(f"the registry returned HTTP {status} for {path}: {said}")
         found = parse_json(body)
         if not isinstance(found, dict):
-            raise ValueError("no JSON object")
+            raise ValueError("the response is not a JSON object")
         _check_schema_response(found)
         return found
 
@@ -266,7 +266,7 @@ class FolderRegistry:
                     others = tuple(other for other in protos if other[0] != each.name) if kind == PROTOBUF else ()
                     schemas[int(each.stem)] = Schema(int(each.stem), kind, read_text(each), others)
         except (OSError, ValueError) as error:
-            raise RegistryError(f"{path} is no folder of schemas: {error}") from None
+            raise RegistryError(f"cannot read {path} as a folder of schemas: {error}") from None
         return cls(schemas, subjects, str(Path(path).resolve()))
 
     def by_id(self, number: int) -> Schema:

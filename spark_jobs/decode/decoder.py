@@ -109,7 +109,7 @@ class Decoder:
         if not len(table):
             return
         if table[-1, walk.SIZE] < 0:
-            raise self._corrupt(int(table[-1, walk.BASE_OFFSET]), "impossible size or magic")
+            raise self._corrupt(int(table[-1, walk.BASE_OFFSET]), "invalid batch size or magic byte")
         if check_crcs:
             self._check_crcs(view, table[table[:, walk.BASE_OFFSET] < self.end_offset])
         if read_committed and not self.aborted.is_empty:
@@ -212,7 +212,7 @@ class Decoder:
                 break
             headers = np.empty((max(2 * len(headers), int(header_count)), walk.HEADER_COLUMNS), dtype=np.int64)
         if fault >= 0:
-            raise self._corrupt(int(rows[fault, walk.BASE_OFFSET]), "records do not parse")
+            raise self._corrupt(int(rows[fault, walk.BASE_OFFSET]), "the records cannot be parsed")
         if count:
             yield self._batch(data, rows, records[:count], headers[:header_count])
 

@@ -3,13 +3,13 @@
 import click
 
 JOBS = {
-    "archive": "Topics to Parquet by topic, date and hour, exactly once; goes on where it stopped.",
-    "mirror": "Topics to another cluster, with their groups' offsets translated; goes on where it stopped.",
-    "reassignment-plan": "A balanced, rack-aware plan for odradek reassign, moving as few bytes as possible.",
-    "restore": "Archived Parquet back to topics, with keys, headers and timestamps.",
-    "segment-audit": "Check all data directories of a cluster, and replicas against each other.",
-    "table": "Topics to a Delta Lake or Iceberg table with typed columns, exactly once.",
-    "topic-report": "Records, sizes, keys, skew and late data of topics as one HTML page.",
+    "archive": "Archive topics to Parquet or Delta Lake, exactly once.",
+    "mirror": "Copy topics to another cluster and translate consumer group offsets.",
+    "reassignment-plan": "Plan a balanced, rack-aware partition assignment for odradek reassign.",
+    "restore": "Restore an archive to topics, with keys, headers and timestamps.",
+    "segment-audit": "Check a cluster's log directories and compare its replicas.",
+    "table": "Write topics to a Delta Lake or Iceberg table with typed columns, exactly once.",
+    "topic-report": "Report record counts, sizes, keys, skew and late records of topics as an HTML page.",
     "windowed-counts": "Count records by event-time window and key into an output topic.",
 }
 """Name on the command line to one line of help; the module is the name with underscores."""

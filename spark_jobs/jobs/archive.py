@@ -141,7 +141,9 @@ class Archive:
             folder = into or source[len(staged) :].lstrip("/").rpartition("/")[0]
             moves.append([source, f"{folder}/{name}-{number:05d}.parquet"])
         if not moves and not self.files.exists(staged) and not frame.isEmpty():
-            raise click.ClickException(f"cannot find the files that Spark wrote to {self._path}; give it as a full URL")
+            raise click.ClickException(
+                f"cannot find the files that Spark wrote to {self._path}; specify the path as a full URL"
+            )
         manifest = f"{MANIFESTS}/{name}.json"
         self.files.write(manifest, json.dumps({"move": moves, "delete": replaces, "in_place": into is not None}))
         self._apply(manifest)
@@ -170,7 +172,7 @@ def open_archive(spark: Any, path: str, kind: str | None = None) -> Archive | De
         raise click.ClickException(f"{path} belongs to odradek spark table and is not an archive")
     there = DELTA if files.exists(LOG) else PARQUET if files.exists(DONE) else None
     if there is not None and kind not in (None, there):
-        raise click.ClickException(f"{path} is an archive of {there}, not {kind}")
+        raise click.ClickException(f"the archive at {path} has the format {there}, not {kind}")
     if (there or kind) == DELTA:
         return DeltaArchive(spark, path, CHECKPOINT, PARTITIONS)
     return Archive(spark, path)
@@ -184,7 +186,7 @@ def with_settings(launch: Launch, path: str, kind: str | None) -> Launch:
 
 def format_option(function: F) -> F:
     """``--format``, given as `kind`."""
-    help_text = "Archive format. Default: that of the existing archive, else parquet."
+    help_text = "Archive format. Default: the format of the existing archive, or parquet for a new one."
     return click.option("--format", "kind", type=click.Choice([PARQUET, DELTA]), help=help_text)(function)
 
 
@@ -200,7 +202,7 @@ def run(
     archive = open_archive(spark, path, kind)
     recovered = archive.recover()
     if recovered:
-        say(f"finished {recovered} changes that were interrupted")
+        say(f"completed {recovered} interrupted changes to the archive")
     write = functools.partial(_write_batch, archive.files.uri, DELTA if isinstance(archive, DeltaArchive) else PARQUET)
     totals = run_batches(spark, Checkpoint(archive.files, CHECKPOINT), source_options, every, write)
     compacted = archive.compact() if compact else 0
@@ -234,8 +236,8 @@ def summary(spark: Any, path: str) -> list[dict[str, Any]]:
 @click.argument("path")
 @topic_options
 @format_option
-@click.option("--every", metavar="INTERVAL", help="Go on for ever, a batch each interval, such as '1 minute'.")
-@click.option("--compact/--no-compact", default=True, help="Join small files at the end.")
+@click.option("--every", metavar="INTERVAL", help="Run continuously, one batch per interval, such as '1 minute'.")
+@click.option("--compact/--no-compact", default=True, help="Compact small files at the end of the run.")
 @kafka_options
 @spark_options
 def main(
@@ -247,7 +249,7 @@ def main(
     kafka: dict[str, str],
     launch: Launch,
 ) -> None:
-    """Archive topics to Parquet or Delta Lake below PATH. Run it again to go on."""
+    """Archive topics to Parquet or Delta Lake under PATH. Run it again to continue."""
     source = {**chosen, **kafka}
     with reported_errors():
         spark = open_for_topics(with_settings(launch, path, kind), "archive", source, endless=every is not None)

@@ -30,7 +30,7 @@ class ConnectFiles:
         scheme = urlsplit(base).scheme
         if scheme not in ("file", "s3a", "s3", "hdfs") and not base.startswith("/"):
             raise click.ClickException(
-                f"{base}: under Spark Connect, give an absolute path on the server, or an s3a:// or hdfs:// URL"
+                f"{base}: Spark Connect needs an absolute path on the server, or an s3a:// or hdfs:// URL"
             )
         self._spark = spark
         self.uri = base

@@ -25,7 +25,7 @@ SETTINGS = DELTA_SETTINGS
 """What a session needs beside the jar."""
 _CLASS = SETTINGS["spark.sql.extensions"]
 CURE = (
-    "Delta Lake is not loaded in this Spark session. Give --format delta; or, with spark-submit or Spark Connect, "
+    "Delta Lake is not loaded in this Spark session. Use --format delta; or, with spark-submit or Spark Connect, "
     "start Spark with " + " ".join(f"--conf {key}={value}" for key, value in SETTINGS.items())
 )
 

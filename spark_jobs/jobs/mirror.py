@@ -106,7 +106,9 @@ class Mirror:
         """The running query; without ``every`` it ends when all that is there has been copied."""
         with open_cluster(self._source) as source, open_cluster(self._target) as target:
             if not self._prefix and source.metadata([]).cluster_id == target.metadata([]).cluster_id:
-                raise click.ClickException("source and target are one cluster: give copies other names with --prefix")
+                raise click.ClickException(
+                    "the source and the target are the same cluster; use --prefix to name the copies differently"
+                )
         options = {**committed_by_default(self._source), "includeHeaders": "true"}
         options.setdefault("startingOffsets", "earliest")
         position = Checkpoint(self._files, CHECKPOINT).offsets()
@@ -176,7 +178,7 @@ class Mirror:
                 for group in groups_of(source, self._groups):
                     self._bring_group(source, target, group)
         except (ApiError, ConnectionFailed) as error:
-            say(f"groups are not brought over: {error}")
+            say(f"cannot copy consumer group offsets: {error}")
 
     def _bring_group(self, source: ClusterClient, target: ClusterClient, group: str) -> None:
         done = bring_group(source, target, group, self.table.stretches, lambda topic: self._prefix + topic)
@@ -230,18 +232,28 @@ def run(mirror: Mirror, every: str | None) -> dict[str, int]:
 
 @click.command("mirror")
 @topic_options
-@click.option("--to", "to", required=True, metavar="HOST:PORT", help="Brokers of the cluster to copy to.")
-@click.option("--to-option", "to_options", multiple=True, metavar="KEY=VALUE", help="Option of the sink; repeatable.")
+@click.option("--to", "to", required=True, metavar="HOST:PORT", help="Bootstrap servers of the target cluster.")
+@click.option(
+    "--to-option",
+    "to_options",
+    multiple=True,
+    metavar="KEY=VALUE",
+    help="Spark sink option for the target cluster; repeatable.",
+)
 @click.option(
     "--to-command-config",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
-    help="Properties file that says how to log in there, as --command-config.",
+    help="Properties file with TLS and SASL settings for the target cluster, like --command-config.",
 )
-@click.option("--state", required=True, help="Directory of the progress and of the table of offsets.")
-@click.option("--prefix", default="", help="Names of copies begin with this, such as 'east.'.")
-@click.option("--groups", help="Regular expression of the groups whose offsets are brought over too.")
-@click.option("--replication-factor", default=BROKERS_DEFAULT, help="Of topics that are made; the brokers' default.")
-@click.option("--every", metavar="INTERVAL", help="Go on for ever, a batch each interval, such as '10 seconds'.")
+@click.option("--state", required=True, help="Directory for the checkpoint and the offset translation table.")
+@click.option("--prefix", default="", help="Prefix for topic names in the target cluster, such as 'east.'.")
+@click.option("--groups", help="Regular expression for the consumer groups whose offsets are translated to the target.")
+@click.option(
+    "--replication-factor",
+    default=BROKERS_DEFAULT,
+    help="Replication factor of created topics. Default: the target's default.replication.factor.",
+)
+@click.option("--every", metavar="INTERVAL", help="Run continuously, one batch per interval, such as '10 seconds'.")
 @kafka_options
 @spark_options
 def main(
@@ -264,7 +276,7 @@ def main(
     source = {**chosen, **kafka}
     for name in source:
         if name.lower() in _SPLITTING:
-            raise click.UsageError(f"--option {name} would mix the order within partitions")
+            raise click.UsageError(f"--option {name} is not supported: it would reorder records within a partition")
     target = {BOOTSTRAP: to, **security_options(to_command_config), **pairs(to_options, "--to-option")}
     spark = open_for_topics(launch, "mirror", source, endless=every is not None)
     mirror = Mirror(spark, state, source, target, prefix=prefix, groups=groups, replication_factor=replication_factor)

@@ -59,7 +59,7 @@ class OutputFile:
             reason = str(getattr(error, "java_exception", error)).partition("\n")[0]
             if "ClassNotFoundException" in reason or "No FileSystem for scheme" in reason:
                 reason += (
-                    "; add the file system's jars with --conf spark.jars.packages=..."
-                    " (org.apache.hadoop:hadoop-aws for s3a), or give a local path"
+                    "; add the file system's jars with --conf spark.jars.packages=... (org.apache.hadoop:hadoop-aws "
+                    "for s3a), or use a local path"
                 )
             raise click.ClickException(f"{self._label} cannot be written: {reason}") from None

@@ -85,7 +85,7 @@ def report(plan: Plan) -> str:
     return page(
         "Reassignment plan",
         [
-            paragraph(f"{len(plan.changed)} partitions change, {plan.bytes_moved:,} bytes travel."),
+            paragraph(f"{len(plan.changed)} partitions change, {plan.bytes_moved:,} bytes to move."),
             heading("Load of each broker, in percent of the mean"),
             load,
             heading("Preferred leaders"),
@@ -98,12 +98,28 @@ def report(plan: Plan) -> str:
 
 @click.command("reassignment-plan")
 @cluster_options
-@click.option("--brokers", help="Ids that may hold replicas, separated by commas; all without it. Others are emptied.")
-@click.option("--topics", help="Only these topics, separated by commas.")
-@click.option("--traffic", type=click.Path(exists=True, dir_okay=False), help='JSON: {"topic-partition": bytes per s}.')
-@click.option("--tolerance", default=0.05, show_default=True, help="How far above the mean a broker may stay.")
-@click.option("--output", type=click.Path(dir_okay=False), help="Path or URI of the plan. Default: standard output.")
-@click.option("--html", "html_path", type=click.Path(dir_okay=False), help="Path or URI of a before/after page.")
+@click.option(
+    "--brokers",
+    help="Comma-separated ids of the brokers that may hold replicas; others are drained. Default: all brokers.",
+)
+@click.option("--topics", help="Comma-separated topics to reassign. Default: all topics.")
+@click.option(
+    "--traffic",
+    type=click.Path(exists=True, dir_okay=False),
+    help='JSON file with the throughput of each partition: {"topic-partition": bytes per second}.',
+)
+@click.option(
+    "--tolerance", default=0.05, show_default=True, help="Fraction by which a broker's load may exceed the mean."
+)
+@click.option(
+    "--output", type=click.Path(dir_okay=False), help="Write the plan to this path or URI. Default: standard output."
+)
+@click.option(
+    "--html",
+    "html_path",
+    type=click.Path(dir_okay=False),
+    help="Write an HTML before/after report to this path or URI.",
+)
 @spark_options
 def main(
     kafka: dict[str, str],
@@ -115,7 +131,7 @@ def main(
     html_path: str | None,
     launch: Launch,
 ) -> None:
-    """Plan moves that even out the brokers. The plan is JSON, with or without --json.
+    """Plan a partition reassignment that balances the brokers. The plan is JSON, with or without --json.
 
     Spark is started only to write --output or --html to a URI such as s3a://; otherwise --master and --conf have no
     effect.
@@ -131,13 +147,13 @@ def main(
         wanted = {int(each) for each in brokers.split(",")}
         missing = wanted - {broker.id for broker in known}
         if missing:
-            raise click.UsageError(f"--brokers names {sorted(missing)}, which are not running")
+            raise click.UsageError(f"--brokers includes brokers that are not running: {sorted(missing)}")
         known = [broker for broker in known if broker.id in wanted]
     try:
         plan = make_plan(known, placements, tolerance=tolerance)
     except PlanError as error:
         raise click.ClickException(str(error)) from None
-    say(f"{len(plan.changed)} partitions change, {plan.bytes_moved:,} bytes travel")
+    say(f"{len(plan.changed)} partitions change, {plan.bytes_moved:,} bytes to move")
     text = json.dumps(plan.to_json(), indent=2)
     if plan_file is None:
         click.echo(text)
@@ -157,5 +173,5 @@ def _read_traffic(path: str) -> dict[str, float]:
     except (OSError, ValueError) as error:
         raise click.UsageError(f"--traffic {path}: {error}") from None
     if not isinstance(loads, dict) or not all(isinstance(each, int | float) for each in loads.values()):
-        raise click.UsageError(f"--traffic {path}: expected a JSON object with a number for each name")
+        raise click.UsageError(f"--traffic {path}: expected a JSON object that maps each topic-partition to a number")
     return loads

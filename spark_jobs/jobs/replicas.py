@@ -135,7 +135,7 @@ def _compare_records(
         else:
             has = mine or other
             assert has is not None
-            severity, why = ("note", ", as compaction may leave it") if compacted else ("error", "")
+            severity, why = ("note", ", possibly because of compaction") if compacted else ("error", "")
             yield Difference(severity, has[0].path, has[0].position, offset, f"only this replica has the record{why}")
 
 

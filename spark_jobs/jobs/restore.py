@@ -101,7 +101,7 @@ def _select_topics(topics: list[str], archived: Collection[str]) -> list[str]:
         if name in topics or members <= set(topics):
             selected.append(name)
         elif members & set(topics):
-            raise click.ClickException(f"{_mixed(name)}; name all of them in --topics, and give --to")
+            raise click.ClickException(f"{_mixed(name)}; list all of them in --topics, and add --to")
     found = {*selected, *(member for name in selected for member in name.split(MIXED))}
     if unknown := [name for name in topics if name not in found]:
         say(f"warning: --topics: no records of {', '.join(unknown)}; archived: {', '.join(sorted(archived)) or 'none'}")
@@ -111,7 +111,7 @@ def _select_topics(topics: list[str], archived: Collection[str]) -> list[str]:
 def _check_mixed(archived: Collection[str], selected: Collection[str], target: str | None) -> None:
     for name in sorted(archived):
         if MIXED in name and name in selected and target is None:
-            raise click.ClickException(f"{_mixed(name)}; give --to, or leave them out with --where")
+            raise click.ClickException(f"{_mixed(name)}; add --to, or exclude them with --where")
         if MIXED in name:
             say(f"warning: {_mixed(name)}")
 
@@ -140,8 +140,8 @@ def _prepare_topics(
     for topic, partition in sorted(places):
         if partition >= existing.get(topic, wanted[topic]):
             raise click.ClickException(
-                f"topic {topic} has {existing[topic]} partitions and the archive has {wanted[topic]}; "
-                "add partitions, or give --by-key"
+                f"topic {topic} has {existing[topic]} partitions and the archive has {wanted[topic]}; add partitions, "
+                "or use --by-key"
             )
 
 
@@ -211,11 +211,19 @@ def _written(
 @click.command("restore")
 @click.argument("path")
 @format_option
-@click.option("--topics", help="Only these, separated by commas.")
+@click.option("--topics", help="Comma-separated topics to restore. Default: all archived topics.")
 @click.option("--to", "target", help="Write all records to this topic. A missing topic is created.")
-@click.option("--where", help="Only records that this SQL condition holds for, such as \"date >= '2026-01-01'\".")
-@click.option("--keep-partitions/--by-key", default=True, help="Partition numbers as archived, or by key anew.")
-@click.option("--verify/--no-verify", default=True, help="Read what was written and compare number and checksum.")
+@click.option("--where", help="Restore only records that match this SQL condition, such as \"date >= '2026-01-01'\".")
+@click.option(
+    "--keep-partitions/--by-key",
+    default=True,
+    help="Keep the archived partition numbers (default), or repartition by key.",
+)
+@click.option(
+    "--verify/--no-verify",
+    default=True,
+    help="Read the restored records back and compare their count and checksum with the archive.",
+)
 @kafka_options
 @spark_options
 def main(
@@ -229,7 +237,7 @@ def main(
     kafka: dict[str, str],
     launch: Launch,
 ) -> None:
-    """Write the archive at PATH back to topics. Exit code 1 when what was written is not what was archived."""
+    """Restore the archive at PATH to topics. Exits with 1 if the restored records differ from the archive."""
     total = local_bytes(path)
     with reported_errors():
         spark = open_fitted(with_settings(launch, path, kind), "restore", total)
@@ -247,7 +255,10 @@ def main(
         )
     launch.show(result)
     if result.get("mismatches"):
-        say("what was written is not what was archived: a task was repeated, or somebody else wrote at the same time")
+        say(
+            "verification failed: the restored records differ from the archive. A task was retried, another producer "
+            "wrote to the topic, or the topic uses LogAppendTime"
+        )
         sys.exit(1)
 
 

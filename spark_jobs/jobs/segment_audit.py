@@ -42,7 +42,7 @@ def audit_partition(name: str, directories: Sequence[str]) -> Iterator[dict[str,
         if found <= MAX_FINDINGS_PER_PARTITION:
             yield _row(name, each.severity, each.path, each.position, each.offset, each.message)
     if found > MAX_FINDINGS_PER_PARTITION:
-        yield _row(name, "note", "", None, None, f"{found - MAX_FINDINGS_PER_PARTITION} more findings left out")
+        yield _row(name, "note", "", None, None, f"{found - MAX_FINDINGS_PER_PARTITION} more findings omitted")
     totals = verifier.totals
     yield {
         **_row(name, "totals", "", None, None, ""),
@@ -67,7 +67,7 @@ def index_findings_once(findings: Iterable[Finding]) -> Iterator[Finding]:
         else:
             first[place] = finding
     for place, finding in first.items():
-        text = f"{finding.message}; and {more[place]} more of this index" if more[place] else finding.message
+        text = f"{finding.message}; and {more[place]} more in this index" if more[place] else finding.message
         yield Finding(finding.severity, finding.path, text)
 
 
@@ -125,10 +125,15 @@ def report(rows: Sequence[dict[str, Any]]) -> str:
 
 @click.command("segment-audit")
 @click.argument("paths", nargs=-1, required=True, metavar="DIRECTORY...")
-@click.option("--html", "html_path", type=click.Path(dir_okay=False), help="Path or URI of a page with all findings.")
+@click.option(
+    "--html",
+    "html_path",
+    type=click.Path(dir_okay=False),
+    help="Write an HTML report of all findings to this path or URI.",
+)
 @spark_options
 def main(paths: tuple[str, ...], html_path: str | None, launch: Launch) -> None:
-    """Check the data directories of all brokers together, so that replicas are compared."""
+    """Check log directories for corruption. Pass those of all brokers to also compare replicas."""
     try:
         size = local_bytes(*(str(local_directory(path)) for path in paths))
         spark = open_fitted(launch, "segment-audit", size)

@@ -55,9 +55,11 @@ def spark_options(function: F) -> F:
     def with_launch(*, master: str | None, confs: tuple[str, ...], as_json: bool, **others: Any) -> Any:
         return function(launch=Launch(master, confs, as_json), **others)
 
-    decorated = click.option("--json", "as_json", is_flag=True, help="The result as one JSON object.")(with_launch)
+    decorated = click.option("--json", "as_json", is_flag=True, help="Print the result as one JSON object.")(
+        with_launch
+    )
     decorated = click.option(
-        "--conf", "confs", multiple=True, metavar="KEY=VALUE", help="Spark configuration; repeatable."
+        "--conf", "confs", multiple=True, metavar="KEY=VALUE", help="Spark configuration property; repeatable."
     )(decorated)
     help_text = "Spark master, or sc://HOST:PORT of a Spark Connect server. Default: SPARK_REMOTE, else local[*]."
     return cast(F, click.option("--master", help=help_text)(decorated))
@@ -71,7 +73,11 @@ def kafka_options(function: F) -> F:
         return function(kafka={**kafka, **pairs(options, "--option")}, **others)
 
     decorated = click.option(
-        "--option", "options", multiple=True, metavar="KEY=VALUE", help="Option of the odradek format; repeatable."
+        "--option",
+        "options",
+        multiple=True,
+        metavar="KEY=VALUE",
+        help="Option for the odradek Spark source or sink; repeatable.",
     )(with_kafka)
     return cluster_options(cast(F, decorated))
 
@@ -92,7 +98,7 @@ def cluster_options(function: F) -> F:
         is_eager=True,
         expose_value=False,
         callback=_remember,
-        help="Properties file with the keys of Kafka's Java clients: security.protocol, sasl.*, ssl.*.",
+        help="Properties file with Kafka client settings: security.protocol, sasl.*, ssl.*.",
     )(with_cluster)
     return cast(
         F,
@@ -101,7 +107,7 @@ def cluster_options(function: F) -> F:
             "-b",
             callback=_or_the_running_cluster,
             envvar=["ODRADEK_BOOTSTRAP_SERVERS", "ODRADEK_BOOTSTRAP_SERVER"],
-            help="Brokers to start from, host:port separated by commas.  [default: the running `odradek dev`]",
+            help="Comma-separated host:port list of bootstrap brokers.  [default: the running `odradek dev`]",
         )(decorated),
     )
 
@@ -128,8 +134,8 @@ def topic_options(function: F) -> F:
     def with_topics(*, topics: str, pattern: bool, **others: Any) -> Any:
         return function(chosen={"subscribePattern" if pattern else "subscribe": topics}, **others)
 
-    decorated = click.option("--pattern", is_flag=True, help="--topics is a regular expression.")(with_topics)
-    help_text = "Topics, separated by commas; or a pattern with --pattern."
+    decorated = click.option("--pattern", is_flag=True, help="Treat --topics as a regular expression.")(with_topics)
+    help_text = "Comma-separated topics, or a regular expression with --pattern."
     return cast(F, click.option("--topics", required=True, help=help_text)(decorated))
 
 
@@ -187,7 +193,7 @@ def open_session(name: str, master: str | None, confs: tuple[str, ...], *, short
     try:
         spark = builder.getOrCreate()
     except Exception as error:
-        raise click.ClickException(f"Spark does not start: {error}") from None
+        raise click.ClickException(f"cannot start Spark: {error}") from None
     spark.conf.set("spark.sql.session.timeZone", "UTC")
     register(spark)
     return spark

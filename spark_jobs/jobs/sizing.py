@@ -54,7 +54,7 @@ def sizes_on_disk(source_options: Mapping[str, str]) -> dict[Partition, int]:
                 for partition, size in sizes.items():
                     found[partition] = max(size, found.get(partition, 0))
     except (ApiError, OSError) as error:
-        say(f"the brokers do not tell sizes on disk: {error}")
+        say(f"cannot get partition sizes from the brokers: {error}")
     return found
 
 

@@ -96,9 +96,9 @@ def _prepare(table: Table, checkpoint: Checkpoint, kind: str, mode: str) -> None
     """Create the table, or check that the existing one belongs to the checkpoint and has this mode."""
     files = checkpoint.files
     if files.exists(STATE):
-        raise click.ClickException(f"{files.uri} is an archive; give the table a directory of its own")
+        raise click.ClickException(f"{files.uri} is an archive; use a separate directory for the table")
     if others := set(files.children(TABLE_STATE)) & {DELTA, ICEBERG} - {kind}:
-        raise click.ClickException(f"{files.uri} is not a {kind} table; give --format {others.pop()}")
+        raise click.ClickException(f"{files.uri} is not a {kind} table; use --format {others.pop()}")
     is_new = checkpoint.planned() is None
     if not table.exists():
         if not is_new:
@@ -142,7 +142,9 @@ def _values(json_schema: Path | None, registry: str | None, message: str | None,
         from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError
         from odradek.spark_jobs.tables.decoding import JsonValues, RawValues, RegistryValues
     except ImportError as error:
-        raise click.ClickException(f"{error}: in the checkout, run pip install '.[spark,schemas]'") from None
+        raise click.ClickException(
+            f"{error}; install the `spark` and `schemas` extras: pip install '.[spark,schemas]' in a clone of Odradek"
+        ) from None
     try:
         if registry is not None:
             login: dict[str, Any] = {name.removeprefix("registry_"): value for name, value in client.items()}
@@ -161,20 +163,24 @@ def _values(json_schema: Path | None, registry: str | None, message: str | None,
     "--iceberg-table",
     "identifier",
     metavar="CATALOG.NAMESPACE.TABLE",
-    help="Use this table of a catalog that --conf configures. PATH then holds only the checkpoint.",
+    help="Iceberg table in a catalog configured with --conf. PATH then holds only the checkpoint.",
 )
 @click.option(
     "--json-schema",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
     help="Values are plain JSON; this JSON Schema file validates them and defines the columns.",
 )
-@click.option("--registry", metavar="URL", help="Values use this schema registry, or this directory of schemas.")
+@click.option("--registry", metavar="URL", help="Decode values with this schema registry URL or directory of schemas.")
 @click.option("--registry-user", help=f"User for the registry. The password is read from {PASSWORD_VARIABLE}.")
 @click.option("--registry-ca", metavar="FILE", help="PEM file with the certificate authority of the registry.")
 @click.option("--registry-context", metavar="NAME", help="Registry context in which schema ids are looked up.")
 @click.option("--message", metavar="NAME", help="Protobuf message type. Default: the first in each schema.")
 @click.option("--upsert", is_flag=True, help="Keep the latest row of each key; a tombstone deletes it.")
-@click.option("--dead-letter-topic", metavar="TOPIC", help="Topic for rejected records. Default: stop at the first.")
+@click.option(
+    "--dead-letter-topic",
+    metavar="TOPIC",
+    help="Topic for rejected records. Default: stop at the first rejected record.",
+)
 @click.option("--every", metavar="INTERVAL", help="Run continuously, one batch per interval, such as '1 minute'.")
 @click.option("--compact/--no-compact", default=True, help="Compact small files at the end and every 100 batches.")
 @kafka_options

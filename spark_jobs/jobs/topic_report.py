@@ -87,9 +87,9 @@ def report(numbers: dict[str, Any]) -> str:
     """The numbers as an HTML page."""
     parts = [
         paragraph(
-            "Skew is the largest partition over the mean. Late is a record older than one before it in its partition. "
-            "Missing offsets went by compaction or were never records, as transaction markers. "
-            "Records of aborted transactions are counted unless the report was run with read_committed."
+            "Skew is the largest partition divided by the mean. A record is late if an earlier record in its "
+            "partition has a newer timestamp. Missing offsets were removed by compaction or hold transaction "
+            "markers. Records of aborted transactions are counted unless the report was run with read_committed."
         ),
         table(numbers["topics"]),
     ]
@@ -129,19 +129,21 @@ def _instant(numbers: dict[str, Any], bucket: int) -> str:
     default="topic-report.html",
     show_default=True,
     type=click.Path(dir_okay=False),
-    help="Path or URI of the page.",
+    help="Write the HTML report to this path or URI.",
 )
 @kafka_options
 @spark_options
 def main(chosen: dict[str, str], html_path: str, kafka: dict[str, str], launch: Launch) -> None:
-    """Read the topics once and describe them. --json prints all numbers.
+    """Report record counts, sizes, keys, skew and late records of topics. --json prints all figures.
 
     The report describes what is stored, so it counts aborted transactions, unless
     --option kafka.isolation.level=read_committed is given.
     """
     source = {**chosen, **kafka}
     if split := [name for name in kafka if name.lower() in ("minpartitions", "maxrecordsperpartition")]:
-        raise click.UsageError(f"--option {split[0]}: a task reads a whole partition, to see which records are late")
+        raise click.UsageError(
+            f"--option {split[0]} is not supported: one task must read a whole partition to find late records"
+        )
     on_disk = sizes_on_disk(kafka)
     spark = open_for_topics(launch, "topic-report", source, on_disk)
     html = OutputFile("--html", html_path, lambda: spark)

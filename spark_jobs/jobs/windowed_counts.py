@@ -59,14 +59,16 @@ def start(frame: Any, sink_options: dict[str, str], *, mode: str, checkpoint: st
 @click.command("windowed-counts")
 @click.argument("topic")
 @click.argument("output")
-@click.option("--checkpoint", required=True, help="Where the query keeps its progress and state.")
-@click.option("--window", default="1 minute", show_default=True, help="Length of a window.")
-@click.option("--slide", help="Start a window this often; windows follow each other without it.")
-@click.option("--watermark", default="5 minutes", show_default=True, help="How late a record may come.")
-@click.option("--by", default="key", show_default=True, help="SQL expression over the columns to count by.")
+@click.option("--checkpoint", required=True, help="Checkpoint directory for the query's offsets and state.")
+@click.option("--window", default="1 minute", show_default=True, help="Window duration.")
+@click.option("--slide", help="Interval between the starts of sliding windows. Default: tumbling windows.")
+@click.option(
+    "--watermark", default="5 minutes", show_default=True, help="Maximum lateness of a record, in event time."
+)
+@click.option("--by", default="key", show_default=True, help="SQL expression to group the records by.")
 @click.option("--mode", type=click.Choice(["update", "append"]), default="update", show_default=True)
-@click.option("--every", default="10 seconds", show_default=True, help="Interval of batches.")
-@click.option("--once", is_flag=True, help="Count what is there and end.")
+@click.option("--every", default="10 seconds", show_default=True, help="Trigger interval between batches.")
+@click.option("--once", is_flag=True, help="Count the available records and exit.")
 @kafka_options
 @spark_options
 def main(
@@ -94,7 +96,7 @@ def main(
     frame = counts(spark, source, window=window, slide=slide, watermark=watermark, by=by)
     target = {**connection_options(kafka), "topic": output}
     query = start(frame, target, mode=mode, checkpoint=checkpoint, every=None if once else every)
-    say(f"counting {topic} into {output}; progress is in {checkpoint}")
+    say(f"counting {topic} into {output}; the checkpoint is in {checkpoint}")
     query.awaitTermination()
     launch.show({"rows_read": sum(progress.numInputRows for progress in query.recentProgress)})
 

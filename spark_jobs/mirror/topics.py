@@ -77,7 +77,8 @@ def bring_topics(
         has = len(known.partitions)
         if has > wanted:
             raise TopicMismatchError(
-                f"{copy} has {has} partitions in the target, {name} has {wanted}: use another name (--prefix)"
+                f"target topic {copy} has {has} partitions, more than the {wanted} of source topic {name}; choose "
+                "another name with --prefix"
             )
         if has < wanted:
             grown = CreatePartitionsTopic(name=copy, count=wanted, assignments=None)
@@ -101,7 +102,7 @@ def _make(
     for result in target.call_controller(CreateTopicsRequest(topics=[wanted], timeout_ms=_TIMEOUT_MS)).topics:
         if result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS:
             _check(result.error_code, result.error_message, name)
-    return [f"{name} was made with {partitions} partitions"]
+    return [f"{name} was created with {partitions} partitions"]
 
 
 def _set_configs(target: ClusterClient, name: str, wanted: Mapping[str, str]) -> list[str]:

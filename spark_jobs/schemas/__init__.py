@@ -57,21 +57,21 @@ def from_schema_registry(
     from odradek.spark_jobs.write_options import WriteOptions
 
     if mode not in MODES:
-        raise ValueError(f"mode is {mode!r}; give one of {', '.join(MODES)}")
+        raise ValueError(f"mode is {mode!r}; expected one of {', '.join(MODES)}")
     if (mode == DEAD_LETTER) != (dead_letter is not None):
-        raise ValueError("dead_letter, the options of a sink, goes with mode='dead-letter'")
+        raise ValueError("dead_letter (the sink options) and mode='dead-letter' must be used together")
     if (subject is None) == (schema_id is None):
-        raise ValueError("give the reader schema: either subject (and version) or schema_id")
+        raise ValueError("specify the reader schema with either subject (and version) or schema_id")
     options = None if dead_letter is None else WriteOptions.parse(dead_letter)
     if options is not None and options.topic is None:
-        raise ValueError("dead_letter has no topic")
+        raise ValueError("dead_letter needs the option 'topic'")
     client: dict[str, Any] = {"ca": ca, "timeout_ms": timeout_ms, "cache_size": cache_size}
     found = open_registry(registry, user=user, password=password, subject=subject, context=context, **client)
     reader = found.by_id(schema_id) if schema_id is not None else found.by_subject(str(subject), str(version))
     target = into or column
     kept = [field for field in frame.schema.fields if field.name != target]
     if len({field.name for field in kept}) != len(kept) or column not in frame.columns:
-        raise ValueError(f"the frame needs one column {column!r}, and no two of a name; it has {frame.columns}")
+        raise ValueError(f"the DataFrame needs a column {column!r} and unique column names; it has {frame.columns}")
     decoded = spark_type(make_decoder(found.place, reader, message).arrow_type)
     schema = StructType([*kept, StructField(target, decoded), StructField(ERROR, StringType())])
     work = Decode(found, reader, message, column, target, mode, options)

@@ -37,14 +37,14 @@ def make_decoder(place: str, reader: Schema, message: str | None) -> Decoder:
     """The decoder of a reader schema for records of that registry, made once in a process as it remembers what it
     has made of writers' schemas. Raises UnsupportedSchemaError."""
     if message is not None and reader.kind != PROTOBUF:
-        raise UnsupportedSchemaError(f"a message was named, but schema {reader.id} is of {reader.kind}")
+        raise UnsupportedSchemaError(f"a message was named, but schema {reader.id} is {reader.kind}, not Protobuf")
     if reader.kind == AVRO:
         return AvroDecoder(reader)
     if reader.kind == PROTOBUF:
         return ProtobufDecoder(reader, message)
     if reader.kind == JSON:
         return JsonDecoder(reader)
-    raise UnsupportedSchemaError(f"schema {reader.id} is of the unknown kind {reader.kind}")
+    raise UnsupportedSchemaError(f"schema {reader.id} has the unknown type {reader.kind}")
 
 
 @dataclass
@@ -106,7 +106,9 @@ class Decode:
     def _writer(self, number: int) -> Schema:
         writer = self.registry.by_id(number)
         if writer.kind != self.reader.kind:
-            raise UnsupportedSchemaError(f"schema {number} is of {writer.kind}, the reader's of {self.reader.kind}")
+            raise UnsupportedSchemaError(
+                f"schema {number} is {writer.kind}, but the reader schema is {self.reader.kind}"
+            )
         return writer
 
     def _result(self, batch: pa.RecordBatch, decoded: pa.Array, errors: dict[int, str]) -> pa.RecordBatch:

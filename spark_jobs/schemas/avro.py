@@ -59,5 +59,7 @@ def _parse(schema: Schema) -> tuple[Any, dict[str, Any]]:
     parsed, named = parse_avro(schema)
     name = endless(parsed, named)
     if name is not None:
-        raise UnsupportedSchemaError(f"schema {schema.id}: {name} contains itself, which no type of Spark can")
+        raise UnsupportedSchemaError(
+            f"schema {schema.id}: {name} contains itself; Spark does not support recursive types"
+        )
     return parsed, named

@@ -60,7 +60,7 @@ class _Resolver:
         match = _best_match(writer, reader.children if is_union else (reader,), siblings)
         if match is None:
             wanted = " or ".join(each.name for each in reader.children) if is_union else reader.name
-            return Plan(self._unconverted(writer), _failing(f"{writer.name} is not {wanted}"))
+            return Plan(self._unconverted(writer), _failing(f"{writer.name} cannot be read as {wanted}"))
         if (writer, match) not in self._plans:
             self._plans[writer, match] = self._matched(writer, match)
         plan = self._plans[writer, match]

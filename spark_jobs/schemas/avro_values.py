@@ -55,7 +55,7 @@ def _time_unit(written: str, wanted: str) -> Convert | None:
     if family == wanted_family:
         factor = _PER_SECOND["micros" if wanted in TIMESTAMPS else wanted_unit] // _PER_SECOND[unit]
     if not factor:
-        raise ResolutionError(f"{written} is not {wanted}")
+        raise ResolutionError(f"{written} cannot be read as {wanted}")
     return None if factor == 1 else lambda value: value * factor
 
 

@@ -30,7 +30,11 @@ def take_apart(column: pa.Array) -> Framed:
     count = len(wide)
     _, edges_buffer, data_buffer = wide.buffers()
     if count == 0 or data_buffer is None:
-        empty = {row: "the value has 0 bytes, a frame has 5" for row in range(count) if wide[row].is_valid}
+        empty = {
+            row: "the value has 0 bytes; the schema registry wire format needs at least 5"
+            for row in range(count)
+            if wide[row].is_valid
+        }
         return Framed({}, empty, [None] * count)
     edges = np.frombuffer(edges_buffer, np.int64)[wide.offset : wide.offset + count + 1]
     data = np.frombuffer(data_buffer, np.uint8)
@@ -49,7 +53,9 @@ def take_apart(column: pa.Array) -> Framed:
     wrong[framed] = False
     for row in np.flatnonzero(wrong).tolist():
         if sizes[row] < HEAD:
-            errors[row] = f"the value has {sizes[row]} bytes, a frame has {HEAD}"
+            errors[row] = f"the value has {sizes[row]} bytes; the schema registry wire format needs at least {HEAD}"
         else:
-            errors[row] = f"the value begins with byte {data[edges[row]]}, a frame with 0"
+            errors[row] = (
+                f"the value begins with byte {data[edges[row]]}; the schema registry wire format begins with 0"
+            )
     return Framed({int(each): framed[ids == each] for each in np.unique(ids)}, errors, payloads)

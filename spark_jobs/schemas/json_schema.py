@@ -70,7 +70,7 @@ class JsonDecoder:
         if not isinstance(schema, Mapping):
             return pa.string(), _as_text
         if id(schema) in within or len(within) > _MAX_DEPTH:
-            raise _RecursiveSchemaError("the schema contains itself, which no type of Spark can")
+            raise _RecursiveSchemaError("the schema contains itself; Spark does not support recursive types")
         within = (*within, id(schema))
         if "$ref" in schema:
             return self._type(self._referred(schema["$ref"]), within)
@@ -143,7 +143,7 @@ class JsonDecoder:
             if value is None:
                 return None
             if not isinstance(value, dict):
-                raise ValueError(f"{_as_text(value)} is no object")
+                raise ValueError(f"{_as_text(value)} is not an object")
             return {name: read(value.get(name, default)) for name, read, default in readers}
 
         return pa.struct(fields), convert
@@ -198,10 +198,10 @@ def _of_kind(kind: str) -> Reader:
         if value is None:
             return None
         if type(value) not in wanted:
-            raise ValueError(f"{_as_text(value)} is no {kind}")
+            raise ValueError(f"{_as_text(value)} is not of type {kind}")
         if kind == "integer":
             if value != int(value):
-                raise ValueError(f"{value} is no integer")
+                raise ValueError(f"{value} is not an integer")
             return int(value)
         return float(value) if kind == "number" else value
 
@@ -213,7 +213,7 @@ def _array(read: Reader) -> Reader:
         if value is None:
             return None
         if not isinstance(value, list):
-            raise ValueError(f"{_as_text(value)} is no array")
+            raise ValueError(f"{_as_text(value)} is not an array")
         return [read(each) for each in value]
 
     return convert
@@ -224,7 +224,7 @@ def _map(read: Reader) -> Reader:
         if value is None:
             return None
         if not isinstance(value, dict):
-            raise ValueError(f"{_as_text(value)} is no object")
+            raise ValueError(f"{_as_text(value)} is not an object")
         return [(key, read(each)) for key, each in value.items()]
 
     return convert

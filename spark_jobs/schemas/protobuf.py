@@ -67,7 +67,7 @@ def _paths(schema: Schema) -> dict[tuple[int, ...], str]:
 
 def _message_type(message: Any, within: tuple[str, ...]) -> pa.DataType:
     if message.full_name in within:
-        raise UnsupportedSchemaError(f"{message.full_name} contains itself, which no type of Spark can")
+        raise UnsupportedSchemaError(f"{message.full_name} contains itself; Spark does not support recursive types")
     inner = (*within, message.full_name)
     return pa.struct([pa.field(each.name, _field_type(each, inner)) for each in message.fields])
 

@@ -76,8 +76,8 @@ def format_jars(kind: str, spark_version: str) -> list[str]:
     if version is None:
         raise click.ClickException(
             f"{_TITLES[kind]} has no known runtime for Spark {spark_version}; supported versions: "
-            f"{', '.join(_VERSIONS[kind])}. Install one with: pip install 'pyspark=={max(_VERSIONS[kind])}.*', "
-            f"or give a {_ARTIFACTS[kind]} jar for this Spark with --conf spark.jars=FILE"
+            f"{', '.join(_VERSIONS[kind])}. Install one with: pip install 'pyspark=={max(_VERSIONS[kind])}.*', or "
+            f"supply a {_ARTIFACTS[kind]} jar for this Spark with --conf spark.jars=FILE"
         )
     if kind == ICEBERG:
         return [f"org.apache.iceberg:iceberg-spark-runtime-{minor}_2.13:{version}"]

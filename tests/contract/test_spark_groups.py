@@ -74,7 +74,7 @@ def test_a_group_with_living_members_refuses_and_is_left_alone_for_a_while(
         position: dict[Partition, int] = {(topic, 0): 1, (topic, 1): 2}
         commits.commit(position)
         assert (commits.commits, commits.failures) == (0, 1)
-        assert "living members: give the query a group of its own: 2 partitions" in caplog.text
+        assert "active members; set odradek.group.id to an unused group: 2 partitions" in caplog.text
         commits.commit(position)
         assert commits.failures == 1
     finally:
@@ -115,7 +115,7 @@ def test_a_cluster_that_is_away_is_counted(group: str, caplog: pytest.LogCapture
             commits = GroupCommits(client, group, CLOCK)
             commits.commit({("t", 0): 1})
             assert commits.failures == 1
-    assert "the query goes on, 1 commits failed so far" in caplog.text
+    assert "the query continues, 1 commits failed so far" in caplog.text
 
 
 @pytest.mark.parametrize("kind", ["odradek", "kafka"])
@@ -134,4 +134,4 @@ def test_a_principal_that_may_not_is_told_what_to_allow(
         commits = GroupCommits(client, "group", CLOCK)
         commits.commit({(MINE, 0): 1})
     assert commits.failures == 1
-    assert "GROUP_AUTHORIZATION_FAILED, allow the principal READ on the group" in caplog.text
+    assert "GROUP_AUTHORIZATION_FAILED, grant the principal READ on the group" in caplog.text

@@ -152,9 +152,9 @@ def test_an_attempt_that_goes_on_after_the_next_has_begun_writes_nothing(query: 
 
 def test_rows_that_are_not_those_of_before_are_refused(query: Query) -> None:
     query.commit(query.task(0, "a", "b"), query.task(1, "c"))
-    with pytest.raises(ReplayError, match="committed with 2 records and is repeated with 3"):
+    with pytest.raises(ReplayError, match="committed with 2 records but replayed with 3"):
         query.task(0, "a", "b", "c")
-    with pytest.raises(ReplayError, match="repeated with other rows"):
+    with pytest.raises(ReplayError, match="replayed with different rows"):
         query.task(0, "a", "c")
     query.options = replace(query.options, compare_rows=False)
     assert query.task(0, "a", "c").topic is None
@@ -166,7 +166,7 @@ def test_fewer_tasks_than_before_are_refused_where_one_of_those_was_committed(qu
     once.write_down(query.client, f"odradek-{query.topic}", once.Marker(0, query.topic, tasks=3))
     query.commit_only(first[2])
     again = [query.task(0, "a", "c"), query.task(1, "b")]
-    with pytest.raises(ReplayError, match="repeated in 2 tasks, and task 2 of 3 was committed before"):
+    with pytest.raises(ReplayError, match="replayed in 2 tasks, but task 2 of 3 was already committed"):
         query.commit(*again)
     wait_seen(query, "c")
     query.commit(query.task(0, "a"), query.task(1, "b"), query.task(2, "c"))
@@ -188,7 +188,7 @@ def test_fewer_or_more_tasks_are_taken_where_nothing_was_committed(query: Query)
 
 def test_an_earlier_batch_than_the_last_is_refused(query: Query) -> None:
     query.commit(query.task(0, "a", batch=3))
-    with pytest.raises(ReplayError, match="says that batch 3 is written, and this is batch 2"):
+    with pytest.raises(ReplayError, match=r"cannot write batch 2: group .* shows that batch 3 is already written"):
         query.task(0, "b", batch=2)
 
 

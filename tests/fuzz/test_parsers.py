@@ -82,11 +82,11 @@ ABORTED = batch(encode_record(0, 0, None, b"aborted"), attributes=0x10)
 LONG_SYMBOLS = {"type": "array", "items": {"type": "enum", "name": "e", "symbols": ["s" * 50_000]}}
 
 REJECTIONS = {
-    "record length": ("spark-decode", batch(HUGE + bytes(6)), "do not parse"),
-    "key length": ("spark-decode", one_record(b"\0\0\0" + HUGE + b"\1\0"), "do not parse"),
-    "value length": ("spark-decode", one_record(b"\0\0\0\1" + HUGE + b"\0"), "do not parse"),
-    "header name length": ("spark-decode", one_record(b"\0\0\0\1\1\2" + HUGE + b"\1"), "do not parse"),
-    "header value length": ("spark-decode", one_record(b"\0\0\0\1\1\4\0" + HUGE + b"\0\1"), "do not parse"),
+    "record length": ("spark-decode", batch(HUGE + bytes(6)), "cannot be parsed"),
+    "key length": ("spark-decode", one_record(b"\0\0\0" + HUGE + b"\1\0"), "cannot be parsed"),
+    "value length": ("spark-decode", one_record(b"\0\0\0\1" + HUGE + b"\0"), "cannot be parsed"),
+    "header name length": ("spark-decode", one_record(b"\0\0\0\1\1\2" + HUGE + b"\1"), "cannot be parsed"),
+    "header value length": ("spark-decode", one_record(b"\0\0\0\1\1\4\0" + HUGE + b"\0\1"), "cannot be parsed"),
     "negative count": ("spark-decode", batch(ABORT, -1), "record count"),
     "truncated marker": ("spark-decode", batch(ABORT[:-1], 1, 0x30), "does not fit"),
     "negative count without records": ("batch-validation", batch(b"", -2), "negative"),
@@ -103,8 +103,8 @@ REJECTIONS = {
     "deep groups": ("topic-pattern", b"a\n" + b"(" * 2000, "too deeply"),
     "many dashes": ("pem", b"-" * 2**20, "no certificate"),
     "many spaces": ("pem", b"-BEGIN" + b" " * 2**20, "no certificate"),
-    "deep offsets": ("spark-offsets", b"[" * 100_000, "give for example"),
-    "superscript partition": ("spark-offsets", b'{"a":{"\\u00b2":1}}', "is wrong"),
+    "deep offsets": ("spark-offsets", b"[" * 100_000, "expected JSON such as"),
+    "superscript partition": ("spark-offsets", b'{"a":{"\\u00b2":1}}', "invalid entry"),
 }
 VALUES = {
     "many markers in a batch": ("spark-decode", batch(ABORT * 5000, 5000, 0x30), []),

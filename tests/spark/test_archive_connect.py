@@ -17,5 +17,5 @@ def test_archive_and_restore(cluster, tmp_path):
             "partitions": [{"topic": topic, "partition": 0, "records": 20, "first": 0, "last": 19, "missing": 0}],
         }
         assert job.run("restore", path, *options, "--to", f"{topic}-new") == {"records": 20, "mismatches": []}
-        assert "give an absolute path on the server" in job.fail("archive", "relative", *options)
+        assert "needs an absolute path on the server" in job.fail("archive", "relative", *options)
     assert len(list(path.glob("topic=*/*/*/*.parquet"))) == 1

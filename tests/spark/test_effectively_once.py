@@ -51,12 +51,12 @@ def test_batches_and_their_names(spark: Any, cluster: Cluster, tmp_path: Path) -
     def write(frame: Any, topic: str, **more: str) -> None:
         frame.write.format("odradek").mode("append").options(**options, **more).option("topic", topic).save()
 
-    with pytest.raises(Exception, match=r"name the write in odradek\.write\.id"):
+    with pytest.raises(Exception, match=r"needs odradek\.write\.id outside a streaming query"):
         write(rows, first)
     for _ in range(2):
         write(rows, first, **{"odradek.write.id": f"daily-{first}"})
     assert len(seen(spark, cluster, first)) == 20
-    with pytest.raises(Exception, match="committed with 10 records and is repeated with 5"):
+    with pytest.raises(Exception, match="committed with 10 records but replayed with 5"):
         write(rows.limit(10).repartition(2), first, **{"odradek.write.id": f"daily-{first}"})
 
     def both(frame: Any, _: int) -> None:

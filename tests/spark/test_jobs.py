@@ -64,4 +64,4 @@ def test_reassignment_plan(cluster: Cluster, tmp_path: Path) -> None:
     plan = json.loads(done.stdout)
     assert plan["version"] == 1
     assert all(len(entry["replicas"]) == 1 for entry in plan["partitions"])
-    assert "bytes travel" in page.read_text()
+    assert "bytes to move" in page.read_text()

@@ -84,7 +84,7 @@ def test_topics_and_groups_are_copied_and_gone_on_with(
         assert done.exit_code == 0, done.output
         return done.stderr
 
-    assert "made with 3 partitions" in run()
+    assert "created with 3 partitions" in run()
     assert records(spark, there, topic) == records(spark, here, topic)
     assert len(records(spark, there, topic)) == 210
     assert topic_config(there, topic, "max.message.bytes") == "2000000"

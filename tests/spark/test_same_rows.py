@@ -69,7 +69,7 @@ def test_records_and_a_topic_deleted_under_an_uncommitted_batch_0(spark, cluster
     assert len(drain(strict, tmp_path)) == 10
     remove_from_checkpoint(tmp_path, "commits", 0)
     delete_records(cluster, ten, 0, 6)
-    with pytest.raises(Exception, match=r"offsets 0 to 5 of .* are no longer there"):
+    with pytest.raises(Exception, match=r"offsets 0 to 5 of .* are no longer available"):
         drain(strict, tmp_path)
     delete_topic(cluster, ten)
     assert drain(tolerant, tmp_path) == []

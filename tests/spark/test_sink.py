@@ -107,5 +107,5 @@ def test_errors_name_the_cure(spark: Any, cluster: Cluster) -> None:
         write(frame.selectExpr("value", f"if(value = '1', null, '{topic}') as topic"), cluster)
     with pytest.raises(Exception, match="partitions 0 to 1"):
         write(frame.selectExpr("value", "2 as partition"), cluster, topic=topic)
-    with pytest.raises(Exception, match="make that larger"):
+    with pytest.raises(Exception, match="increase that limit"):
         write(spark.range(1).selectExpr("repeat('x', 2000000) as value"), cluster, topic=topic)

@@ -190,7 +190,7 @@ STATE_TARGETS = {
         "Settings.sparkOffsets",
         jars=settings.spark_jars,
         # Spark converts other types, accepts signed partitions, and ignores trailing text.
-        stricter="is wrong|needs an object|startingOffsets is",
+        stricter="invalid entry|needs an object|startingOffsets is",
         # Partition numbers have no size limit.
         laxer=r"\d{10}.:",
     ),

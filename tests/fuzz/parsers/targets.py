@@ -80,7 +80,7 @@ TARGETS = {
         FrameError,
         spark.confluent_frame,
         # We limit varints to five bytes and paths to 64 numbers, and do not support schema GUIDs.
-        stricter="cut off|path of|begins with byte 1,",
+        stricter="path is truncated|path has an invalid length|begins with byte 1;",
     ),
     "requests": _messages(wire.REQUESTS),
     "responses": _messages(wire.RESPONSES),

@@ -95,7 +95,7 @@ def _missing_assigned_partition(found):
 def _start_beyond_the_end(found):
     """The connector fails too, unless it splits ranges: then it leaves the partition out."""
     is_split = not {"minPartitions", "maxRecordsPerPartition"}.isdisjoint(found.scenario.options)
-    return is_split and "lies beyond its end" in found.our_error
+    return is_split and "is after its ending offset" in found.our_error
 
 
 def _closed_consumer(found):

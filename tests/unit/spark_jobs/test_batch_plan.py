@@ -35,7 +35,7 @@ def test_all_that_is_there() -> None:
     ],
 )
 def test_a_start_beyond_the_end_is_an_error(options: dict[str, str], loss: str) -> None:
-    with pytest.raises(OptionError, match="t-0 lies beyond its end"):
+    with pytest.raises(OptionError, match="t-0 is after its ending offset"):
         plan(failOnDataLoss=loss, **options)
 
 
@@ -45,7 +45,7 @@ def test_a_start_at_the_end_reads_nothing() -> None:
 
 def test_an_end_beyond_the_end_is_data_loss() -> None:
     options = {"endingOffsets": '{"t":{"0":12,"1":5}}'}
-    with pytest.raises(DataLossError, match="t-0 ends at 10, before the end 12"):
+    with pytest.raises(DataLossError, match="t-0 ends at 10, before the requested ending offset 12"):
         plan(**options)
     assert plan(failOnDataLoss="false", **options) == plan()
     both = plan(failOnDataLoss="false", startingOffsets='{"t":{"0":11,"1":0}}', **options)

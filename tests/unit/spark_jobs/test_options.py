@@ -85,11 +85,11 @@ def test_a_pattern_matches_whole_names() -> None:
         ({"startingTimestamp": "yesterday"}, "milliseconds"),
         ({"startingOffsetsByTimestampStrategy": "guess"}, "'error' or 'latest'"),
         ({"failOnDataLoss": "maybe"}, "true or false"),
-        ({"startingOffsets": "group"}, "name the group in odradek.group.id"),
+        ({"startingOffsets": "group"}, "odradek.group.id is not set"),
         ({"endingOffsets": "group", "odradek.group.id": "g"}, "endingOffsets is 'group'"),
         ({"odradek.group.id": " "}, "empty"),
         ({"odradek.group.reset": "now"}, "'earliest', 'latest' or 'none'"),
-        ({"odradek.groupid": "g"}, r"is odradek\.group\.id meant"),
+        ({"odradek.groupid": "g"}, r"did you mean odradek\.group\.id"),
         ({"minPartitions": "0"}, "positive"),
         ({"maxRecordsPerPartition": "-1"}, "positive"),
         ({"fetchOffset.numRetries": "x"}, "at least 0"),
@@ -130,14 +130,14 @@ def test_refusals_of_batch_reads_name_the_cure(given: dict[str, Any], cure: str)
 @pytest.mark.parametrize(
     ("name", "nearest"),
     [
-        ("subscribeX", "is subscribe meant"),
-        ("startingOffset", "is startingOffsets meant"),
-        ("failOnDataLos", "is failOnDataLoss meant"),
-        ("kafka.isolation.lvl", r"is kafka\.isolation\.level meant"),
-        ("isolation.level", r"is kafka\.isolation\.level meant"),
+        ("subscribeX", "did you mean subscribe"),
+        ("startingOffset", "did you mean startingOffsets"),
+        ("failOnDataLos", "did you mean failOnDataLoss"),
+        ("kafka.isolation.lvl", r"did you mean kafka\.isolation\.level"),
+        ("isolation.level", r"did you mean kafka\.isolation\.level"),
         ("zzz", "option zzz is not known$"),
-        ("kafka.sasl.login.class", "no such choice"),
-        ("kafka.ssl.provider", "TLS is OpenSSL's"),
+        ("kafka.sasl.login.class", "no equivalent setting"),
+        ("kafka.ssl.provider", "TLS uses OpenSSL"),
     ],
 )
 def test_options_that_are_not_taken_are_named(name: str, nearest: str) -> None:
@@ -149,7 +149,7 @@ def test_all_that_is_wrong_is_told_at_once() -> None:
     given = {**BASE, "topic": "t", "kafka.partitioner.class": "x", "kafka.transactional.id": "1", "topik": "t"}
     with pytest.raises(OptionError) as told:
         WriteOptions.parse(given)
-    for part in ("a column partition", "use odradek.delivery", "is topic meant"):
+    for part in ("a `partition` column", "use odradek.delivery", "did you mean topic"):
         assert part in str(told.value)
 
 
@@ -273,5 +273,5 @@ def test_load_names_a_mistyped_start_together_with_other_wrong_options():
     from odradek.spark_jobs.source import OdradekDataSource
 
     given = {**BASE, "subscribe": "t", "startingOffset": "earliest", "kafka.auto.offset.reset": "earliest"}
-    with pytest.raises(OptionError, match=r"auto\.offset\.reset is not supported.*is startingOffsets meant"):
+    with pytest.raises(OptionError, match=r"auto\.offset\.reset is not supported.*did you mean startingOffsets"):
         OdradekDataSource(given).schema()

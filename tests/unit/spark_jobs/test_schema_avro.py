@@ -158,19 +158,29 @@ def test_resolution(writer: Any, reader: Any, value: Any, expected: Any) -> None
 @pytest.mark.parametrize(
     ("writer", "reader", "value", "message"),
     [
-        ([CREATED, PAID], [CREATED, "string"], ("Paid", {"id": 1, "amount": 2}), "Paid is not Created or string"),
-        (["null", "int"], "int", None, "null is not int"),
+        (
+            [CREATED, PAID],
+            [CREATED, "string"],
+            ("Paid", {"id": 1, "amount": 2}),
+            "Paid cannot be read as Created or string",
+        ),
+        (["null", "int"], "int", None, "null cannot be read as int"),
         (COLOR, {**COLOR, "symbols": ["RED"]}, "BLUE", "has no symbol BLUE"),
-        (PAIR, {**PAIR, "size": 3}, b"ab", "Pair is not Pair"),
+        (PAIR, {**PAIR, "size": 3}, b"ab", "Pair cannot be read as Pair"),
         (CREATED, {**PAID, "name": "Created"}, {"id": 1}, "field amount of Created"),
-        (logical("int", "date"), logical("long", "timestamp-millis"), 1, "date is not timestamp-millis"),
-        (logical("long", "timestamp-nanos"), logical("long", "timestamp-micros"), 1, "nanos is not timestamp-micros"),
+        (logical("int", "date"), logical("long", "timestamp-millis"), 1, "date cannot be read as timestamp-millis"),
+        (
+            logical("long", "timestamp-nanos"),
+            logical("long", "timestamp-micros"),
+            1,
+            "nanos cannot be read as timestamp-micros",
+        ),
         (money(5, 2), money(5, 1), Decimal("1.25"), "does not fit"),
         (
             [{**CREATED, "namespace": "a"}, {**CREATED, "namespace": "b"}],
             [{**CREATED, "namespace": "a"}, "string"],
             ("b.Created", {"id": 1}),
-            "b.Created is not a.Created",
+            "b.Created cannot be read as a.Created",
         ),
     ],
 )

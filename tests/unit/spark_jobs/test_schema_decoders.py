@@ -48,8 +48,8 @@ def test_frames_of_a_slice() -> None:
     assert {number: rows.tolist() for number, rows in found.groups.items()} == {7: [0, 4], 2**31 + 1: [3]}
     assert found.payloads == [b"a", None, None, b"", b"bc", None]
     assert found.errors == {
-        2: "the value has 4 bytes, a frame has 5",
-        5: "the value begins with byte 1, a frame with 0",
+        2: "the value has 4 bytes; the schema registry wire format needs at least 5",
+        5: "the value begins with byte 1; the schema registry wire format begins with 0",
     }
 
 
@@ -110,7 +110,7 @@ def test_an_older_reader_of_avro() -> None:
     """What was an int is a long now."""
     _, rows, errors = decode(AVRO_SCHEMAS, 1, [avro(2, NEW, {"id": 1, "name": "x", "u": None})])
     assert rows == [None]
-    assert "long is not int" in errors[0]
+    assert "long cannot be read as int" in errors[0]
 
 
 def test_avro_that_nests_without_end() -> None:
@@ -184,11 +184,11 @@ def test_types_of_avro() -> None:
     ("kind", "text", "said"),
     [
         (AVRO, record("L", ("next", ["null", "L"])), "L contains itself"),
-        (AVRO, {"type": "no"}, "no Avro schema"),
+        (AVRO, {"type": "no"}, "not a valid Avro schema"),
         (JSON, {"$ref": "#"}, "contains itself"),
-        (JSON, {"properties": {"a": {"$ref": "other.json"}}}, "only references within it"),
-        (JSON, {"type": 7}, "no JSON schema"),
-        ("XML", {}, "unknown kind"),
+        (JSON, {"properties": {"a": {"$ref": "other.json"}}}, "only references within the schema"),
+        (JSON, {"type": 7}, "not a valid JSON schema"),
+        ("XML", {}, "unknown type"),
     ],
 )
 def test_schemas_that_are_refused(kind: str, text: Any, said: str) -> None:
@@ -202,9 +202,9 @@ def test_protobuf_of_other_messages_that_contain_themselves_and_that_are_none() 
         make_decoder("tree", Schema(1, PROTOBUF, text), None)
     with pytest.raises(UnsupportedSchemaError, match="has no message Bush; it has Tree"):
         make_decoder("tree", Schema(1, PROTOBUF, text), "Bush")
-    with pytest.raises(UnsupportedSchemaError, match="no Protobuf file"):
+    with pytest.raises(UnsupportedSchemaError, match="not a valid Protobuf file"):
         make_decoder("tree", Schema(1, PROTOBUF, "message {"), None)
-    with pytest.raises(UnsupportedSchemaError, match="leads out"):
+    with pytest.raises(UnsupportedSchemaError, match="outside its folder"):
         make_decoder("tree", Schema(1, PROTOBUF, text, (("../../x.proto", text),)), None)
 
 
@@ -288,7 +288,7 @@ def test_json_is_checked_by_the_writers_schema_and_read_by_the_readers() -> None
     ]
     assert sorted(errors) == [2, 3, 4, 5]
     assert "must contain ['id']" in errors[2]
-    assert '"x" is no integer' in errors[3]
+    assert '"x" is not of type integer' in errors[3]
 
 
 def test_a_folder_of_schemas(tmp_path: Path) -> None:

@@ -121,5 +121,5 @@ def test_a_top_level_union_of_references() -> None:
 def test_a_schema_does_not_read_local_files(tmp_path: Any) -> None:
     (tmp_path / "text.json").write_text(json.dumps(STRING))
     main = {"anyOf": [{"$ref": (tmp_path / "text.json").as_uri()}, {"type": "integer"}]}
-    with pytest.raises(UnsupportedSchemaError, match="only references within it"):
+    with pytest.raises(UnsupportedSchemaError, match="only references within the schema"):
         decode({1: Schema(1, JSON, json.dumps(main))}, 1, [])

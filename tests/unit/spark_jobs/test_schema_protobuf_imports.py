@@ -55,7 +55,7 @@ def test_a_reference_wins_over_a_built_in_file(compiled_main: bool, compiled_ref
 @pytest.mark.parametrize("name", ["google/type/nothing.proto", "confluent/nothing.proto"])
 def test_an_unknown_import(name: str) -> None:
     file = descriptor_pb2.FileDescriptorProto(dependency=[name])
-    with pytest.raises(UnsupportedSchemaError, match=f"imports {name}, which it has no reference for"):
+    with pytest.raises(UnsupportedSchemaError, match=f"imports {name}, but has no schema reference with that name"):
         decode({1: Schema(1, PROTOBUF, base64.b64encode(file.SerializeToString()).decode())}, 1, [])
 
 

@@ -102,7 +102,7 @@ def test_login_and_tls(answers: Answers, server: ThreadingHTTPServer, tmp_path: 
     travelled = pickle.loads(pickle.dumps(found))
     assert travelled.by_id(1) == (1, AVRO, '"int"', ())
     assert "secret" not in repr(found)
-    with pytest.raises(RegistryError, match="answers 401"):
+    with pytest.raises(RegistryError, match="returned HTTP 401"):
         open_registry(f"{url(server, 'https')}/", user="me", password="wrong", ca=trusted).by_id(1)
     with pytest.raises(RegistryError, match="CERTIFICATE_VERIFY_FAILED"):
         HttpRegistry(url(server, "https") + "/untrusted", "me", "secret").by_id(1)
@@ -143,14 +143,14 @@ def test_a_registry_that_fails_and_the_next(answers: Answers, server: ThreadingH
     answers.failures = 3
     assert HttpRegistry(url(server)).by_subject("s", "latest").id == 7
     answers.failures = 9
-    with pytest.raises(RegistryError, match=r"does not answer subjects/s/versions/latest: HTTP Error 500"):
+    with pytest.raises(RegistryError, match=r"subjects/s/versions/latest to .* failed: HTTP Error 500"):
         HttpRegistry(url(server)).by_subject("s", "latest")
     answers.failures = 0
     assert HttpRegistry(f"http://127.0.0.1:1, {url(server)}").by_subject("s", "latest").id == 7
     with pytest.raises(UnknownSchemaError):
         HttpRegistry(url(server)).by_subject("s", "2")
     answers.by_path["/schemas/ids/1"] = ["no object"]
-    with pytest.raises(RegistryError, match="no JSON object"):
+    with pytest.raises(RegistryError, match="not a JSON object"):
         HttpRegistry(url(server)).by_id(1)
 
 

@@ -21,7 +21,7 @@ def test_what_follows_in_an_index_is_counted() -> None:
     times = Finding(Severity.ERROR, TIMES, "timestamp 1 follows 2")
     assert list(index_findings_once([logs[0], wrong[0], wrong[1], times, torn, wrong[2], logs[1]])) == [
         *logs,
-        Finding(Severity.ERROR, INDEX, "entry 3: no batch begins at position 3; and 2 more of this index"),
+        Finding(Severity.ERROR, INDEX, "entry 3: no batch begins at position 3; and 2 more in this index"),
         times,
         torn,
     ]

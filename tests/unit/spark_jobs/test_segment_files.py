@@ -215,5 +215,5 @@ def test_file_uris(tmp_path: Path) -> None:
 def test_other_uris_are_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, uri: str) -> None:
     monkeypatch.chdir(tmp_path)
     write_segments(Path(uri), 1, 1)
-    with pytest.raises(SegmentsError, match=f"{uri} is not a local path.*mount the store"):
+    with pytest.raises(SegmentsError, match=f"{uri} is not a local path.*mount the directories"):
         partition_directories([uri])

@@ -39,9 +39,9 @@ def schema(text: str) -> StructType:
         ("value string, topic integer", {}, "'topic' has type int"),
         ("value string, partition string", {"topic": "t"}, "must be integer"),
         ("value string, headers string", {"topic": "t"}, "array<struct<key:string,value:binary>>"),
-        ("value string", {"topic": "a/b"}, "no topic name"),
-        ("value string", {"topic": "t", "kafka.acks": "0"}, "notice a loss"),
-        ("value string", {"topic": "t", "kafka.acks": "1", "kafka.enable.idempotence": "true"}, "drop one"),
+        ("value string", {"topic": "a/b"}, "not a valid topic name"),
+        ("value string", {"topic": "t", "kafka.acks": "0"}, "hide lost records"),
+        ("value string", {"topic": "t", "kafka.acks": "1", "kafka.enable.idempotence": "true"}, "remove one"),
         ("value string", {"topic": "t", "kafka.compression.type": "rar"}, "zstd"),
         ("value string", {"topic": "t", "kafka.value.serializer": "x"}, "DataFrame"),
         ("value string", {"topic": "t", "includeTimestamp": "true"}, "column 'timestamp'"),
@@ -105,5 +105,5 @@ def test_rows_without_key_fill_one_batch_after_the_other() -> None:
 def test_rows_that_can_not_be_sent() -> None:
     with pytest.raises(RowError, match="null topic"):
         spread({"value": VALUES, "topic": pa.array(["a", None, "a", "a"])})
-    with pytest.raises(RowError, match="a row wants 3"):
+    with pytest.raises(RowError, match="a row specifies partition 3"):
         spread({"value": VALUES, "partition": pa.array([0, 1, 2, 3], pa.int32())}, topic="t")

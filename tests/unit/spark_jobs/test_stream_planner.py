@@ -248,7 +248,7 @@ def test_a_start_at_a_group_is_where_it_stands_and_what_has_no_offset_begins_as_
     assert Position.parse(planner(cluster, **given).latest_offset(INITIAL, ALL)).query_start == {A: 7, B: 3}
     latest = planner(cluster, **{**given, "odradek.group.reset": "latest"})
     assert Position.parse(latest.latest_offset(INITIAL, ALL)).query_start == {A: 7, B: 10}
-    with pytest.raises(OptionError, match=r"no offset of t-1; set odradek\.group\.reset"):
+    with pytest.raises(OptionError, match=r"no committed offset for t-1; set odradek\.group\.reset"):
         planner(cluster, **{**given, "odradek.group.reset": "none"}).latest_offset(INITIAL, ALL)
 
 

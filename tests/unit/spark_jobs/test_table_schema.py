@@ -50,7 +50,7 @@ def test_field_names_are_quoted():
     [
         (["--json-schema", "broken.json"], "--json-schema broken.json: "),
         (["--json-schema", "broken.json", "--registry", "."], "cannot be combined"),
-        (["--registry", "missing"], "--registry: missing"),
+        (["--registry", "missing"], "--registry: cannot read missing as a folder"),
         (["--message", "Order"], "need --registry"),
         (["--iceberg-table", "a.b.c"], "needs --format iceberg"),
         (["--dead-letter-topic", "orders"], "is one of the topics that are read"),

@@ -158,7 +158,7 @@ def test_credentials_and_a_registry_that_refuses_them(make_worker):
 
 def test_a_missing_folder_is_reported_until_it_exists(make_worker, tmp_path):
     worker = make_worker(str(tmp_path / "later"))
-    assert all("no folder of schemas" in each for each in worker.decode_many([GOOD] * 2))
+    assert all("as a folder of schemas" in each for each in worker.decode_many([GOOD] * 2))
     (tmp_path / "later").mkdir()
     folder(tmp_path / "later", {"1.avsc": '"int"'})
     assert worker.decode_many([GOOD]) == [SEVEN]

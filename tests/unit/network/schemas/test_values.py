@@ -250,7 +250,7 @@ def test_values_that_do_not_match(kind, schema, value, reason):
         (AVRO, CHAIN, b"\2" * 500_000 + b"\0", "nested more than 100 levels"),
         (AVRO, record("Self", "Self"), b"\0", "nested more than 100 levels"),
         (PROTOBUF, PROTO, b"\2\6", r"no message with the indexes \[3\]"),
-        (PROTOBUF, PROTO, b"", "cut off"),
+        (PROTOBUF, PROTO, b"", "path is truncated"),
         (JSON, {}, b"[NaN]", "not JSON compliant"),
         (JSON, {}, b"1e999", "not JSON compliant"),
         (JSON, {}, b'"\\ud800"', "surrogates"),
@@ -279,12 +279,12 @@ def test_both_directions_have_the_same_depth_limit():
     [
         (AVRO, doubling(60), "take no bytes"),
         (AVRO, array("null"), "take no bytes"),
-        (AVRO, {"type": "nope"}, "no Avro schema"),
+        (AVRO, {"type": "nope"}, "not a valid Avro schema"),
         (AVRO, [record("r0", "int"), *(record(f"r{n + 1}", f"r{n}") for n in range(2000))], "fields|too deeply"),
-        (PROTOBUF, "message {", "no Protobuf file"),
+        (PROTOBUF, "message {", "not a valid Protobuf file"),
         (PROTOBUF, "// \ud800", "cannot be compiled"),
-        (JSON, {"pattern": "("}, "no JSON schema"),
-        (JSON, {"$ref": "other.json"}, "only references within it"),
+        (JSON, {"pattern": "("}, "not a valid JSON schema"),
+        (JSON, {"$ref": "other.json"}, "only references within the schema"),
         ("XML", {}, "unknown type XML"),
     ],
     ids=lambda value: ascii(value)[:20],
@@ -327,4 +327,4 @@ def test_the_extra_is_imported_only_when_needed_and_named_when_missing():
     command = [sys.executable, "-c", WITHOUT_EXTRAS]
     lines = subprocess.check_output(command, env=python_environment(), text=True, timeout=120).splitlines()
     assert [line.split()[0] for line in lines] == ["fastavro", "protobuf", "fastjsonschema"]
-    assert all("pip install 'odradek[schemas]'" in line for line in lines)
+    assert all("pip install '.[schemas]'" in line for line in lines)
