@@ -105,8 +105,11 @@ nav:
       - Compatibility: compatibility.md
   - Spark:
       - spark.md
+      - spark-reading.md
+      - spark-writing.md
       - spark-connector.md
       - spark-schemas.md
+      - spark-jobs.md
       - spark-tables.md
       - spark-archive.md
       - spark-mirror.md
