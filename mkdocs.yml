@@ -51,58 +51,60 @@ nav:
   - Home: README.md
   - Getting started:
       - Installation: start/install.md
-      - In Python: start/python.md
-      - On the command line: start/command-line.md
-      - With pytest: start/pytest.md
-      - In containers: start/compose.md
-      - With Spark: start/spark.md
+      - Python: start/python.md
+      - Command line: start/command-line.md
+      - pytest: start/pytest.md
+      - Docker Compose: start/compose.md
+      - Spark: start/spark.md
   - Command line:
       - Producing and consuming: produce-and-consume.md
       - Coming from kcat and rpk: kcat-and-rpk.md
   - Concepts:
       - concepts/README.md
-      - A request: concepts/requests.md
+      - Request handling: concepts/requests.md
       - The log: concepts/log.md
-      - Time: concepts/timers.md
+      - Timers and purgatories: concepts/timers.md
       - Replication: concepts/replication.md
       - The controller: concepts/controller.md
-      - Groups: concepts/groups.md
+      - Consumer groups: concepts/groups.md
       - Transactions: concepts/transactions.md
       - Durability and delivery: reliability.md
-      - A tour through the code: tour.md
+      - Code tour: tour.md
       - Architecture: architecture.md
-  - Operate:
+  - Operations:
       - operations/README.md
       - Production checklist: production.md
-      - The container image: image.md
+      - Troubleshooting: troubleshooting.md
+      - Container image: image.md
       - Upgrading: operations/upgrading.md
       - Rolling restart and upgrade: operations/rolling-restart.md
       - Replacing a broker: operations/replacing-a-broker.md
       - Replacing a disk: operations/replacing-a-disk.md
-      - Growing and shrinking: operations/growing-and-shrinking.md
-      - Moving partitions: operations/moving-partitions.md
-      - After an unclean shutdown: operations/unclean-shutdown.md
-      - ZooKeeper is away, or lost: operations/lost-zookeeper.md
-      - A data directory is lost: operations/lost-data-directory.md
+      - Adding and removing brokers: operations/growing-and-shrinking.md
+      - Reassigning partitions: operations/moving-partitions.md
+      - Recovering from an unclean shutdown: operations/unclean-shutdown.md
+      - ZooKeeper outage or data loss: operations/lost-zookeeper.md
+      - Recovering from lost log directories: operations/lost-data-directory.md
       - Backup and restore: operations/backup-and-restore.md
       - Storage recovery: storage-recovery.md
       - Health checks: health.md
-      - The console: console.md
+      - Web console: console.md
       - Logging: logging.md
       - Metrics: metrics.md
       - Dashboards: dashboards.md
-      - Metrics of clients: client-telemetry.md
-      - Errors and their cures: errors.md
-      - The embedded ZooKeeper: zookeeper.md
+      - Client metrics: client-telemetry.md
+      - Error messages: errors.md
+      - Embedded ZooKeeper: zookeeper.md
   - Security:
       - security.md
       - Configuration files and secrets: security/configuration-files.md
       - ACLs: security/acls.md
       - Quotas: security/quotas.md
-  - Kafka:
+  - Kafka compatibility:
+      - Limitations: limitations.md
       - Migration: migration.md
       - Differences: differences.md
-      - Compatibility: compatibility.md
+      - Client compatibility: compatibility.md
   - Spark:
       - spark.md
       - spark-connector.md
@@ -117,13 +119,13 @@ nav:
       - Configuration: configuration.md
       - Commands: commands.md
       - Schema registries: schemas.md
-      - Requests: apis.md
-      - Python: python.md
+      - Kafka APIs: apis.md
+      - Python API: python.md
       - Moving from testcontainers: testcontainers.md
   - Performance:
       - Results: performance.md
       - Tuning: tuning.md
-  - Contribute:
+  - Development:
       - Contributing: contributing.md
       - Running the tests: testing.md
       - Simulation: simulation.md

@@ -20,6 +20,40 @@ from tests.support.paths import ROOT
 
 _WITHOUT_EFFECT = "No effect"
 _HEAD = re.compile(r"(?P<name>\w+) \(key (?P<key>\d+), versions? (?P<versions>[\d-]+)\)[:.]? ?(?P<text>.*)", re.DOTALL)
+# Descriptions for the manual, where the first line of the handler needs its code to be understood.
+_PURPOSES = {
+    "ListOffsets": "Look up offsets by timestamp, or a partition's earliest and latest offset",
+    "LeaderAndIsr": "The controller assigns leader and follower roles to a broker",
+    "StopReplica": "The controller stops or deletes a broker's replicas",
+    "UpdateMetadata": "The controller sends cluster metadata to a broker",
+    "JoinGroup": "Join a group, or rejoin it in a rebalance",
+    "Heartbeat": "Keep a member's session alive and learn of rebalances",
+    "SyncGroup": "Distribute the group leader's assignment to the members",
+    "SaslHandshake": "Select a SASL mechanism",
+    "ApiVersions": "List the supported APIs and versions",
+    "CreateTopics": "Create topics (controller only)",
+    "DeleteTopics": "Delete topics (controller only)",
+    "DeleteRecords": "Advance the log start offset; -1 means the high watermark",
+    "AddPartitionsToTxn": "Add partitions to a transaction",
+    "CreateAcls": "Create ACLs",
+    "DeleteAcls": "Delete the ACLs that match filters",
+    "AlterConfigs": "Replace all config overrides of a resource",
+    "DescribeLogDirs": "Replicas and sizes of a broker's log directories",
+    "CreatePartitions": "Add partitions to topics (controller only)",
+    "CreateDelegationToken": "Create a delegation token",
+    "RenewDelegationToken": "Extend a token's lifetime",
+    "ExpireDelegationToken": "Expire a token now or at a given time",
+    "DeleteGroups": "Delete empty groups and their offsets",
+    "AlterPartitionReassignments": "Start or cancel reassignments",
+    "ListPartitionReassignments": "List the reassignments in progress",
+    "OffsetDelete": "Delete a group's offsets for topics that it no longer consumes",
+    "DescribeClientQuotas": "Quotas of users, client ids and IP addresses",
+    "DescribeProducers": "A partition's active producers, from any replica",
+    "DescribeTransactions": "State of the given transactional ids",
+    "ListTransactions": "The transactional ids that this broker coordinates",
+    "GetTelemetrySubscriptions": "The metrics that a client should push, and how often",
+    "PushTelemetry": "Push client metrics, which appear on `/metrics`",
+}
 
 
 def apis_page() -> str:
@@ -31,22 +65,21 @@ def apis_page() -> str:
         head = _HEAD.match(doc.partition("\n\n")[0])
         if head is None:
             continue
-        text = " ".join(head["text"].split()).rstrip(".") or "-"
-        path = module.__name__.removeprefix("odradek.").replace(".", "/") + ".py"
-        row = f"| {head['key']} | {head['name']} | {head['versions']} | {text[0].upper() + text[1:]} | `{path}` |"
+        text = _PURPOSES.get(head["name"]) or " ".join(head["text"].split()).rstrip(".") or "-"
+        row = f"| {head['key']} | {head['name']} | {head['versions']} | {text[0].upper() + text[1:]} |"
         rows.append((int(head["key"]), row))
     lines = "\n".join(row for _, row in sorted(rows))
-    return f"""# Requests
+    return f"""# Kafka APIs
 
 Written by `python -m tests.site.generated`; do not edit.
 
-What a broker serves, which is what Apache Kafka 3.9.1 serves in ZooKeeper mode, in the same versions. ApiVersions
-offers the rows of this table, less what the configuration switches off: the consumer protocol (68, 69) and client
-telemetry (71, 72, 74, which Kafka has in KRaft mode only) are off by default. What each version changed stands at the
-end of the handler's docstring.
+A broker supports the APIs of Apache Kafka 3.9.1 in ZooKeeper mode, and two features that are off by default. Until the
+[consumer protocol](concepts/groups.md) is enabled, APIs 68 and 69 are advertised in version 0 and return
+UNSUPPORTED_VERSION. APIs 71, 72 and 74 are advertised only with [client metrics](client-telemetry.md). Each API has a
+module such as `broker/api/list_offsets.py`, whose docstring describes its versions.
 
-| key | request | versions | what it does | file |
-|---|---|---|---|---|
+| Key | API | Versions | Purpose |
+|---|---|---|---|
 {lines}
 """
 

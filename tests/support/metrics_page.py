@@ -7,20 +7,20 @@ from collections.abc import Iterable
 
 from tests.support.mbeans import MBean
 
-_CLIENT = "figures of the Java client's network selector; brokers here use another client"
-_QUOTAS = "a connection that has to wait does so on its event loop: there is no queue, and exempt time is not counted"
+_CLIENT = "specific to the Java network client"
+_QUOTAS = "throttling uses no queue, and exempt time is not counted"
 # The first pattern that matches the name of a series says why there is none.
 REASONS: tuple[tuple[str, str], ...] = (
-    (r"kafka_kafka_log4jcontroller_.*", "no metric: log levels are read and set by the BROKER_LOGGER resource"),
+    (r"kafka_kafka_log4jcontroller_.*", "use the BROKER_LOGGER config resource for log levels"),
     (r"kafka_server_(alter_partition|forwarding|replica_fetcher)_metrics_.*", _CLIENT),
     (r"kafka_server_(addpartitionsmanager|controller|txn_marker)_channel_metrics_.*", _CLIENT),
     (r"kafka_server_(fetch|produce|request|controllermutation)_(queue_size|exempt_request_time)", _QUOTAS),
-    (r"kafka_server_socket_server_metrics_.*(authentication|reauth).*", "totals alone are counted"),
-    (r"kafka_server_socket_server_metrics_.*", "measured by Kafka's selector; the processors here have other figures"),
-    (r"kafka_server_kafka_metrics_count_count", "one registry holds all; see `yammer-metrics-count`"),
-    (r"kafka_server_app_info_(commit_?id|starttimems)", "a text, or the same as `start-time-ms`"),
-    (r"kafka_server_sessionexpirelistener_sessionstate", "a text; the check `ZooKeeper` of `/health/ready` tells"),
-    (r"kafka_server_delayedoperationpurgatory_.*", "purgatories of ACLs and of remote logs, which are not there"),
+    (r"kafka_server_socket_server_metrics_.*(authentication|reauth).*", "only totals are counted"),
+    (r"kafka_server_socket_server_metrics_.*", "specific to Kafka's network selector"),
+    (r"kafka_server_kafka_metrics_count_count", "there is one registry; see `yammer-metrics-count`"),
+    (r"kafka_server_app_info_(commit_?id|starttimems)", "not numeric, or the same as `start-time-ms`"),
+    (r"kafka_server_sessionexpirelistener_sessionstate", "not numeric; see the `ZooKeeper` check of `/health/ready`"),
+    (r"kafka_server_delayedoperationpurgatory_.*", "there are no purgatories for ACLs or remote logs"),
 )
 
 
@@ -44,24 +44,17 @@ def metrics_page(mbeans: Iterable[MBean], page: str) -> str:
 _HEAD = """\
 # Metrics
 
-With `odradek.http.port` set a broker serves `/metrics` for Prometheus, and for orchestrators `/health/live` and
-`/health/ready` ([health checks](health.md)); on 127.0.0.1 unless `odradek.http.host` names another address.
-`odradek.metrics.partitions=false` leaves out every series that has a label `partition`.
+Set `odradek.http.port` to serve Prometheus metrics at `/metrics`, and the [health checks](health.md). The port binds to
+`odradek.http.host` (default: 127.0.0.1). `odradek.metrics.partitions=false` omits the series with a `partition` label.
 
-Series have the names and labels that the JMX exporter's example rules for Kafka (`kafka-2_0_0.yml`) make of Kafka's
-MBeans; `...Percent` is also there as Strimzi's rules name it (`..._percent`).
-[Dashboards](dashboards.md) lists the rules and the differences, and has the series for quotas, replica lag and consumer
-group lag.
+Names and labels follow the JMX exporter's example rules for Kafka (`kafka-2_0_0.yml`); `...Percent` metrics also have
+Strimzi's names (`..._percent`). Histograms are summaries with a `_sum` and the quantiles 0.5, 0.75, 0.95, 0.98,
+0.99 and 0.999. There are also series for the process (`process_*`), the garbage collector (`python_gc_*`),
+[quotas, replica lag and consumer lag](dashboards.md), and [client metrics](client-telemetry.md).
 
-Histograms are summaries with the quantiles 0.5, 0.75, 0.95, 0.98, 0.99 and 0.999, and have a `_sum`.
-Beside them stand CPU, memory and descriptors of the process (`process_*`) and its garbage collector (`python_gc_*`).
+The table maps the MBeans that Apache Kafka 3.9.1 registers in ZooKeeper mode under a small load to Odradek's series.
+`tests/contract/test_metrics.py` generates it from both brokers.
 
-Clients push their own metrics (KIP-714) to a broker with `odradek.client.telemetry.enable`, which shows them too:
-docs/client-telemetry.md. Without that key the APIs are not served, as in Apache Kafka 3.9.1 in ZooKeeper mode.
-
-The table has every MBean of Apache Kafka 3.9.1 in ZooKeeper mode after a small load. It is made by a test from two
-running brokers (`tests/contract/test_metrics.py`).
-
-| MBean | series |
+| MBean | Series |
 |---|---|
 """
