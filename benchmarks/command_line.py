@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import contextlib
 import filecmp
+import os
 import re
 import subprocess
 import sys
@@ -83,10 +84,11 @@ class Bench:
         return found
 
     def _run(self, command: list[str]) -> Found:
-        peak_kb = 0
+        peak_kb, words = 0, [*command, "-b", self._broker.address]
+        environment = {**os.environ, **self._broker.environment()}  # with cached bytecode, as an installation has it
         with self._output.open("wb") as out, tempfile.TemporaryFile() as errors:
             began = time.perf_counter()
-            with subprocess.Popen([*command, "-b", self._broker.address], cwd=ROOT, stdout=out, stderr=errors) as child:
+            with subprocess.Popen(words, cwd=ROOT, env=environment, stdout=out, stderr=errors) as child:
                 while child.poll() is None:
                     if peak := re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{child.pid}/status").read_text()):
                         peak_kb = int(peak[1])

@@ -28,7 +28,7 @@ CURES = {
     ErrorCode.INVALID_TOPIC_EXCEPTION: "a name has letters, digits, '.', '_' and '-'",
     ErrorCode.INVALID_REPLICATION_FACTOR: "start more brokers, or give a smaller --replication-factor",
     ErrorCode.INVALID_PARTITIONS: "partitions can only be added",
-    ErrorCode.INVALID_CONFIG: "docs/configuration.md lists the keys and what they take",
+    ErrorCode.INVALID_CONFIG: "`odradek configs describe --all` shows the keys and their values",
     ErrorCode.TOPIC_DELETION_DISABLED: "set delete.topic.enable=true on the brokers",
     ErrorCode.NON_EMPTY_GROUP: "stop its members first; `odradek groups describe --members` shows them",
     ErrorCode.GROUP_ID_NOT_FOUND: "`odradek groups list` shows the groups",

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 from bisect import bisect_right
 from itertools import accumulate, groupby, repeat
 from operator import itemgetter
@@ -17,7 +16,7 @@ from odradek.broker.errors import CommandError
 from odradek.broker.java_hash import murmur2 as murmur2
 from odradek.log.records.batch import HEADER_SIZE, NO_SEQUENCE, increment_sequence
 from odradek.log.records.record import BatchBuilder, encode_record
-from odradek.log.records.varint import SMALL_VARINTS, encode_varint, encode_varlong
+from odradek.log.records.varint import encode_varint, encode_varlong
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
@@ -32,7 +31,6 @@ MAX_BUFFERED_BYTES = 8 * 1024 * 1024
 CREATION_TIMEOUT_MS = 10_000
 
 _RECORD_OVERHEAD = 16  # length, attributes and deltas, unless the timestamps lie years apart
-_VALUE_OVERHEAD = 4  # the lengths of a null key, a short value and no headers
 _SMALL_RECORD_BYTES = 1000  # taken to fit any topic
 _TOO_LARGE = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 _STORED = (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER)
@@ -68,6 +66,8 @@ class Sender:
         self._pending: dict[int, list[Pending]] = {}
         self._sizes = [0] * count
         self._buffered = 0
+        self._offset_deltas: list[bytes] = []
+        """Encoded, for the largest batch so far."""
         self.sent = self.uncertain = 0
         self.last_sent = 0
         """The highest number of an acknowledged record."""
@@ -108,14 +108,16 @@ class Sender:
 
     def add_values(self, values: list[bytes], timestamp: int, number: int) -> None:
         """`add` for many values without keys and headers, numbered from `number` on. It fills batches in bulk."""
-        index = 0
-        longest = max(map(len, values), default=0)
-        if longest >= len(SMALL_VARINTS) or longest + _VALUE_OVERHEAD + _RECORD_OVERHEAD > self._known_to_fit:
+        lengths = list(map(len, values))
+        heads = {length: b"\1" + encode_varint(length) for length in set(lengths)}  # a null key, the value's length
+        sizes = {length: len(head) + length + 1 + _RECORD_OVERHEAD for length, head in heads.items()}
+        if max(sizes.values(), default=0) > self._known_to_fit:
             for index, value in enumerate(values):
                 self.add(None, value, (), timestamp, number + index)
             return
-        fields = [b"\1%b%b\0" % (SMALL_VARINTS[len(value)], value) for value in values]
-        ends = list(accumulate([len(each) + _RECORD_OVERHEAD for each in fields]))
+        fields = list(map(b"".join, zip(map(heads.__getitem__, lengths), values, repeat(b"\0"))))
+        ends = list(accumulate(map(sizes.__getitem__, lengths)))
+        index = 0
         while index < len(values):
             self.add(None, values[index], (), timestamp, number + index)  # sends the batch before if it is full
             stop = bisect_right(ends, ends[index] + self._limit - self._sizes[self._sticky], index + 1)
@@ -180,7 +182,8 @@ class Sender:
         producer_id, epoch = self._producer or (-1, -1)
         sequence = NO_SEQUENCE if self._producer is None else self._sequences[partition]
         builder = BatchBuilder(codec=self._codec, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence)
-        base, offset_deltas = records[0][1], _offset_deltas()
+        base, offset_deltas = records[0][1], self._offset_deltas
+        offset_deltas += map(encode_varint, range(len(offset_deltas), len(records)))
         bodies: list[bytes] = []
         for timestamp, run in groupby(records, _TIMESTAMP):
             start = b"\0" + encode_varlong(timestamp - base)  # attributes and timestamp delta
@@ -188,12 +191,6 @@ class Sender:
             bodies += map(b"".join, zip(repeat(start), offset_deltas[len(bodies) : len(bodies) + len(fields)], fields))
         builder.append_encoded(_with_lengths(bodies), len(records), base, max(map(_TIMESTAMP, records)))
         return builder.build()
-
-
-@functools.cache
-def _offset_deltas() -> list[bytes]:
-    """Encoded, for as many records as fit into a batch."""
-    return [*SMALL_VARINTS, *map(encode_varint, range(len(SMALL_VARINTS), MAX_BATCH_BYTES // _RECORD_OVERHEAD))]
 
 
 def _with_lengths(bodies: list[bytes]) -> bytes:

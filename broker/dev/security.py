@@ -129,7 +129,7 @@ def _certify(security: DevSecurity, public: Path, brokers: int, clock: Clock) ->
         from odradek.broker.dev.authority import Authority
     except ImportError:
         raise MissingPrerequisiteError(
-            "certificates are made with cryptography: pip install 'odradek[security]'"
+            "creating certificates needs the `security` extra: pip install cryptography"
         ) from None
     authority = Authority(security.directory / "authority.pem", public, clock.wall_ms())
     for broker_id in range(brokers):

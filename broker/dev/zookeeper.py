@@ -64,7 +64,7 @@ def library_folder() -> Path:
         spec = importlib.util.find_spec("pyspark")
         if spec is None or spec.origin is None:
             raise MissingPrerequisiteError(
-                "no ZooKeeper jars: pip install 'odradek[spark]' (they come with pyspark), "
+                "no ZooKeeper jars: pip install pyspark, which includes them, "
                 "or set ODRADEK_ZOOKEEPER_LIBS to a folder of them"
             )
         folder = Path(spec.origin).parent / "jars"

@@ -8,7 +8,7 @@ _INT32_MIN, _INT32_MAX = -(2**31), 2**31 - 1
 _INT64_MIN, _INT64_MAX = -(2**63), 2**63 - 1
 
 # The encodings of the small non-negative numbers, which are nearly all lengths and deltas of a batch.
-SMALL_VARINTS = tuple(bytes((n << 1,)) for n in range(64)) + tuple(
+_SMALL = tuple(bytes((n << 1,)) for n in range(64)) + tuple(
     bytes((((n << 1) & 0x7F) | 0x80, n >> 6)) for n in range(64, 8192)
 )
 
@@ -16,7 +16,7 @@ SMALL_VARINTS = tuple(bytes((n << 1,)) for n in range(64)) + tuple(
 def encode_varint(value: int) -> bytes:
     """The bytes of an int32. Raises ValueError when the value does not fit."""
     if 0 <= value < 8192:
-        return SMALL_VARINTS[value]
+        return _SMALL[value]
     if not _INT32_MIN <= value <= _INT32_MAX:
         raise ValueError(f"{value} does not fit a 32-bit varint")
     return _encode((value << 1) ^ (value >> 31))
@@ -25,7 +25,7 @@ def encode_varint(value: int) -> bytes:
 def encode_varlong(value: int) -> bytes:
     """The bytes of an int64. Raises ValueError when the value does not fit."""
     if 0 <= value < 8192:
-        return SMALL_VARINTS[value]
+        return _SMALL[value]
     if not _INT64_MIN <= value <= _INT64_MAX:
         raise ValueError(f"{value} does not fit a 64-bit varint")
     return _encode((value << 1) ^ (value >> 63))

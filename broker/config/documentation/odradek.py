@@ -9,7 +9,7 @@ KEYS: dict[str, str] = {
     "odradek.client.telemetry.max.series": "Maximum number of client metric series in /metrics. Further series are "
     "dropped and counted. One client can use up to a tenth of the limit.",
     "odradek.console.access": "Whom the console at /console/ on odradek.http.port answers: loopback, this machine "
-    "only; any, whoever can reach the port; off, nobody (docs/console.md).",
+    "only; any, whoever can reach the port; off, nobody.",
     "odradek.console.hosts": "Names, besides localhost and addresses, by which browsers may call the console.",
     "odradek.console.listener": "The listener through which the console asks the cluster. Not set, the first with a "
     "login by name and password, or the first in plain text where there is no authorizer.",
