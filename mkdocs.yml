@@ -58,6 +58,7 @@ nav:
       - Spark: start/spark.md
   - Command line:
       - Producing and consuming: produce-and-consume.md
+      - Schema registries: schemas.md
       - Coming from kcat and rpk: kcat-and-rpk.md
   - Concepts:
       - concepts/README.md
@@ -127,7 +128,6 @@ nav:
   - Reference:
       - Configuration: configuration.md
       - Commands: commands.md
-      - Schema registries: schemas.md
       - Kafka APIs: apis.md
       - Python API: python.md
       - Moving from testcontainers: testcontainers.md

@@ -38,12 +38,22 @@ def _resource_options(function: F) -> F:
     """What the ACLs are about."""
     for option in reversed(
         (
-            click.option("--topic", "topics", multiple=True, metavar="NAME", help="`*` means every topic."),
-            click.option("--group", "groups", multiple=True, metavar="NAME", help="A consumer group."),
-            click.option("--transactional-id", "transactional_ids", multiple=True, metavar="ID"),
-            click.option("--delegation-token", "tokens", multiple=True, metavar="ID"),
-            click.option("--user-principal", "users", multiple=True, metavar="NAME", help="Whose tokens are meant."),
-            click.option("--cluster", "on_cluster", is_flag=True, help="The cluster itself."),
+            click.option(
+                "--topic", "topics", multiple=True, metavar="NAME", help="Topic name; `*` matches every topic."
+            ),
+            click.option("--group", "groups", multiple=True, metavar="NAME", help="Consumer group id."),
+            click.option(
+                "--transactional-id", "transactional_ids", multiple=True, metavar="ID", help="Transactional id."
+            ),
+            click.option("--delegation-token", "tokens", multiple=True, metavar="ID", help="Delegation token id."),
+            click.option(
+                "--user-principal",
+                "users",
+                multiple=True,
+                metavar="NAME",
+                help="The user whose delegation tokens the ACL applies to.",
+            ),
+            click.option("--cluster", "on_cluster", is_flag=True, help="The cluster resource."),
         )
     ):
         function = option(function)
@@ -67,14 +77,29 @@ def _resources(options: dict[str, Any]) -> list[tuple[int, str]]:
 @command.command("add")
 @bootstrap_option
 @click.option(
-    "--principal", "principals", multiple=True, required=True, metavar="User:NAME", help="`User:*`: everybody."
+    "--principal",
+    "principals",
+    multiple=True,
+    required=True,
+    metavar="User:NAME",
+    help="The principal, such as User:alice. `User:*` matches every user.",
 )
-@click.option("--host", "hosts", multiple=True, metavar="IP", help="From where; from everywhere without it.")
+@click.option("--host", "hosts", multiple=True, metavar="IP", help="The client's IP address. Default: any host.")
 @click.option(
-    "--operation", "operations", multiple=True, type=click.Choice(list(OPERATIONS)), required=True, help="Repeatable."
+    "--operation",
+    "operations",
+    multiple=True,
+    type=click.Choice(list(OPERATIONS)),
+    required=True,
+    help="The operation to allow or deny. Repeatable.",
 )
-@click.option("--deny", is_flag=True, help="Deny instead of allow; a denial wins.")
-@click.option("--pattern", type=click.Choice(list(PATTERNS)), default="literal", help="How names are meant.")
+@click.option("--deny", is_flag=True, help="Deny instead of allow. A deny ACL overrides an allow ACL.")
+@click.option(
+    "--pattern",
+    type=click.Choice(list(PATTERNS)),
+    default="literal",
+    help="Whether resource names are exact names or prefixes.",
+)
 @_resource_options
 def add(
     bootstrap_server: str,
@@ -85,7 +110,7 @@ def add(
     pattern: str,
     **options: Any,
 ) -> None:
-    """Allow (or deny) principals operations on resources."""
+    """Allow or deny operations on resources to principals."""
     resources = _resources(options)
     if not resources:
         raise CommandError(
@@ -116,15 +141,18 @@ def _filter_options(function: F) -> F:
     """Which ACLs; what is not named is any."""
     for option in reversed(
         (
-            click.option("--principal", metavar="User:NAME", help="Exactly this one."),
-            click.option("--host", metavar="IP"),
-            click.option("--operation", type=click.Choice(list(OPERATIONS))),
-            click.option("--permission", type=click.Choice(list(PERMISSIONS))),
+            click.option("--principal", metavar="User:NAME", help="Only ACLs with exactly this principal."),
+            click.option("--host", metavar="IP", help="Only ACLs for this host."),
+            click.option("--operation", type=click.Choice(list(OPERATIONS)), help="Only ACLs for this operation."),
+            click.option(
+                "--permission", type=click.Choice(list(PERMISSIONS)), help="Only ACLs that allow, or that deny."
+            ),
             click.option(
                 "--pattern",
                 type=click.Choice(list(_HOW)),
                 default="any",
-                help="match: also `*` and the prefixes that bear on the name.",
+                help="Filter by resource pattern type. `match` also finds the wildcard and prefixed ACLs that apply "
+                "to the name.",
             ),
         )
     ):
@@ -156,7 +184,7 @@ def _filters(
 @_filter_options
 @_resource_options
 def list_(bootstrap_server: str, **options: Any) -> None:
-    """List ACLs, all without a filter."""
+    """List the ACLs that match the filter. Default: all ACLs."""
     found: dict[str, dict[str, object]] = {}
     with cluster(bootstrap_server) as client:
         for each in _filters(**options):
@@ -174,9 +202,9 @@ def list_(bootstrap_server: str, **options: Any) -> None:
 @bootstrap_option
 @_filter_options
 @_resource_options
-@click.option("--force", is_flag=True, help="Do not ask.")
+@click.option("--force", is_flag=True, help="Do not ask for confirmation.")
 def remove(bootstrap_server: str, force: bool, **options: Any) -> None:
-    """Remove the ACLs that a filter means."""
+    """Remove the ACLs that match the filter."""
     filters = _filters(**options)
     if not force:
         try:

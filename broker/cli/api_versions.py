@@ -14,12 +14,12 @@ from odradek.network.protocol.api import API
 
 @click.command("api-versions")
 @bootstrap_option
-@click.option("--broker", "broker_id", type=click.IntRange(0), help="Only this broker.")
+@click.option("--broker", "broker_id", type=click.IntRange(0), help="Show only the broker with this id.")
 def command(bootstrap_server: str, broker_id: int | None) -> None:
-    """APIs and versions of every broker.
+    """Show the APIs and versions that each broker supports.
 
-    USABLE is the newest version that broker and client both know, or - where they have none in common. Brokers that
-    serve the same are shown in one row.
+    USABLE is the newest version that both the broker and this client support, or - if there is none. Brokers that
+    support the same versions share a row.
     """
     with cluster(bootstrap_server) as client:
         brokers = client.brokers()

@@ -29,37 +29,71 @@ _MOST_IN_FLIGHT = 100
 _LONGEST_LINGER_MS = 60_000
 _ACKS = {"all": -1, "-1": -1, "1": 1, "0": 0}
 
-topic_option = click.option("--topic", required=True, help="A topic that is there.")
+topic_option = click.option("--topic", required=True, help="The topic to use. It must exist.")
 seconds_option = click.option(
-    "--max-seconds", default=600, show_default=True, type=Seconds(1), help="End then in any case."
+    "--max-seconds",
+    default=600,
+    show_default=True,
+    type=Seconds(1),
+    help="Stop after this long, even if records remain.",
 )
-interval_option = click.option("--reporting-interval", default=5_000, show_default=True, type=Milliseconds(1))
+interval_option = click.option(
+    "--reporting-interval", default=5_000, show_default=True, type=Milliseconds(1), help="Time between progress lines."
+)
 
 
 @click.group("bench")
 def command() -> None:
-    """Measure what the cluster takes and gives."""
+    """Measure the cluster's produce and consume throughput and latency."""
 
 
 @command.command("produce")
 @topic_option
 @bootstrap_option
-@click.option("--num-records", default=100_000, show_default=True, type=click.IntRange(1, 10**9))
-@click.option("--record-size", default=1_000, show_default=True, type=click.IntRange(1, 1_000_000), metavar="BYTES")
-@click.option("--throughput", default=-1, show_default=True, metavar="RECORDS/S", help="Rate to keep; -1: no limit.")
+@click.option(
+    "--num-records",
+    default=100_000,
+    show_default=True,
+    type=click.IntRange(1, 10**9),
+    help="Number of records to send.",
+)
+@click.option(
+    "--record-size",
+    default=1_000,
+    show_default=True,
+    type=click.IntRange(1, 1_000_000),
+    metavar="BYTES",
+    help="Size of each value in bytes.",
+)
+@click.option(
+    "--throughput",
+    default=-1,
+    show_default=True,
+    metavar="RECORDS/S",
+    help="Target rate in records per second; -1 for no limit.",
+)
 @click.option(
     "--producer-props",
     multiple=True,
     metavar="K=V",
-    help=f"Repeatable; of {', '.join(f'{key} ({value})' for key, value in _PRODUCER.items())}.",
+    help="Set a producer config. Repeatable. Keys and defaults: "
+    f"{', '.join(f'{key} ({value})' for key, value in _PRODUCER.items())}.",
 )
-@click.option("--acks", type=click.Choice(list(_ACKS)), help="As acks=... of --producer-props; so the next three.")
-@click.option("--compression", type=click.Choice(CODECS), help="compression.type")
-@click.option("--linger", type=Milliseconds(0, _LONGEST_LINGER_MS), help="linger.ms; for a --throughput.")
+@click.option(
+    "--acks", type=click.Choice(list(_ACKS)), help="Acknowledgements required. Same as acks in --producer-props."
+)
+@click.option(
+    "--compression", type=click.Choice(CODECS), help="Compression codec. Same as compression.type in --producer-props."
+)
+@click.option(
+    "--linger",
+    type=Milliseconds(0, _LONGEST_LINGER_MS),
+    help="How long to collect records into a batch when --throughput is set. Same as linger.ms.",
+)
 @click.option(
     "--in-flight",
     type=click.IntRange(1, _MOST_IN_FLIGHT),
-    help="Unanswered requests, of all brokers together: max.in.flight.requests.per.connection.",
+    help="Maximum number of requests awaiting a response, across all brokers (max.in.flight.requests.per.connection).",
 )
 @interval_option
 @seconds_option
@@ -77,9 +111,10 @@ def produce(
     reporting_interval: int,
     max_seconds: int,
 ) -> None:
-    """Send records of random letters, round the partitions.
+    """Produce records of random letters to all partitions in turn.
 
-    The latency of a record is from when it was due to when it was acknowledged, so a rate that is not kept shows.
+    A record's latency runs from its scheduled send time to its acknowledgement, so it grows if the target rate is
+    missed.
     """
     if throughput == 0 or throughput < -1:
         raise CommandError("--throughput is a number of records a second, or -1", exit_code=2)
@@ -131,18 +166,31 @@ def _producer_settings(props: tuple[str, ...]) -> dict[str, str]:
 @command.command("consume")
 @topic_option
 @bootstrap_option
-@click.option("--messages", default=100_000, show_default=True, type=click.IntRange(1, 10**9))
 @click.option(
-    "--timeout", default=10_000, show_default=True, type=Milliseconds(1), help="End when nothing came for so long."
+    "--messages", default=100_000, show_default=True, type=click.IntRange(1, 10**9), help="Number of records to fetch."
 )
-@click.option("--fetch-size", default=1_048_576, show_default=True, type=click.IntRange(1), metavar="BYTES")
-@click.option("--from-latest", is_flag=True, help="Only records that come from now on.")
+@click.option(
+    "--timeout",
+    default=10_000,
+    show_default=True,
+    type=Milliseconds(1),
+    help="Stop when no record has arrived for this long.",
+)
+@click.option(
+    "--fetch-size",
+    default=1_048_576,
+    show_default=True,
+    type=click.IntRange(1),
+    metavar="BYTES",
+    help="Maximum bytes for each partition in a fetch.",
+)
+@click.option("--from-latest", is_flag=True, help="Start at the end of each partition instead of the beginning.")
 @click.option(
     "--in-flight",
     default=2,
     show_default=True,
     type=click.IntRange(1, CONNECTIONS_PER_BROKER),
-    help="Fetches at a time of each broker, which share its partitions.",
+    help="Number of concurrent fetch requests to each broker. Its partitions are divided among them.",
 )
 @interval_option
 @seconds_option
@@ -157,9 +205,9 @@ def consume(
     reporting_interval: int,
     max_seconds: int,
 ) -> None:
-    """Fetch records of all partitions, without a group. Batches are counted, their records not decoded.
+    """Fetch from all partitions, without a consumer group. Records are counted but not decoded.
 
-    The exit code is 1 when fewer than --messages came. The latencies are of the fetch requests.
+    The exit code is 1 if fewer than --messages records arrive. The latencies are those of the fetch requests.
     """
     with cluster(bootstrap_server) as client:
         load = ConsumeLoad(

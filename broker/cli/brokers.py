@@ -25,13 +25,13 @@ _ROUNDS = 10
 
 @click.group("brokers")
 def command() -> None:
-    """List brokers, or drain one before it leaves."""
+    """List brokers, or move all replicas off one."""
 
 
 @command.command("list")
 @bootstrap_option
 def list_(bootstrap_server: str) -> None:
-    """The live brokers, what each one leads and holds, and replicas on brokers that are not there."""
+    """List the live brokers with their leader and replica counts, and the replicas on offline brokers."""
     with cluster(bootstrap_server) as client:
         found = client.metadata()
         sizes = all_sizes(client)
@@ -67,13 +67,16 @@ def _total(sizes: Sizes | None) -> str | int | None:
 @click.argument("broker_id", type=click.IntRange(0))
 @bootstrap_option
 @throttle_option
-@click.option("--at-once", default=50, show_default=True, type=click.IntRange(1), help="Partitions that move together.")
-@click.option("--dry-run", is_flag=True, help="Only print the plan, as reassign execute takes it.")
+@click.option(
+    "--at-once", default=50, show_default=True, type=click.IntRange(1), help="Number of partitions to move at a time."
+)
+@click.option("--dry-run", is_flag=True, help="Only print the plan, in the format that `reassign execute` reads.")
 def decommission(broker_id: int, bootstrap_server: str, throttle: int | None, at_once: int, dry_run: bool) -> None:
-    """Move every replica off BROKER_ID, and say when it is safe to stop.
+    """Move every replica off BROKER_ID, and report when it is safe to stop the broker.
 
-    Its replicas go to the brokers with the fewest bytes, racks kept apart; nothing else moves. Interrupted, the
-    copying that has started goes on; the same command goes on with the rest. A broker that is down can be drained too.
+    The replicas go to the brokers with the least data and stay spread across racks; no other replica moves. If the
+    command is interrupted, the moves in progress continue, and running it again resumes with the rest. The broker may
+    be offline.
     """
     moved: set[str] = set()
     with cluster(bootstrap_server) as client:

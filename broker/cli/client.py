@@ -52,7 +52,7 @@ def servers_option(function: F) -> F:
         expose_value=False,
         is_eager=True,
         callback=_remember(_PROFILE),
-        help="A cluster of the profile file, instead of --bootstrap-server.",
+        help="Connect to the cluster of this profile instead of --bootstrap-server.",
     )(function)
     function = click.option(
         "--request-timeout-ms",
@@ -61,7 +61,7 @@ def servers_option(function: F) -> F:
         show_default=True,
         expose_value=False,
         callback=_remember_timeout,
-        help="How long brokers have for an answer, and are tried again.",
+        help="Time limit for each request to a broker, including retries.",
     )(function)
     function = click.option(
         "-X",
@@ -88,7 +88,7 @@ def servers_option(function: F) -> F:
         "-b",
         metavar="HOST:PORT,...",
         callback=_address,
-        help=f"Brokers to start from.  [default: {SERVERS}, the profile file, the running `odradek dev`]",
+        help=f"Brokers to connect to.  [default: {SERVERS}, the profile file, the running `odradek dev`]",
     )(function)
 
 

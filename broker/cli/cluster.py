@@ -51,13 +51,13 @@ def _unknown() -> Iterator[None]:
 
 @click.group("cluster")
 def command() -> None:
-    """Describe the cluster, and say how it is."""
+    """Describe the cluster and check its health."""
 
 
 @command.command("cluster-id")
 @bootstrap_option
 def cluster_id(bootstrap_server: str) -> None:
-    """The id of the cluster."""
+    """Print the cluster id."""
     with cluster(bootstrap_server) as client:
         found = client.metadata([]).cluster_id
     document({"cluster_id": found}, lambda: click.echo(f"Cluster ID: {found}"))
@@ -66,7 +66,7 @@ def cluster_id(bootstrap_server: str) -> None:
 @command.command("describe")
 @bootstrap_option
 def describe(bootstrap_server: str) -> None:
-    """Id, controller, brokers, features, and how much there is of everything."""
+    """Show the cluster id, controller, brokers, features, and topic and partition counts."""
     with cluster(bootstrap_server) as client:
         metadata = client.metadata()
         features = _features(client)
@@ -130,6 +130,7 @@ def _print_description(facts: dict[str, object]) -> None:
     type=click.IntRange(1, 101),
     metavar="PERCENT",
     envvar="ODRADEK_DISK_WARNING",
+    help="Warn if a disk is at least this full.",
 )
 @click.option(
     "--disk-critical",
@@ -138,6 +139,7 @@ def _print_description(facts: dict[str, object]) -> None:
     type=click.IntRange(1, 101),
     metavar="PERCENT",
     envvar="ODRADEK_DISK_CRITICAL",
+    help="Report a critical state if a disk is at least this full.",
 )
 @click.option(
     "--skew-warning",
@@ -145,29 +147,34 @@ def _print_description(facts: dict[str, object]) -> None:
     show_default=True,
     type=click.IntRange(0, 100),
     metavar="PERCENT",
-    help="Partitions that their preferred replica could lead and does not.",
+    help="Warn if more than this percentage of partitions is not led by an available preferred replica.",
 )
 @click.option(
     "--brokers",
     default=0,
     type=click.IntRange(0),
     metavar="COUNT",
-    help="So many have to run; without it a broker that holds no replica may be away unnoticed.",
+    help="Expected number of live brokers. If not set, an offline broker without replicas is not detected.",
 )
-@click.option("--wait-ms", default=0, type=Milliseconds(0), help="Look for so long until all is well.")
+@click.option(
+    "--wait-ms",
+    default=0,
+    type=Milliseconds(0),
+    help="Repeat the check for up to this long, until the cluster is healthy.",
+)
 def health(
     bootstrap_server: str, disk_warning: int, disk_critical: int, skew_warning: int, brokers: int, wait_ms: int
 ) -> None:
-    """One screen on how the cluster is.
+    """Check the health of the cluster.
 
     \b
-    The exit code is for monitors:
-      0  all is well
-      1  warning: brokers away or not knowing all others, partitions under-replicated, a disk filling up, leaders
-         not where they belong
-      2  critical: no controller, partitions without leader or under min.insync.replicas, fewer brokers than
-         --brokers, a broker that does not answer, a log directory that has failed, a full disk
-      3  unknown: nobody answered, this user may not ask, or the command line is wrong
+    The exit code is meant for monitoring:
+      0  healthy
+      1  warning: offline brokers, brokers with incomplete metadata, under-replicated partitions, a nearly full
+         disk, or too many partitions without their preferred leader
+      2  critical: no controller, partitions offline or under min.insync.replicas, fewer brokers than --brokers,
+         an unresponsive broker, a failed log directory, or a full disk
+      3  unknown: no broker responded, the user is not authorized, or the command line is invalid
     """
     limits = Limits(disk_warning, disk_critical, skew_warning, brokers)
     picture = _settled(bootstrap_server, limits, wait_ms)

@@ -96,11 +96,18 @@ def entity_options(function: F) -> F:
     """The options that choose an entity; `chosen` reads them."""
     options = [
         click.option(
-            "--entity-type", "types", multiple=True, type=click.Choice(list(KINDS)), help="Twice: users and clients."
+            "--entity-type",
+            "types",
+            multiple=True,
+            type=click.Choice(list(KINDS)),
+            help="Type of the entity. Give it twice to combine users and clients.",
         ),
-        click.option("--entity-name", "names", multiple=True, help="Its name; a broker's is its id."),
+        click.option("--entity-name", "names", multiple=True, help="Name of the entity; for a broker, its id."),
         click.option(
-            "--entity-default", "default", is_flag=True, help="The default of brokers, users, clients or ips."
+            "--entity-default",
+            "default",
+            is_flag=True,
+            help="Select the default entity of brokers, users, clients or ips instead of a named one.",
         ),
     ]
     for kind in KINDS.values():

@@ -27,20 +27,22 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.messages.list_client_metrics_resources import ListClientMetricsResourcesRequest
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 
-dry_run_option = click.option("--dry-run", is_flag=True, help="Let the broker check it, show it, change nothing.")
+dry_run_option = click.option(
+    "--dry-run", is_flag=True, help="Validate the change on the broker and show it, without applying it."
+)
 
 
 @click.group("configs")
 def command() -> None:
-    """See and change configuration, while the cluster runs."""
+    """Show and change configuration while the cluster runs."""
 
 
 @command.command("describe")
 @entity_options
 @bootstrap_option
-@click.option("--all", "every", is_flag=True, help="Defaults and values of the file too, not only what was set.")
+@click.option("--all", "every", is_flag=True, help="Also show static and default values, not only dynamic overrides.")
 def describe_(bootstrap_server: str, every: bool, **choice: Any) -> None:
-    """What is set for an entity, or without its name for every entity of the type."""
+    """Show the configuration of an entity, or of all entities of a type if no name is given."""
     entity = chosen(choice)
     with cluster(bootstrap_server) as client:
         found = quotas_of(client, entity) if entity.has_quotas else _described(client, entity)
@@ -111,9 +113,17 @@ def _print(found: Mapping[str, list[Value]]) -> None:
 @click.argument("pairs", nargs=-1, metavar="[KEY=VALUE]...")
 @entity_options
 @bootstrap_option
-@click.option("--add-config", "added", multiple=True, metavar="K=V,K=[V,V]", help="As Kafka's tool takes it.")
 @click.option(
-    "--add-config-file", type=click.Path(exists=True, dir_okay=False, path_type=Path), help="A file of KEY=VALUE lines."
+    "--add-config",
+    "added",
+    multiple=True,
+    metavar="K=V,K=[V,V]",
+    help="Configs to set, separated by commas, as in kafka-configs.",
+)
+@click.option(
+    "--add-config-file",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Read the configs to set from a file of KEY=VALUE lines.",
 )
 @dry_run_option
 def set_(
@@ -140,12 +150,18 @@ def set_(
 @click.argument("keys", nargs=-1, metavar="[KEY]...")
 @entity_options
 @bootstrap_option
-@click.option("--delete-config", "deleted", multiple=True, metavar="K,K", help="As Kafka's tool takes it.")
+@click.option(
+    "--delete-config",
+    "deleted",
+    multiple=True,
+    metavar="K,K",
+    help="Keys to delete, separated by commas, as in kafka-configs.",
+)
 @dry_run_option
 def delete(
     keys: tuple[str, ...], bootstrap_server: str, deleted: tuple[str, ...], dry_run: bool, **choice: Any
 ) -> None:
-    """Delete configs or quotas that were set for one entity, and show what holds then."""
+    """Delete configs or quotas of one entity, and show the values that apply instead."""
     wanted = [*keys, *(key.strip() for text in deleted for key in text.split(","))]
     if not wanted or not all(wanted):
         raise CommandError("nothing to delete: give KEY or --delete-config", exit_code=2)

@@ -31,11 +31,12 @@ TO_THE_END = -1
 @click.option(
     "--offset-json-file",
     metavar="FILE",
-    help='{"partitions": [{"topic": "t", "partition": 0, "offset": 10}]}, as Kafka\'s tool reads it.',
+    help='Read the offsets from a kafka-delete-records file: {"partitions": [{"topic": "t", "partition": 0, '
+    '"offset": 10}]}',
 )
-@click.option("--dry-run", is_flag=True, help="Only show what would go.")
+@click.option("--dry-run", is_flag=True, help="Show what would be deleted, without deleting it.")
 def command(offsets: tuple[str, ...], bootstrap_server: str, offset_json_file: str | None, dry_run: bool) -> None:
-    """Delete the records before an offset of each partition; -1: all records that there are."""
+    """Delete the records before an offset in each given partition. The offset -1 deletes all records."""
     if bool(offsets) == (offset_json_file is not None):
         raise CommandError("give TOPIC:PARTITION:OFFSET or --offset-json-file", exit_code=2)
     wanted = read_offsets(offset_json_file) if offset_json_file is not None else _parsed(offsets)

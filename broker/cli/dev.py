@@ -32,9 +32,13 @@ _LOOK_MS = 500
 
 
 @click.group("dev", invoke_without_command=True, subcommand_metavar="[COMMAND [ARGS]...]")
-@click.option("--brokers", default=3, show_default=True, type=click.IntRange(1, 32), help="How many brokers.")
+@click.option("--brokers", default=3, show_default=True, type=click.IntRange(1, 32), help="Number of brokers.")
 @click.option(
-    "--port", default=9092, show_default=True, type=click.IntRange(0, 65535), help="First broker's port; 0: free ones."
+    "--port",
+    default=9092,
+    show_default=True,
+    type=click.IntRange(0, 65535),
+    help="Port of the first broker; 0 selects free ports.",
 )
 @click.option(
     "--data-dir",
@@ -42,18 +46,24 @@ _LOOK_MS = 500
     help="Directory for persistent data. Default: a temporary directory.",
 )
 @click.option("--zookeeper", metavar="HOST:PORT", help="Use this ZooKeeper instead of starting one.")
-@click.option("--java", is_flag=True, help="Start a real ZooKeeper instead of the embedded one.")
-@click.option("--restart", is_flag=True, help="Start a broker again that ends by itself.")
+@click.option("--java", is_flag=True, help="Run Apache ZooKeeper instead of the embedded server.")
+@click.option("--restart", is_flag=True, help="Restart a broker that exits.")
 @click.option("--secure", is_flag=True, help=f"{SECURE} with users admin, alice and bob, and ACLs.")
 @click.option(
     "--security",
     default=PLAINTEXT,
     show_default=True,
     type=click.Choice(PROTOCOLS),
-    help="Another protocol, with the same users and ACLs where there is SASL.",
+    help="Use this security protocol. With SASL, the users and ACLs are those of --secure.",
 )
-@click.option("--override", multiple=True, metavar="KEY=VALUE", help="Configuration of all brokers; repeatable.")
-@click.option("--log-level", default="INFO", show_default=True, type=click.Choice(LOG_LEVELS, case_sensitive=False))
+@click.option("--override", multiple=True, metavar="KEY=VALUE", help="Set a broker config on all brokers. Repeatable.")
+@click.option(
+    "--log-level",
+    default="INFO",
+    show_default=True,
+    type=click.Choice(LOG_LEVELS, case_sensitive=False),
+    help="Log level of the brokers.",
+)
 @click.option(
     "--topic", multiple=True, metavar="NAME[:PARTITIONS[:RF]]", help="Create this topic at the start. Repeatable."
 )
@@ -63,7 +73,7 @@ _LOOK_MS = 500
 @click.option("--ready-timeout-ms", default=READY_TIMEOUT_MS, type=Milliseconds(0), hidden=True)
 @click.pass_context
 def command(context: click.Context, /, detach: bool, **options: Any) -> None:
-    """Run a local cluster until Ctrl-C, SIGTERM or `odradek dev stop`. One line says when all brokers serve."""
+    """Run a local cluster until Ctrl-C, SIGTERM or `odradek dev stop`. A `ready:` line is printed once it is up."""
     if context.invoked_subcommand is not None:
         if _arguments(context) or detach:
             raise CommandError(f"options go after `dev {context.invoked_subcommand}`, not before it", exit_code=2)

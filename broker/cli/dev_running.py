@@ -46,7 +46,14 @@ def _status(cluster: RunningCluster) -> list[object]:
 @click.command("logs")
 @port_option
 @click.option("--broker", type=click.IntRange(0), metavar="ID", help="Only this broker's log, without a prefix.")
-@click.option("--lines", "-n", default=50, show_default=True, type=click.IntRange(0, 10**9), help="Lines of each log.")
+@click.option(
+    "--lines",
+    "-n",
+    default=50,
+    show_default=True,
+    type=click.IntRange(0, 10**9),
+    help="Number of lines to show from the end of each log.",
+)
 @click.option("--follow", "-f", is_flag=True, help="Print new lines until Ctrl-C, or until the cluster stops.")
 def logs(port: int | None, broker: int | None, lines: int, follow: bool) -> None:
     """Show the end of the logs of a running dev cluster."""
@@ -89,7 +96,13 @@ def _print(prefix: str, lines: Iterable[str]) -> None:
 @click.command("stop")
 @port_option
 @click.option("--all", "stop_all", is_flag=True, help="Stop all dev clusters of this user.")
-@click.option("--timeout-ms", default=120_000, show_default=True, type=Milliseconds(1), help="How long to wait.")
+@click.option(
+    "--timeout-ms",
+    default=120_000,
+    show_default=True,
+    type=Milliseconds(1),
+    help="How long to wait for the processes to exit.",
+)
 @output_option
 def stop(port: int | None, stop_all: bool, timeout_ms: int) -> None:
     """Stop a dev cluster and wait until its processes have exited. Data is kept only with --data-dir.

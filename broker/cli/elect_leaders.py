@@ -19,12 +19,29 @@ _TYPES = {"preferred": 0, "unclean": 1}
 
 @click.command("elect-leaders")
 @bootstrap_option
-@click.option("--type", "kind", type=click.Choice(list(_TYPES)), default="preferred", show_default=True)
-@click.option("--topic", help="With --partition: this one. Alone: all its partitions.")
+@click.option(
+    "--type",
+    "kind",
+    type=click.Choice(list(_TYPES)),
+    default="preferred",
+    show_default=True,
+    help="The kind of election.",
+)
+@click.option("--topic", help="Elect leaders for all partitions of this topic, or only for --partition.")
 @click.option("--partition", "-p", type=click.IntRange(0), help="One partition of --topic.")
-@click.option("--path-to-json", metavar="FILE", help='{"partitions": [{"topic": "t", "partition": 0}]}')
-@click.option("--all", "all_partitions", is_flag=True, help="All partitions of the cluster.")
-@click.option("--timeout-ms", default=30_000, show_default=True, type=Milliseconds(1, MAX_TIMEOUT_MS))
+@click.option(
+    "--path-to-json",
+    metavar="FILE",
+    help='Read the partitions from a JSON file: {"partitions": [{"topic": "t", "partition": 0}]}',
+)
+@click.option("--all", "all_partitions", is_flag=True, help="Elect leaders for all partitions in the cluster.")
+@click.option(
+    "--timeout-ms",
+    default=30_000,
+    show_default=True,
+    type=Milliseconds(1, MAX_TIMEOUT_MS),
+    help="How long the controller may take for the elections.",
+)
 def command(
     bootstrap_server: str,
     kind: str,
@@ -34,10 +51,10 @@ def command(
     all_partitions: bool,
     timeout_ms: int,
 ) -> None:
-    """Elect leaders.
+    """Elect partition leaders.
 
-    preferred: the first replica of a partition leads again, if it is in sync. unclean: a partition without leader gets
-    a live replica that is not in sync; what the lost ones alone had acknowledged is lost.
+    A preferred election makes the first replica the leader if it is in sync. An unclean election gives a leaderless
+    partition an out-of-sync replica as its leader, and loses the records that this replica lacks.
     """
     if sum([topic is not None, path_to_json is not None, all_partitions]) != 1:
         raise CommandError("give one of --topic, --path-to-json and --all", exit_code=2)

@@ -23,15 +23,21 @@ _NUMBERS = re.compile(r"(\d*)-(\d*)|(\d+)")
 
 @click.command("get-offsets")
 @bootstrap_option
-@click.option("--topic", metavar="REGEX", help="Topics whose whole name matches; all without it.")
+@click.option(
+    "--topic",
+    metavar="REGEX",
+    help="Only topics whose whole name matches this regular expression. Default: all topics.",
+)
 @click.option(
     "--partitions",
     "-p",
     metavar="0,2-4",
-    help="Only these partitions; in 2-4 and -4 the last one is not meant, N- goes to the end.",
+    help="Only these partitions. A range excludes its end, so 2-4 is 2 and 3; -4 and 2- are open ranges.",
 )
 @click.option(
-    "--topic-partitions", metavar="REGEX:0-5,...", help="Topics with partitions, in place of --topic and --partitions."
+    "--topic-partitions",
+    metavar="REGEX:0-5,...",
+    help="Topic patterns with their partitions, instead of --topic and --partitions.",
 )
 @click.option(
     "--time",
@@ -42,7 +48,7 @@ _NUMBERS = re.compile(r"(\d*)-(\d*)|(\d+)")
     help="The first record at or after TIME: milliseconds since 1970, an ISO 8601 time, or a duration ago such as 1h. "
     "Also -1 to -5, as in Kafka.",
 )
-@click.option("--exclude-internal-topics", is_flag=True, help="Leave out topics of the brokers themselves.")
+@click.option("--exclude-internal-topics", is_flag=True, help="Exclude internal topics such as __consumer_offsets.")
 def command(
     bootstrap_server: str,
     topic: str | None,
@@ -51,9 +57,9 @@ def command(
     moment: str,
     exclude_internal_topics: bool,
 ) -> None:
-    """Offsets of partitions at a time. A partition without a record that late has none (-).
+    """Show the offset of each partition at a time, or - if it has no record that recent.
 
-    The exit code is 1 when a topic, or one of the numbers or ranges of partitions, matches nothing.
+    The exit code is 1 if a topic, partition number or range matches nothing.
     """
     if topic_partitions is not None and (topic is not None or partitions is not None):
         raise CommandError("--topic-partitions is given in place of --topic and --partitions", exit_code=2)

@@ -40,15 +40,20 @@ _STATES = ["Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "R
 
 @click.group("groups")
 def command() -> None:
-    """Look at consumer groups and change their offsets."""
+    """Inspect consumer groups and change their offsets."""
 
 
 @command.command("list")
 @bootstrap_option
 @click.option("--state", "show_state", is_flag=True, help="Show the state of each group.")
-@click.option("--in-state", multiple=True, type=click.Choice(_STATES, case_sensitive=False), help="Only these states.")
+@click.option(
+    "--in-state",
+    multiple=True,
+    type=click.Choice(_STATES, case_sensitive=False),
+    help="List only groups in these states.",
+)
 def list_(bootstrap_server: str, show_state: bool, in_state: tuple[str, ...]) -> None:
-    """List the groups of all brokers, sorted."""
+    """List all consumer groups."""
     with cluster(bootstrap_server) as client:
         groups = _list(client, in_state)
     if show_state or in_state:
@@ -65,7 +70,7 @@ def list_(bootstrap_server: str, show_state: bool, in_state: tuple[str, ...]) ->
 @click.option("--state", "show_state", is_flag=True, help="Show coordinator, assignment strategy and state.")
 @click.option("--verbose", is_flag=True, help="With --members: show what each one is assigned.")
 def describe_(groups: tuple[str, ...], bootstrap_server: str, members: bool, show_state: bool, verbose: bool) -> None:
-    """Describe the groups: offsets, ends and lag of each partition, and who reads it. All groups without a name."""
+    """Show the committed offset, end offset, lag and consumer of each partition. Default: all groups."""
     missing = []
     with cluster(bootstrap_server) as client:
         wanted = groups or tuple(group.group_id for group in _list(client, ()))
@@ -104,9 +109,16 @@ def delete(groups: tuple[str, ...], bootstrap_server: str) -> None:
 @command.command("delete-offsets")
 @click.argument("group")
 @bootstrap_option
-@click.option("--topic", "topics", multiple=True, required=True, metavar="TOPIC[:0,1]", help="Repeatable.")
+@click.option(
+    "--topic",
+    "topics",
+    multiple=True,
+    required=True,
+    metavar="TOPIC[:0,1]",
+    help="The topic or partitions whose offsets to delete. Repeatable.",
+)
 def delete_offsets(group: str, bootstrap_server: str, topics: tuple[str, ...]) -> None:
-    """Forget the offsets of GROUP in topics that it does not read."""
+    """Delete the offsets of GROUP for topics that it is not subscribed to."""
     with cluster(bootstrap_server) as client:
         partitions = as_partitions(client, topics)
         by_topic: dict[str, list[int]] = {}
@@ -140,13 +152,23 @@ def delete_offsets(group: str, bootstrap_server: str, topics: tuple[str, ...]) -
 @click.argument("groups", nargs=-1, metavar="[GROUP]...")
 @bootstrap_option
 @click.option("--all-groups", is_flag=True, help="All groups that have offsets; with --from-file, all in the file.")
-@click.option("--topic", "topics", multiple=True, metavar="TOPIC[:0,1]", help="Repeatable.")
+@click.option(
+    "--topic",
+    "topics",
+    multiple=True,
+    metavar="TOPIC[:0,1]",
+    help="The topic or partitions whose offsets to reset. Repeatable.",
+)
 @click.option("--all-topics", is_flag=True, help="All topics that the group has offsets in.")
-@click.option("--to-earliest", is_flag=True, help="The first offset of each partition.")
-@click.option("--to-latest", is_flag=True, help="The end of each partition.")
-@click.option("--to-current", is_flag=True, help="What is committed now.")
-@click.option("--to-offset", type=click.IntRange(0), help="This offset, kept between first and end.")
-@click.option("--shift-by", type=int, help="So many records on from what is committed, or back if negative.")
+@click.option("--to-earliest", is_flag=True, help="Reset to the earliest offset of each partition.")
+@click.option("--to-latest", is_flag=True, help="Reset to the end of each partition.")
+@click.option("--to-current", is_flag=True, help="Keep the committed offsets.")
+@click.option(
+    "--to-offset", type=click.IntRange(0), help="Reset to this offset, limited to the range that each partition has."
+)
+@click.option(
+    "--shift-by", type=int, help="Move the committed offsets forward by this many records, or back if negative."
+)
 @click.option("--to-datetime", metavar="ISO8601", help="The first record at or after this time; UTC without a zone.")
 @click.option("--by-duration", metavar="DURATION", help="The first record since this long ago, such as 1h or PT1H.")
 @click.option(
@@ -155,7 +177,7 @@ def delete_offsets(group: str, bootstrap_server: str, topics: tuple[str, ...]) -
 @click.option(
     "--export", is_flag=True, help="Print the offsets as CSV. Implies --to-current and --all-topics by default."
 )
-@click.option("--execute", is_flag=True, help="Commit; without it the offsets are only shown.")
+@click.option("--execute", is_flag=True, help="Commit the new offsets. By default they are only shown.")
 @click.option("--dry-run", is_flag=True, help="Only show the offsets (this is also the default).")
 def reset_offsets(
     groups: tuple[str, ...],

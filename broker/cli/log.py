@@ -28,14 +28,19 @@ def command() -> None:
 @click.argument("files", nargs=-1, required=True, type=click.Path(exists=True, dir_okay=False, path_type=Path))
 @click.option("--deep-iteration", is_flag=True, help="Show the records of each batch.")
 @click.option("--print-data-log", is_flag=True, help="Show keys and payloads too; implies --deep-iteration.")
-@click.option("--offsets-decoder", "decoder", flag_value="offsets", help="Payloads are of __consumer_offsets.")
 @click.option(
-    "--transaction-log-decoder", "decoder", flag_value="transactions", help="Payloads are of __transaction_state."
+    "--offsets-decoder", "decoder", flag_value="offsets", help="Decode the records as those of __consumer_offsets."
 )
-@click.option("--skip-record-metadata", is_flag=True, help="Of records show keys and payloads only.")
-@click.option("--index-sanity-check", is_flag=True, help="Of indexes check only what a broker checks at start.")
-@click.option("--verify-index-only", is_flag=True, help="Of indexes show only entries that disagree with the log.")
-@click.option("--max-bytes", type=click.IntRange(0), help="Stop in a .log file after so many bytes.")
+@click.option(
+    "--transaction-log-decoder",
+    "decoder",
+    flag_value="transactions",
+    help="Decode the records as those of __transaction_state.",
+)
+@click.option("--skip-record-metadata", is_flag=True, help="Show only the key and payload of each record.")
+@click.option("--index-sanity-check", is_flag=True, help="Run only the index checks that a broker runs at startup.")
+@click.option("--verify-index-only", is_flag=True, help="Show only the index entries that do not match the log.")
+@click.option("--max-bytes", type=click.IntRange(0), help="Read at most this many bytes of each .log file.")
 @output_option
 def dump(
     files: tuple[Path, ...],
@@ -47,9 +52,9 @@ def dump(
     verify_index_only: bool,
     max_bytes: int | None,
 ) -> None:
-    """Show what FILES hold: segments, indexes, producer snapshots, checkpoints and metadata files.
+    """Show the content of segments, indexes, producer snapshots, checkpoints and metadata files.
 
-    The text is that of Kafka's own dump tool. The exit code is 1 when a file does not parse or disagrees with its
+    The output has the format of kafka-dump-log. The exit code is 1 if a file cannot be parsed or does not match its
     segment.
     """
     options = DumpOptions(
@@ -84,11 +89,11 @@ def dump(
 @click.option("--quiet", is_flag=True, help="Show errors only.")
 @output_option
 def verify(directory: Path, shallow: bool, quiet: bool) -> None:
-    """Check a log directory, or one partition directory in it, without changing it.
+    """Check a log directory or a partition directory without changing it.
 
-    Checksums, order of offsets and leader epochs, records, indexes, producer snapshots and checkpoints. The exit code
-    is 0 when there is no error, 1 when there is one, 2 when the directory cannot be read or is neither. A broker may be
-    running on it; then its active segments can show findings that are none.
+    The check covers checksums, the order of offsets and leader epochs, records, indexes, producer snapshots and
+    checkpoints. The exit code is 0 without errors, 1 with errors, and 2 if the directory cannot be read or holds no
+    logs. While a broker is running on the directory, active segments can show false errors.
     """
     if not is_log_directory(directory):
         raise CommandError(f"{directory} is no log directory and no partition directory", exit_code=2)

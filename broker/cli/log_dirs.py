@@ -26,13 +26,14 @@ TIMEOUT_MS = 10_000
 
 @click.command("log-dirs")
 @bootstrap_option
-@click.option("--broker-list", metavar="0,1,2", help="Only these brokers.")
+@click.option("--broker-list", metavar="0,1,2", help="Show only the brokers with these ids.")
 @click.option("--topic-list", metavar="TOPIC,...", help="Only replicas of these topics.")
-@click.option("--replicas", is_flag=True, help="A row for each replica.")
+@click.option("--replicas", is_flag=True, help="Show one row for each replica.")
 def command(bootstrap_server: str, broker_list: str | None, topic_list: str | None, replicas: bool) -> None:
-    """Log directories with their size, the room that is left, and an error if one has failed.
+    """Show the size and free space of each log directory, and an error if it has failed.
 
-    OFFSET-LAG is how far a replica is behind: of one on its way to another directory, behind the one that it replaces.
+    OFFSET-LAG is how far a replica is behind. For a replica that is moving to another directory, it is relative to the
+    original.
     """
     with cluster(bootstrap_server) as client:
         wanted = _brokers(client, broker_list)

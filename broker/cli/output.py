@@ -49,7 +49,7 @@ def output_option(function: F) -> F:
         expose_value=False,
         is_eager=True,  # so that --json, wherever it stands, has the last word
         callback=lambda context, parameter, form: _choose(context, form, said=_is_said(context, parameter)),
-        help="For a person, or for a program.",
+        help="Output format.",
     )(function)
 
 

@@ -66,8 +66,20 @@ Line = tuple[bytes | None, bytes | None]
 )  # fmt: skip
 @click.option("--null-marker", help="A key or value that is exactly this text is sent as null.")
 @click.option("--partition", "-p", type=click.IntRange(0), help="Send every record to this partition.")
-@click.option("--compression", default="none", type=click.Choice(CODECS), show_default=True)
-@click.option("--acks", default="all", type=click.Choice(["all", "1", "0"]), show_default=True)
+@click.option(
+    "--compression",
+    default="none",
+    type=click.Choice(CODECS),
+    show_default=True,
+    help="Compression codec for the batches.",
+)
+@click.option(
+    "--acks",
+    default="all",
+    type=click.Choice(["all", "1", "0"]),
+    show_default=True,
+    help="Wait for all in-sync replicas, for the leader (1), or not at all (0).",
+)
 @click.option(
     "--linger-ms", default=20, type=Milliseconds(0), show_default=True,
     help="How long a line from a pipe or terminal waits for others to share its batch.",

@@ -21,13 +21,13 @@ _NAME = re.compile(r"[A-Za-z0-9_-]+")
 
 @click.group("profile")
 def command() -> None:
-    """Keep clusters by name: addresses, login, form of the output."""
+    """Manage named profiles with a cluster's address, login and output format."""
 
 
 @command.command("list")
 @output_option
 def list_() -> None:
-    """The clusters that have a name; the default is the one that commands talk to where nothing else says one."""
+    """List the profiles. Commands use the default profile when no cluster is given."""
     path = profile_file(os.environ)
     content = read(path) if path.exists() else {}
     found = [checked(path, name, _profile(content, name)) for name in names(content)]
@@ -41,18 +41,20 @@ def list_() -> None:
 
 @command.command("set")
 @click.argument("name")
-@click.option("--bootstrap-server", "-b", metavar="HOST:PORT,...", help="Needed for a new profile.")
+@click.option(
+    "--bootstrap-server", "-b", metavar="HOST:PORT,...", help="Addresses of the brokers. Required for a new profile."
+)
 @click.option(
     "--command-config",
     type=click.Path(exists=True, dir_okay=False, resolve_path=True, path_type=Path),
-    help="Properties file with the login.",
+    help="Client properties file with the security settings.",
 )
-@click.option("--output", type=click.Choice(FORMS), help="Form of what commands show.")
-@click.option("--default", "default", is_flag=True, help="Commands talk to it where nothing else says a cluster.")
+@click.option("--output", type=click.Choice(FORMS), help="Default output format of commands that use the profile.")
+@click.option("--default", "default", is_flag=True, help="Use this profile when no cluster is given.")
 def set_(
     name: str, bootstrap_server: str | None, command_config: Path | None, output: str | None, default: bool
 ) -> None:
-    """Make the profile NAME, or change what is given of it. Comments in the file are not kept."""
+    """Create the profile NAME, or update the given settings. Comments in the profile file are not kept."""
     if not _NAME.fullmatch(name) or name == DEFAULT:
         raise CommandError(f"a profile's name has letters, digits, '-' and '_', and is not {DEFAULT!r}", exit_code=2)
     path = profile_file(os.environ)
@@ -76,7 +78,7 @@ def set_(
 @click.argument("name")
 @output_option
 def delete(name: str) -> None:
-    """Take the profile NAME out of the file."""
+    """Delete the profile NAME."""
     path = profile_file(os.environ)
     content = read(path)
     if name not in names(content):

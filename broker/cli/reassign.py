@@ -42,9 +42,14 @@ STALLED_MS = 600_000
 DIRECTORIES_MS = 3_600_000
 
 throttle_option = click.option(
-    "--throttle", type=click.IntRange(1), metavar="BYTES/S", help="Limit of the copying on each broker."
+    "--throttle",
+    type=click.IntRange(1),
+    metavar="BYTES/S",
+    help="Limit each broker's replication traffic for the move, in bytes per second.",
 )
-preserve_option = click.option("--preserve-throttles", is_flag=True, help="Leave limits on brokers and topics.")
+preserve_option = click.option(
+    "--preserve-throttles", is_flag=True, help="Do not remove the replication throttles from brokers and topics."
+)
 
 
 @click.group("reassign")
@@ -54,12 +59,21 @@ def command() -> None:
 
 @command.command("generate")
 @servers_option
-@click.option("--topics-to-move-json-file", "topics_file", metavar="FILE", help='{"topics": [{"topic": "t"}]}')
+@click.option(
+    "--topics-to-move-json-file",
+    "topics_file",
+    metavar="FILE",
+    help='Read the topics to move from a JSON file: {"topics": [{"topic": "t"}]}',
+)
 @click.option("--topic", "topics", multiple=True, help="Topic to move; repeatable.")
-@click.option("--all", "all_topics", is_flag=True, help="All topics.")
-@click.option("--broker-list", metavar="0,1,2", help="Brokers that may hold replicas; all that run without it.")
-@click.option("--disable-rack-aware", is_flag=True, help="Take no notice of racks.")
-@click.option("--output", type=click.Path(dir_okay=False), help="Also write the plan here, for execute.")
+@click.option("--all", "all_topics", is_flag=True, help="Include all topics in the plan.")
+@click.option(
+    "--broker-list", metavar="0,1,2", help="Ids of the brokers that may hold replicas. Default: all live brokers."
+)
+@click.option("--disable-rack-aware", is_flag=True, help="Ignore racks when placing replicas.")
+@click.option(
+    "--output", type=click.Path(dir_okay=False), help="Also write the plan to this file, for `reassign execute`."
+)
 def generate(
     bootstrap_server: str,
     topics_file: str | None,
@@ -69,10 +83,10 @@ def generate(
     disable_rack_aware: bool,
     output: str | None,
 ) -> None:
-    """Plan: every broker of the list gets an equal share of bytes and leaders, others are emptied.
+    """Generate a plan that spreads data and leaders evenly over the listed brokers and empties the others.
 
-    Replicas of a partition are in as many racks as possible. As few bytes as possible travel, and only partitions that
-    change are in the plan.
+    The replicas of a partition are spread over as many racks as possible. The plan moves as little data as it can, and
+    contains only partitions that change.
     """
     if sum([topics_file is not None, bool(topics), all_topics]) != 1:
         raise CommandError("give one of --topics-to-move-json-file, --topic and --all", exit_code=2)
@@ -127,10 +141,17 @@ def generate(
     "log_dirs_throttle",
     type=click.IntRange(1),
     metavar="BYTES/S",
-    help="Limit of the copying between log directories of a broker.",
+    help="Limit the copying between a broker's log directories, in bytes per second.",
 )
-@click.option("--additional", is_flag=True, help="Although other reassignments go on; also to change their limit.")
-@click.option("--wait", "wait_for_end", is_flag=True, help="Show progress until all is done, then take limits away.")
+@click.option(
+    "--additional", is_flag=True, help="Start even if other reassignments are in progress, or change their throttle."
+)
+@click.option(
+    "--wait",
+    "wait_for_end",
+    is_flag=True,
+    help="Show progress until the reassignments complete, then remove the throttles.",
+)
 def execute(
     file: str,
     bootstrap_server: str,
@@ -179,9 +200,9 @@ def execute(
 @bootstrap_option
 @preserve_option
 def verify(file: str, bootstrap_server: str, preserve_throttles: bool) -> None:
-    """Whether the reassignments of FILE are done; when nothing goes on any more, limits are taken away.
+    """Check whether the reassignments of FILE are complete, and remove the throttles if none is in progress.
 
-    The exit code is 1 when FILE names partitions or brokers that are not there.
+    The exit code is 1 if FILE names partitions or brokers that do not exist.
     """
     plan = _plan(file)
     wanted = {tp: list(each.replicas) for tp, each in plan.items()}
@@ -209,9 +230,9 @@ def verify(file: str, bootstrap_server: str, preserve_throttles: bool) -> None:
 @bootstrap_option
 @preserve_option
 def cancel(file: str, bootstrap_server: str, preserve_throttles: bool) -> None:
-    """Stop the reassignments of FILE that go on; their partitions keep the replicas that they had before.
+    """Cancel the reassignments of FILE that are in progress. Their partitions keep their previous replicas.
 
-    The exit code is 1 when FILE names partitions that are not there.
+    The exit code is 1 if FILE names partitions that do not exist.
     """
     wanted = _plan(file)
     with cluster(bootstrap_server) as client:
@@ -234,7 +255,7 @@ def cancel(file: str, bootstrap_server: str, preserve_throttles: bool) -> None:
 @command.command("list")
 @bootstrap_option
 def list_(bootstrap_server: str) -> None:
-    """The reassignments that go on."""
+    """List the reassignments in progress."""
     with cluster(bootstrap_server) as client:
         running = ongoing(client)
     if not running:

@@ -23,9 +23,17 @@ OWNER = "data-owner"
 
 @click.command()
 @servers_option
-@click.option("--broker", "only", multiple=True, type=int, metavar="ID", help="Only these; all without it.")
-@click.option("--own-data", is_flag=True, help="The volumes belong to another user until now.")
-@click.option("--wait-ms", default=300_000, show_default=True, type=Milliseconds(1), help="For each to be in sync.")
+@click.option(
+    "--broker", "only", multiple=True, type=int, metavar="ID", help="Replace only these brokers. Default: all."
+)
+@click.option("--own-data", is_flag=True, help="Change the owner of the data volumes to the image's user first.")
+@click.option(
+    "--wait-ms",
+    default=300_000,
+    show_default=True,
+    type=Milliseconds(1),
+    help="How long to wait for each broker to be in sync.",
+)
 @click.argument("compose", nargs=-1, required=True)
 def main(bootstrap_server: str, only: tuple[int, ...], own_data: bool, wait_ms: int, compose: tuple[str, ...]) -> None:
     """Replace the containers broker-ID of a project. COMPOSE is the compose command with its files, after `--`.

@@ -19,14 +19,16 @@ LOG_LEVELS = ("DEBUG", "INFO", "WARNING", "ERROR")
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
     help="server.properties with Kafka's keys.",
 )
-@click.option("--override", multiple=True, metavar="KEY=VALUE", help="Set a key over the file; repeatable.")
+@click.option(
+    "--override", multiple=True, metavar="KEY=VALUE", help="Override a key of the configuration file. Repeatable."
+)
 @click.option(
     "--log-level",
     type=click.Choice(LOG_LEVELS, case_sensitive=False),
-    help="Of all loggers that have no level of their own; without it that of log4j.properties, or INFO.",
+    help="Level of the root logger. Default: the level in log4j.properties, or INFO.",
 )
 def command(config_file: Path, override: tuple[str, ...], log_level: str | None) -> None:
-    """Run one broker until SIGTERM or Ctrl-C, which stop it in a controlled way.
+    """Run one broker. SIGTERM or Ctrl-C starts a controlled shutdown.
 
     Logs go to standard error, or to files in odradek.log.dir.
     """

@@ -67,7 +67,7 @@ def package(target: Path) -> None:
 @command.command("python")
 @click.argument("target", default="odradek-python", type=click.Path(dir_okay=False, path_type=Path))
 def python(target: Path) -> None:
-    """Write a script for PYSPARK_PYTHON: this Python, which imports PySpark from its folder, not from Spark's zip."""
+    """Write a launcher for PYSPARK_PYTHON that imports PySpark from this environment instead of Spark's zip file."""
     from odradek.spark_jobs.package import write_script
 
     try:

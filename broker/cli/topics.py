@@ -53,9 +53,13 @@ def command() -> None:
     type=click.IntRange(1, 32767),
     help="Replicas of each partition. Default: the broker's default.replication.factor.",
 )
-@click.option("--replica-assignment", metavar="0:1,1:2", help="Replicas of each partition by hand, leader first.")
-@click.option("--config", "-c", "configs", multiple=True, metavar="KEY=VALUE", help="Topic configuration; repeatable.")
-@click.option("--if-not-exists", is_flag=True, help="Say nothing when the topic is there already.")
+@click.option(
+    "--replica-assignment",
+    metavar="0:1,1:2",
+    help="Broker ids of each partition's replicas, with the preferred leader first.",
+)
+@click.option("--config", "-c", "configs", multiple=True, metavar="KEY=VALUE", help="Set a topic config. Repeatable.")
+@click.option("--if-not-exists", is_flag=True, help="Succeed if the topic already exists.")
 def create(
     topic: str,
     bootstrap_server: str,
@@ -89,7 +93,7 @@ def create(
 
 @command.command("list")
 @bootstrap_option
-@click.option("--exclude-internal", is_flag=True, help="Leave out topics of the brokers themselves.")
+@click.option("--exclude-internal", is_flag=True, help="Exclude internal topics such as __consumer_offsets.")
 def list_(bootstrap_server: str, exclude_internal: bool) -> None:
     """List all topics, sorted."""
     with cluster(bootstrap_server) as client:
@@ -103,9 +107,9 @@ def list_(bootstrap_server: str, exclude_internal: bool) -> None:
 @click.argument("topics", nargs=-1, metavar="[TOPIC]...")
 @bootstrap_option
 @click.option("--under-replicated", is_flag=True, help="Only partitions with replicas out of sync.")
-@click.option("--unavailable", is_flag=True, help="Only partitions without leader.")
+@click.option("--unavailable", is_flag=True, help="Only partitions without a leader.")
 def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: bool, unavailable: bool) -> None:
-    """Describe the topics, all without a name."""
+    """Describe topics and their partitions. Default: all topics."""
     with cluster(bootstrap_server) as client:
         every = client.metadata(topics or None).topics
         missing = [name for name, topic in every.items() if topic.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
@@ -171,12 +175,14 @@ def _line(name: str, partition: PartitionMetadata) -> str:
 @click.argument("topic")
 @bootstrap_option
 @click.option("--partitions", "-p", type=click.IntRange(1), help="New number of partitions; it can only grow.")
-@click.option("--config", "-c", "configs", multiple=True, metavar="KEY=VALUE", help="Set a configuration; repeatable.")
-@click.option("--delete-config", "deleted", multiple=True, metavar="KEY", help="Back to the default; repeatable.")
+@click.option("--config", "-c", "configs", multiple=True, metavar="KEY=VALUE", help="Set a topic config. Repeatable.")
+@click.option(
+    "--delete-config", "deleted", multiple=True, metavar="KEY", help="Reset a topic config to its default. Repeatable."
+)
 def alter(
     topic: str, bootstrap_server: str, partitions: int | None, configs: tuple[str, ...], deleted: tuple[str, ...]
 ) -> None:
-    """Change TOPIC: more partitions, other configuration."""
+    """Add partitions to TOPIC or change its configuration."""
     if partitions is None and not configs and not deleted:
         raise CommandError("nothing to change: give --partitions, --config or --delete-config", exit_code=2)
     changes = [AlterableConfig(name=k, config_operation=SET, value=v) for k, v in _pairs(configs)]
@@ -198,7 +204,7 @@ def alter(
 @command.command("delete")
 @click.argument("topics", nargs=-1, required=True, metavar="TOPIC...")
 @bootstrap_option
-@click.option("--if-exists", is_flag=True, help="Say nothing of topics that are not there.")
+@click.option("--if-exists", is_flag=True, help="Ignore topics that do not exist.")
 def delete(topics: tuple[str, ...], bootstrap_server: str, if_exists: bool) -> None:
     """Delete the topics with all their records."""
     request = DeleteTopicsRequest(

@@ -28,15 +28,17 @@ from odradek.timer.clock import SystemClock
 
 @click.group("transactions")
 def command() -> None:
-    """Look at transactions, and end those that hang."""
+    """Inspect transactions and abort hanging ones."""
 
 
 @command.command("list")
 @bootstrap_option
 @click.option("--state", "states", multiple=True, help="Only these states; repeatable.")
-@click.option("--running-longer-than-ms", type=Milliseconds(0), help="Only transactions open for longer.")
+@click.option(
+    "--running-longer-than-ms", type=Milliseconds(0), help="Only transactions that have been open for longer than this."
+)
 def list_(bootstrap_server: str, states: tuple[str, ...], running_longer_than_ms: int | None) -> None:
-    """Transactional ids of all coordinators."""
+    """List the transactional ids of all coordinators."""
     found: list[list[object]] = []
     request = ListTransactionsRequest(
         state_filters=list(states),
@@ -57,7 +59,7 @@ def list_(bootstrap_server: str, states: tuple[str, ...], running_longer_than_ms
 @click.argument("transactional_id")
 @bootstrap_option
 def describe_(transactional_id: str, bootstrap_server: str) -> None:
-    """State, producer and partitions of TRANSACTIONAL_ID."""
+    """Show the state, producer and partitions of TRANSACTIONAL_ID."""
     request = DescribeTransactionsRequest(transactional_ids=[transactional_id])
     with cluster(bootstrap_server) as client:
         coordinator = client.coordinator(transactional_id, TRANSACTION_COORDINATOR)
@@ -85,8 +87,8 @@ def describe_(transactional_id: str, bootstrap_server: str) -> None:
 
 @command.command("abort")
 @bootstrap_option
-@click.option("--topic", required=True)
-@click.option("--partition", "-p", required=True, type=click.IntRange(0))
+@click.option("--topic", required=True, help="Topic of the hanging transaction.")
+@click.option("--partition", "-p", required=True, type=click.IntRange(0), help="Partition of the hanging transaction.")
 @click.option("--start-offset", required=True, type=click.IntRange(0), help="First offset of the open transaction.")
 def abort(bootstrap_server: str, topic: str, partition: int, start_offset: int) -> None:
     """Write an abort marker for the hanging transaction that starts at an offset of a partition."""
@@ -120,9 +122,15 @@ def abort(bootstrap_server: str, topic: str, partition: int, start_offset: int) 
 @command.command("find-hanging")
 @bootstrap_option
 @click.option("--topic", help="Only this topic.")
-@click.option("--max-transaction-timeout-ms", default=900_000, show_default=True, type=Milliseconds(0))
+@click.option(
+    "--max-transaction-timeout-ms",
+    default=900_000,
+    show_default=True,
+    type=Milliseconds(0),
+    help="Report transactions that have been open for longer than this.",
+)
 def find_hanging(bootstrap_server: str, topic: str | None, max_transaction_timeout_ms: int) -> None:
-    """Transactions open for longer than any transaction may be, that no coordinator knows of."""
+    """Find transactions that are open beyond the maximum transaction timeout and unknown to their coordinator."""
     found: list[list[object]] = []
     now = SystemClock().wall_ms()
     with cluster(bootstrap_server) as client:

@@ -25,20 +25,24 @@ from odradek.network.sasl.scram_credential import BY_CODE, MAX_ITERATIONS, MECHA
 from odradek.network.text_files import MAX_BYTES, TextError, decode, marked_encoding
 
 _mechanism = click.option(
-    "--mechanism", type=click.Choice(list(MECHANISMS)), default="SCRAM-SHA-512", show_default=True
+    "--mechanism",
+    type=click.Choice(list(MECHANISMS)),
+    default="SCRAM-SHA-512",
+    show_default=True,
+    help="The SCRAM mechanism.",
 )
 
 
 @click.group("users")
 def command() -> None:
-    """List, set and delete users who log in by SCRAM."""
+    """List, set and delete SCRAM users."""
 
 
 @command.command("list")
 @click.argument("users", nargs=-1, metavar="[USER]...")
 @bootstrap_option
 def list_(users: tuple[str, ...], bootstrap_server: str) -> None:
-    """Show the users, all without a name, with their mechanisms and iterations."""
+    """Show users with their SCRAM mechanisms and iteration counts. Default: all users."""
     request = DescribeUserScramCredentialsRequest(users=[UserName(name=user) for user in users] or None)
     with cluster(bootstrap_server) as client:
         answer = client.call_any(request)
@@ -59,15 +63,15 @@ def list_(users: tuple[str, ...], bootstrap_server: str) -> None:
     type=click.IntRange(MIN_ITERATIONS, MAX_ITERATIONS),
     default=MIN_ITERATIONS,
     show_default=True,
-    help="How slow a guess at the password is.",
+    help="Number of SCRAM hash iterations. More iterations make passwords harder to guess.",
 )
 @click.option(
     "--password-file",
     type=click.File("rb"),
-    help="Whose first line is the password, - for standard input. Without it you are asked.",
+    help="Read the password from the first line of this file, or - for standard input. Default: prompt for it.",
 )
 def set_(user: str, bootstrap_server: str, mechanism: str, iterations: int, password_file: BinaryIO | None) -> None:
-    """Give USER a password, a new one if there is one."""
+    """Set or replace the password of USER."""
     if password_file is None:
         password = click.prompt("Password", hide_input=True, confirmation_prompt=True, err=True)
     else:
@@ -84,7 +88,7 @@ def set_(user: str, bootstrap_server: str, mechanism: str, iterations: int, pass
 @bootstrap_option
 @_mechanism
 def delete(user: str, bootstrap_server: str, mechanism: str) -> None:
-    """Take the password of USER for one mechanism away."""
+    """Delete the credential of USER for one mechanism."""
     change = ScramCredentialDeletion(name=user, mechanism=MECHANISMS[mechanism].code)
     _alter(bootstrap_server, AlterUserScramCredentialsRequest(deletions=[change]))
     say(f"User {user} may not log in by {mechanism} any more.", user=user, mechanism=mechanism, deleted=True)

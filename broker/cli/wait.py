@@ -16,7 +16,7 @@ from odradek.timer.clock import SystemClock
 
 @click.command()
 @bootstrap_option
-@click.option("--brokers", default=1, show_default=True, type=click.IntRange(1), help="How many must be there.")
+@click.option("--brokers", default=1, show_default=True, type=click.IntRange(1), help="Number of brokers to wait for.")
 @click.option("--timeout-ms", default=120_000, show_default=True, type=Milliseconds(1))
 def main(bootstrap_server: str, brokers: int, timeout_ms: int) -> None:
     """Wait for a cluster; exit code 1 when it does not come up in time."""

@@ -13,16 +13,20 @@ from odradek.broker.errors import CommandError
 @click.command("zookeeper")
 @click.option("--host", default="127.0.0.1", show_default=True, help="Address to listen on.")
 @click.option(
-    "--port", default=2181, show_default=True, type=click.IntRange(0, 65535), help="Client port; 0: a free one."
+    "--port", default=2181, show_default=True, type=click.IntRange(0, 65535), help="Client port; 0 selects a free port."
 )
-@click.option("--data-dir", type=click.Path(path_type=Path, file_okay=False), help="Where data is kept.")
+@click.option("--data-dir", type=click.Path(path_type=Path, file_okay=False), help="Directory for persistent data.")
 @click.option("--in-memory", is_flag=True, help="Keep nothing on disk (the default without --data-dir).")
-@click.option("--java", is_flag=True, help="Run ZooKeeper itself; needs Java and its jars.")
+@click.option(
+    "--java",
+    is_flag=True,
+    help="Run Apache ZooKeeper instead of the embedded server. Needs Java and the ZooKeeper jars.",
+)
 def command(host: str, port: int, data_dir: Path | None, in_memory: bool, java: bool) -> None:
-    """Run a ZooKeeper server of one node until Ctrl-C or SIGTERM, for development, tests and the edge.
+    """Run a single-node ZooKeeper server until Ctrl-C or SIGTERM.
 
-    It is Odradek's own and needs no Java. With --java this process becomes ZooKeeper; the jars come from the installed
-    pyspark, or from the folder that ODRADEK_ZOOKEEPER_LIBS names, and data without --data-dir is temporary.
+    The embedded server needs no Java. With --java, Apache ZooKeeper runs instead, using the jars of the installed
+    pyspark or of the directory in ODRADEK_ZOOKEEPER_LIBS; its data is temporary unless --data-dir is given.
     """
     if in_memory and data_dir is not None:
         raise CommandError("--in-memory keeps nothing: leave out --data-dir")

@@ -1,6 +1,7 @@
 """Waiting for a state in tests, with one generous deadline."""
 
 import contextlib
+import select
 import time
 
 TIMEOUT_S = 150
@@ -20,3 +21,10 @@ def eventually(condition, what="the condition", timeout_s=TIMEOUT_S, *, ignoring
         assert time.monotonic() < deadline, f"not within {timeout_s} s: {what() if callable(what) else what}"
         time.sleep(interval_s)
         interval_s = min(2 * interval_s, 0.1)
+
+
+def is_readable(source, timeout_s=0):
+    """Unlike `select.select`, this works with descriptors above 1023, which a long test run reaches."""
+    poller = select.poll()
+    poller.register(source, select.POLLIN)
+    return bool(poller.poll(timeout_s * 1000))

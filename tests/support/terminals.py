@@ -3,13 +3,12 @@
 import contextlib
 import os
 import pty
-import select
 import signal
 import subprocess
 import sys
 
 from tests.support.cluster import ROOT, python_environment
-from tests.support.polling import eventually
+from tests.support.polling import eventually, is_readable
 
 
 @contextlib.contextmanager
@@ -42,7 +41,7 @@ class Output:
 
     def lines(self):
         """The complete ones."""
-        while select.select([self._descriptor], [], [], 0)[0] and (more := os.read(self._descriptor, 1 << 20)):
+        while is_readable(self._descriptor) and (more := os.read(self._descriptor, 1 << 20)):
             self._data += more
         return self._data[: self._data.rfind(b"\n") + 1].decode().splitlines()
 

@@ -1,7 +1,7 @@
 """GET of the shared HTTP client, against servers on the loopback interface. The OAuth tests cover POST."""
 
 import contextlib
-import select
+import selectors
 import socket
 import ssl
 import threading
@@ -40,9 +40,11 @@ class Handler(BaseHTTPRequestHandler):
             self.send_response(200)
             self.end_headers()
             peers = {target: self.connection, self.connection: target}
-            with contextlib.suppress(OSError):
-                while (ready := select.select(peers, [], [], 30)[0]) and (data := ready[0].recv(65_536)):
-                    peers[ready[0]].sendall(data)
+            with contextlib.suppress(OSError), selectors.DefaultSelector() as selector:
+                for source, destination in peers.items():
+                    selector.register(source, selectors.EVENT_READ, destination)
+                while (ready := selector.select(30)) and (data := ready[0][0].fileobj.recv(65_536)):
+                    ready[0][0].data.sendall(data)
 
     def log_message(self, *_):
         pass

@@ -1,7 +1,6 @@
 """A whole broker in this process whose turns the test takes by hand, so that it decides which requests form a group."""
 
 import contextlib
-import select
 import struct
 from collections.abc import Iterator
 
@@ -13,7 +12,7 @@ from odradek.network.protocol.messages.create_topics import CreatableTopic, Crea
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 from odradek.network.server.inline import InlineRule
-from tests.support.polling import eventually
+from tests.support.polling import eventually, is_readable
 
 
 class Client:
@@ -37,7 +36,7 @@ class Client:
 
     @property
     def has_response(self):
-        return bool(self._received or select.select([self.socket], [], [], 0)[0])
+        return bool(self._received or is_readable(self.socket))
 
     def frame(self):
         """The next response, or b"" if the broker has closed the connection."""
@@ -53,7 +52,7 @@ class Client:
     def _is_readable(self):
         self._broker.reader.writer.deliver_queued()
         self._broker.reader.turn([])
-        return bool(select.select([self.socket], [], [], 0.01)[0])
+        return is_readable(self.socket, 0.01)
 
     def response(self):
         return decode_response(self._headers.pop(0), self.frame()[4:])
