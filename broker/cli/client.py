@@ -174,6 +174,8 @@ def cluster(servers: str) -> Iterator[ClusterClient]:
             raise CommandError(describe(error.code, error.message)) from None
         except UnsupportedVersion as error:
             raise CommandError(f"{error}; {CURES[ErrorCode.UNSUPPORTED_VERSION]}") from None
+        except BrokenPipeError:  # of standard output: a connection raises ConnectionFailed
+            raise
         except (OSError, ProtocolError) as error:
             if isinstance(error, ProtocolError) and "cannot be encoded" in str(error):
                 raise CommandError(f"a value does not fit in the request: {error}") from None

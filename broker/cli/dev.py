@@ -6,6 +6,7 @@ import contextlib
 import os
 import sys
 import tempfile
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -156,7 +157,14 @@ def _start(
         else:
             for line in unknown_keys(settings):
                 warn(f"--override {line}")
-            run(plan, temporary, outermost, stack.enter_context(DetachedOutput()) if detached else None)
+            _run(plan, temporary, outermost, stack.enter_context(DetachedOutput()) if detached else None)
+
+
+def console_ports(brokers: int, port: int, settings: Mapping[str, str]) -> list[int]:
+    """Ports for `Plan.console_ports` that are free now. `bind_consoles` also keeps other processes from taking them."""
+    with contextlib.ExitStack() as stack:
+        sockets = bind_consoles([port + n for n in range(brokers)], settings, FIRST_PORT if port else None)
+        return [stack.enter_context(each).getsockname()[1] for each in sockets]
 
 
 def _settings(overrides: tuple[str, ...]) -> dict[str, str]:
@@ -184,8 +192,13 @@ def _more(supervisor: Supervisor, *, shows_console: bool) -> str:
     return console + client_texts(supervisor.security, supervisor.cluster.bootstrap)
 
 
-def run(plan: Plan, temporary: str, notes: contextlib.ExitStack, detached: DetachedOutput | None) -> None:
+def run(plan: Plan, temporary: str) -> None:
     """Start, say so, look after it until the stop, stop everything in order. Raises CommandError."""
+    with contextlib.ExitStack() as notes:
+        _run(plan, temporary, notes, None)
+
+
+def _run(plan: Plan, temporary: str, notes: contextlib.ExitStack, detached: DetachedOutput | None) -> None:
     request = StopRequest()
 
     def goes_on() -> bool:

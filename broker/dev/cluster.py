@@ -171,10 +171,11 @@ class DevCluster:
         *,
         log_level: str = "INFO",
         security: DevSecurity | None = None,
+        console_ports: Sequence[int] = (),
         consoles: Sequence[socket.socket] = (),
     ) -> None:
-        """`consoles`: the listening socket on which each broker serves HTTP, or none."""
-        console_ports = [each.getsockname()[1] for each in consoles]
+        """Each broker serves HTTP on its port in `console_ports` or its socket in `consoles`, if either is given."""
+        console_ports = [each.getsockname()[1] for each in consoles] or console_ports
         self._clock = clock
         self._wrap = security.wrapper(security.brokers_user, clock) if security else None
         merged = {**small_cluster_settings(len(ports)), **_ONE_MACHINE}

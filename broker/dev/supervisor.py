@@ -46,8 +46,10 @@ class Plan:
     security: str = PLAINTEXT
     # From the start until all brokers serve.
     ready_timeout_ms: int = READY_TIMEOUT_MS
-    # The socket on which each broker serves its console; without sockets none does.
-    consoles: Sequence[socket.socket] = ()
+    # Where each broker serves its console; without ports none does.
+    console_ports: list[int] = field(default_factory=list)
+    consoles: Sequence[socket.socket] = field(default=(), kw_only=True)
+    """Sockets that are bound already, instead of `console_ports`."""
     # Created before the cluster counts as ready.
     topics: Sequence[InitialTopic] = ()
 
@@ -108,6 +110,7 @@ class Supervisor:
             plan.settings,
             log_level=plan.log_level,
             security=self._security,
+            console_ports=plan.console_ports,
             consoles=plan.consoles,
         )
         if not goes_on():

@@ -1,6 +1,7 @@
 """``odradek consume``: where it starts and stops, what it prints, and how it ends."""
 
 import json
+import os
 import signal
 import subprocess
 
@@ -312,3 +313,11 @@ def test_reader_continues_where_its_caller_stopped(cluster, minutes):
             (2, offset) for offset in range(1, 20)
         ]
         assert reader.at_end_of_batch
+
+
+def test_a_closed_pipe_is_not_taken_for_an_unreachable_broker(cluster, minutes):
+    reader, writer = os.pipe()
+    os.close(reader)
+    with running_command("topics", "describe", minutes[0], "-b", cluster.bootstrap, stdout=writer) as process:
+        os.close(writer)
+        assert (process.wait(60), process.stderr.read()) == (1, b"")
