@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import math
+from decimal import Decimal
 from typing import Any
 
 
@@ -12,3 +14,19 @@ def parse_json(text: str | bytes | bytearray) -> Any:
         return json.loads(text)
     except RecursionError:
         raise ValueError("the JSON is nested too deeply") from None
+
+
+class RoundedFloat(float):
+    """A JSON number with more digits than a float holds. `text` has all of them."""
+
+    text: str
+
+
+def parse_number(text: str) -> float:
+    """A `parse_float` for `json.loads` that marks the numbers it has to round."""
+    number = float(text)
+    if number in (0, math.inf, -math.inf) or Decimal(repr(number)) == Decimal(text):
+        return number
+    rounded = RoundedFloat(number)
+    rounded.text = text
+    return rounded

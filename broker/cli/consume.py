@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import signal
 import sys
 from collections.abc import Iterator
@@ -126,6 +127,9 @@ def _range(options: dict[str, Any], now_ms: int) -> Range:
         None if options[name] is None else timestamp_ms(options[name], f"--{name}", now_ms)
         for name in ("since", "until")
     )
+    for name in ("since", "until"):
+        if re.fullmatch("[1-9][0-9]{0,10}", options[name] or ""):  # probably seconds, a year or a compact date
+            warn(f"--{name} {options[name]} is read as milliseconds since 1970; a date is written as 2026-01-31")
     if since is not None and until is not None and since > until:
         raise CommandError("--since is later than --until", exit_code=2)
     if until is None and options["exit_at_end"]:

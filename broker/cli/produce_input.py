@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any, BinaryIO, NamedTuple
 
 from odradek.broker.errors import CommandError
+from odradek.network.json_text import parse_number
 from odradek.network.text_files import marked_encoding
 
 MAX_LINE_BYTES = 64 * 1024 * 1024
@@ -95,7 +96,7 @@ class TextFormat(NamedTuple):
     def parse(self, line: bytes) -> Parsed | None:
         """None for a line that is skipped. Raises `BadLine`."""
         separator, null_marker, encode_key, encode_value = self
-        if not line and (separator is not None or encode_value is not None):
+        if not line.strip() and (encode_value is not None if separator is None else separator not in line):
             return None
         key, value = None, line
         if separator is not None:
@@ -111,7 +112,7 @@ def encoded(text: bytes, encode: Encode | None, name: str) -> bytes:
     if encode is None:
         return text
     try:
-        value = json.loads(text)
+        value = json.loads(text, parse_float=parse_number)
     except (ValueError, RecursionError) as error:
         raise BadLine(f"has a {name} that is not valid JSON: {error}") from None
     return encode(value)
@@ -122,7 +123,7 @@ def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Enco
     if not line.strip():
         return None
     try:
-        record = json.loads(line)
+        record = json.loads(line, parse_float=parse_number if encode_key or encode_value else None)
     except (ValueError, RecursionError) as error:
         raise BadLine(f"is not valid JSON: {error}") from None
     if not isinstance(record, dict) or "value" not in record:

@@ -10,6 +10,7 @@ import struct
 import sys
 from typing import Any
 
+from odradek.network.json_text import RoundedFloat
 from odradek.network.schemas.avro_times import time_number, time_text
 from odradek.network.schemas.avro_tree import AvroType
 from odradek.network.schemas.decimals import decimal_text
@@ -49,6 +50,8 @@ def scalar_to_json(avro: AvroType, value: Any) -> Any:
 
 def scalar_from_json(avro: AvroType, value: Any, *, is_default: bool) -> Any:
     """A default in a schema has Avro's own form, in which bytes are Latin-1 text. Raises ValueError."""
+    if isinstance(value, RoundedFloat):
+        value = value.text if avro.logical == "decimal" else float(value)
     kind, given = avro.kind, type(value)
     if given is _PLAIN.get(kind):
         if given is str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from odradek.network.json_text import parse_json
+from odradek.network.json_text import RoundedFloat, parse_json
 from odradek.network.schemas.depth import MAX_DEPTH, TOO_DEEP, measure
 from odradek.network.schemas.errors import RecordError
 from odradek.network.schemas.json_schema import validator
@@ -42,4 +42,19 @@ class JsonCodec:
             self._validate(value)
         except (ValueError, TypeError, ArithmeticError, RecursionError) as error:
             raise RecordError(str(error)) from None
-        return payload
+        return _with_all_digits(value).encode() if _has_rounded(value) else payload
+
+
+def _has_rounded(value: Any) -> bool:
+    if isinstance(value, dict | list):
+        return any(map(_has_rounded, value.values() if isinstance(value, dict) else value))
+    return isinstance(value, RoundedFloat)
+
+
+def _with_all_digits(value: Any) -> str:
+    """The standard encoder has no hook for the text of a number."""
+    if isinstance(value, dict):
+        return "{" + ",".join(f"{_ENCODER.encode(key)}:{_with_all_digits(each)}" for key, each in value.items()) + "}"
+    if isinstance(value, list):
+        return "[" + ",".join(map(_with_all_digits, value)) + "]"
+    return value.text if isinstance(value, RoundedFloat) else _ENCODER.encode(value)

@@ -1,6 +1,8 @@
-"""``odradek produce`` and ``odradek consume`` while the leader and group coordinator is killed."""
+"""``odradek produce`` and ``odradek consume`` while a partition leader is killed."""
 
 import subprocess
+
+import pytest
 
 from odradek.network.client.group_offsets import fetch_offsets
 from tests.support.replication import create_topic, read_back
@@ -12,10 +14,11 @@ TIMEOUT = ["--request-timeout-ms", "9s"]
 CHUNK, CHUNKS = 5_000, 10
 
 
-def test_each_line_is_stored_and_printed_once(make_cluster):
+@pytest.mark.parametrize("distance", [0, 1], ids=["the coordinator", "a follower of the offsets topic"])
+def test_each_line_is_stored_and_printed_once(make_cluster, distance):
     cluster = make_cluster(["odradek"] * 3, settings=SETTINGS)
     with cluster.client() as client:
-        victim = client.coordinator("readers").id
+        victim = (client.coordinator("readers").id + distance) % 3
     order = [(victim + step) % 3 for step in range(3)]
     create_topic(cluster, "lines", [order, order[::-1]])
     lines = [f"{number}:{number}" for number in range(CHUNK * CHUNKS)]

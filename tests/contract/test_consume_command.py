@@ -92,6 +92,11 @@ class TestRanges:
         assert numbers(printed(cluster, topic, "--since", "2h", "--until", "2999-01-01")) == list(range(60))
         assert printed(cluster, topic, "--since", "1s", "-e") == []
 
+    def test_a_time_in_seconds_gets_a_warning(self, cluster, minutes):
+        done = consume(cluster, minutes[0], "--until", str(minutes[1] // 1000))
+        assert (done.code, done.out) == (0, "")
+        assert "is read as milliseconds since 1970" in done.err
+
     def test_offsets(self, cluster, minutes):
         assert printed(cluster, minutes[0], "-p", "2", "-o", "18", "-e") == ["41", "40"]
         assert printed(cluster, minutes[0], "-p", "2", "-o", "20", "-e") == []
@@ -226,6 +231,7 @@ class TestOutput:
             (["-f", "%x"], "--format has the unknown token '%x'"),
             (["-f", "100%"], "--format has the unknown token '%'"),
             (["-f", "%s{rot13}"], "--format has the unknown token '%s{rot13}'"),
+            (["-f", "%h{%k=%v}"], "--format does not take rpk's %h{...}"),
             (["-f", "%s", "--json"], "--format cannot be combined with --json"),
             (["--last", "1", "--from-beginning"], "--from-beginning cannot be combined with --last"),
             (["-g", "g", "--since", "1h"], "--group cannot be combined with --since"),

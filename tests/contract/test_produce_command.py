@@ -68,7 +68,7 @@ def test_a_signal_sends_the_lines_that_linger(cluster):
 def test_everything_before_a_bad_line_is_stored(cluster):
     topic = wire.create_topic(cluster, partitions=3)
     keyed = b"".join(b"%s:%s\n" % (number, number) for number in numbers(50_000))
-    done = produce(cluster, topic, "--key-separator", ":", stdin=keyed + b"\nno separator\nlater:line\n")
+    done = produce(cluster, topic, "--key-separator", ":", stdin=keyed + b" \t\nno separator\nlater:line\n")
     assert (done.code, done.err) == (
         1, "odradek: line 50002 has no key separator ':'; 50000 records were stored; stopped at line 50002\n"
     )  # fmt: skip

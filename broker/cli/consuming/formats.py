@@ -87,6 +87,8 @@ def parse_format(text: str, fields: Fields) -> Format:
             return b"%" + found[0][1:]
         name = os.fsdecode(letter)
         name = _SYNONYMS.get(name, name) + ("" if modifier is None else f"{{{os.fsdecode(modifier)}}}")
+        if found.string.startswith(b"%h{", found.start()):
+            raise CommandError("--format does not take rpk's %h{...}; %h prints all headers", exit_code=2)
         if name not in tokens:
             raise CommandError(f"--format has the unknown token {os.fsdecode(found[0])!r}; it takes {_KNOWN}", 2)
         getters.append(tokens[name])

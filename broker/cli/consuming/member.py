@@ -107,9 +107,18 @@ class GroupMember:
     def commit(self, offsets: Mapping[TopicPartition, int]) -> bool:
         """False if the member has lost its partitions. Raises CommandError for other errors."""
         texts: dict[tuple[str, int], tuple[int, str]] = {place: (offset, "") for place, offset in offsets.items()}
-        results = commit_offsets(self._client, self.group, texts, self._client.failover_timeout_ms, self._membership)
-        # The offsets of a deleted topic are of no use.
-        errors = set(results.values()) - {ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
+        timeout_ms = self._client.failover_timeout_ms
+        errors: set[ErrorCode] = set()
+
+        def is_settled() -> bool:
+            """A commit times out while a dead broker is still an in-sync replica of the offsets topic."""
+            nonlocal errors
+            results = commit_offsets(self._client, self.group, texts, timeout_ms, self._membership)
+            # The offsets of a deleted topic are of no use.
+            errors = set(results.values()) - {ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
+            return not any(code.retriable for code in errors)
+
+        wait_until(is_settled, self._clock, timeout_ms, interval_ms=200)
         for code in errors:
             self._require_rejoin(code)
             self._outdated = self._membership

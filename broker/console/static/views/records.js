@@ -130,7 +130,7 @@ export async function show({ page, main, life, facts }) {
     const problems = Object.entries(answer.problems).map(([partition, text]) => ["warn", `Partition ${partition}: ${text}`]);
     found.schemaProblem = answer.schema_problem ?? (adds ? found.schemaProblem : null);
     if (found.schemaProblem) problems.push(["warn", `Some keys or values could not be decoded with the schema registry and are shown as bytes: ${found.schemaProblem}`]);
-    notices.show([...problems, answer.left_out ? ["warn", `${plural(answer.left_out, "partition")} more: choose one to see its records.`] : null]);
+    notices.show([...problems, answer.left_out ? ["warn", `Not shown: the last ${plural(answer.left_out, "partition")}. Select a partition to see its records.`] : null]);
     const hasOlder = Object.entries(found.answer.begins).some(([partition, offset]) => offset > (answer.firsts[partition] ?? 0));
     older.disabled = !hasOlder;
     newer.disabled = !answer.more;
@@ -138,7 +138,7 @@ export async function show({ page, main, life, facts }) {
     const total = Object.values(answer.ends).reduce((sum, offset) => sum + offset, 0) - Object.values(answer.firsts).reduce((sum, offset) => sum + offset, 0);
     said.textContent = controls.isFiltered()
       ? `${plural(found.rows.length, "record")} found in ${count(found.scanned)} looked at${answer.more ? "" : ", to the end"}`
-      : `${plural(found.rows.length, "record")} of ${count(total)} offsets`;
+      : `${plural(found.rows.length, "record")} of ${plural(total, "offset")}`;
     if (!found.rows.length) {
       const nothing = total === 0 ? ["This topic has no records", "Write one: odradek produce TOPIC, or any producer; with Live on it appears at once."]
         : answer.more ? ["Nothing found so far", "Search on, or ask for less."] : ["Nothing fits", "Begin earlier, or ask for less: key, value and header all have to fit."];

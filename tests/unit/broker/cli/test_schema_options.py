@@ -4,7 +4,7 @@ import click
 import pytest
 from confluent_kafka.schema_registry import Schema
 
-from odradek.broker.cli.produce_input import BadLine
+from odradek.broker.cli.produce_input import BadLine, TextFormat, parse_json
 from odradek.broker.cli.schema_options import decoders, decoding_options, encoders, encoding_options
 from odradek.broker.errors import CommandError
 from odradek.network.http_client import basic_credentials
@@ -109,3 +109,15 @@ def test_the_password_comes_from_the_environment(monkeypatch):
             produce(arguments)
         monkeypatch.setenv("ODRADEK_REGISTRY_PASSWORD", "secret")
         assert produce(arguments)[1](7) == framed(number, b"\x0e")
+
+
+def test_digits_beyond_a_float_are_not_lost(tmp_path):
+    decimal = '{"type": "bytes", "logicalType": "decimal", "precision": 30, "scale": 20}'
+    (tmp_path / "exact").mkdir()
+    folder(tmp_path / "exact", {"1.json": '{"type": "object"}', "2.avsc": decimal, "3.avsc": '"double"'})
+    as_json, as_decimal, as_double = (produce(f"--schema-registry exact --value-schema {n}")[1] for n in (1, 2, 3))
+    text, number = b'{"a":[1.5,12345678901234567890.123456789],"b":null}', b"0.10000000000000000001"
+    assert TextFormat(encode_value=as_json).parse(text)[1] == framed(1, text)
+    assert parse_json(b'{"value": %b}' % text, encode_value=as_json)[1] == framed(1, text)
+    assert TextFormat(encode_value=as_decimal).parse(number)[1] == as_decimal(number.decode()) != as_decimal("0.1")
+    assert TextFormat(encode_value=as_double).parse(number)[1] == as_double(0.1)
