@@ -51,7 +51,8 @@ def test_start_status_logs_and_stop(tmp_path: Path) -> None:
     arguments = ["dev", "-d", *SMALL, "--topic", "orders:3:1", "--topic", "plain", "--override", "num.partition=2"]
     started = subprocess.run([*ODRADEK, *arguments], cwd=ROOT, capture_output=True, text=True, timeout=90, check=True)
     assert started.stderr == (
-        "odradek: warning: --override num.partition is no key of this broker and has no effect; is it num.partitions?\n"
+        "odradek: warning: --override num.partition is not a known broker config and has no effect; "
+        "did you mean num.partitions?\n"
     )
     (status,) = run("dev", "status", "--json").json
     assert started.stdout.startswith(f"ready: bootstrap.servers={status['bootstrap_servers']} ")
@@ -182,6 +183,6 @@ def test_the_server_warns_of_a_mistyped_override_whatever_the_log_level(tmp_path
         tmp_path, "server", "--config", str(file), "--log-level", "ERROR", "--override", "log.retention.hour=1"
     )
     try:
-        eventually(lambda: "is it log.retention.hours?" in server.errors.read_text())
+        eventually(lambda: "did you mean log.retention.hours?" in server.errors.read_text())
     finally:
         server.end(signal.SIGTERM)

@@ -271,5 +271,5 @@ def test_own(kafka_cluster): pass
 def test_a_mistyped_key_is_in_the_warnings_summary(project: Path) -> None:
     output = run_pytest(project, MISTYPED)
     assert output.count("ClusterConfigWarning: broker config") == 2
-    assert "num.partition is no key of this broker and has no effect; is it num.partitions?" in output
-    assert "is it message.max.bytes?" in output
+    assert "num.partition is not a known broker config and has no effect; did you mean num.partitions?" in output
+    assert "did you mean message.max.bytes?" in output
