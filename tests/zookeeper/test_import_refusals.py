@@ -218,7 +218,7 @@ def test_an_accidental_empty_store_beside_the_real_data(directory, tmp_path, sta
     with serving(source, tmp_path / "log", "zookeeper", "--port=0", f"--data-dir={directory}") as address:
         create(address, "/brokers")
     with pytest.raises(ClusterError, match=r"(?s)two ZooKeeper stores.*To keep the embedded store"):
-        Cluster(data_dir=directory.parent).start()
+        Cluster(brokers=2, data_dir=directory.parent).start()
     for message in (refusal(directory, "--java"), refusal(directory)):
         assert "Java store: 5 topics" in message
         assert "embedded store: 0 topics" in message
@@ -248,4 +248,4 @@ def test_java_refuses_an_embedded_store(tmp_path):
     data = data_of(EMBEDDED_RELEASE, tmp_path)
     assert "Start without --java" in refusal(data / "zookeeper", "--java")
     with pytest.raises(ClusterError, match="Start without --java"):
-        Cluster(data_dir=data, zookeeper="java").start()
+        Cluster(brokers=2, data_dir=data, zookeeper="java").start()
