@@ -30,7 +30,7 @@ def cluster(monkeypatch):
     made = mock.Mock()
     made.return_value.bootstrap_servers = f"127.0.0.1:{OWN_PORT}"
     made.return_value.zookeeper_connect = "127.0.0.1:4321"
-    monkeypatch.setattr(testing, "Cluster", made)
+    monkeypatch.setattr(testing, "_ContainerCluster", made)
     return made
 
 
