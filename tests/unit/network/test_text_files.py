@@ -14,9 +14,9 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network import text_files
 from odradek.network.sasl.jaas import parse_single
 from odradek.network.sasl.java_options import JaasFile
+from odradek.network.schemas.registry import FolderRegistry
 from odradek.network.text_files import TextError, decode, read_text
 from odradek.spark_jobs.jobs.session import security_options
-from odradek.spark_jobs.schemas.registry import FolderRegistry
 from tests.support.cluster import ROOT
 
 INPUTS = ROOT / "tests/golden/inputs"

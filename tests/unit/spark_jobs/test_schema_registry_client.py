@@ -15,8 +15,7 @@ from typing import Any
 
 import pytest
 
-from odradek.spark_jobs.schemas import registry as registry_module
-from odradek.spark_jobs.schemas.registry import (
+from odradek.network.schemas.registry import (
     AVRO,
     PROTOBUF,
     HttpRegistry,
@@ -25,6 +24,7 @@ from odradek.spark_jobs.schemas.registry import (
     UnknownSchemaError,
     open_registry,
 )
+from odradek.spark_jobs.schemas import registry as registry_module
 from tests.support.certificates import Authority
 
 LOGIN = "Basic " + base64.b64encode(b"me:secret").decode()
