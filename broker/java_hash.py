@@ -33,3 +33,8 @@ def murmur2(data: bytes) -> int:
         h = (h ^ int.from_bytes(rest, "little")) * m & 0xFFFFFFFF
     h = (h ^ h >> 13) * m & 0xFFFFFFFF
     return h ^ h >> 15
+
+
+def partition_of_key(key: bytes, partitions: int) -> int:
+    """The partition that the Java client chooses for a key."""
+    return (murmur2(key) & 0x7FFFFFFF) % partitions

@@ -8,6 +8,7 @@ import re
 import signal
 import sys
 from collections.abc import Iterator
+from itertools import combinations
 from typing import Any
 
 import click
@@ -35,7 +36,7 @@ __all__ = ["EARLIEST", "LATEST", "MAX_FETCH_VERSION", "MAX_WAIT_MS", "PARTITION_
 
 _STARTS = ("from_beginning", "offset", "last", "since")
 _EXCLUSIVE = (
-    *((one, other) for index, one in enumerate(_STARTS) for other in _STARTS[index + 1 :]),
+    *combinations(_STARTS, 2),
     *(("group", other) for other in ("partition", "last", "since")),
     *(("format", other) for other in ("print_key", "print_offset")),
 )

@@ -14,6 +14,7 @@ from odradek.broker.cli.produce_input import Headers
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
 from odradek.broker.java_hash import murmur2 as murmur2
+from odradek.broker.java_hash import partition_of_key
 from odradek.log.records.batch import HEADER_SIZE, NO_SEQUENCE, increment_sequence
 from odradek.log.records.record import BatchBuilder, encode_record
 from odradek.log.records.varint import encode_varint, encode_varlong
@@ -95,7 +96,7 @@ class Sender:
         if is_untried or self._buffered > MAX_BUFFERED_BYTES:
             self.flush()
         is_sticky = key is None or self._fixed is not None
-        partition = self._sticky if is_sticky else (murmur2(key or b"") & 0x7FFFFFFF) % self._count
+        partition = self._sticky if is_sticky else partition_of_key(key or b"", self._count)
         if self._sizes[partition] + size > self._limit and partition in self._pending:
             self._send(partition)
             partition = self._sticky if is_sticky else partition

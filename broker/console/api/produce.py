@@ -9,7 +9,7 @@ from odradek.broker.console.access import Problem
 from odradek.broker.console.api.question import Question, cluster_refused, refused
 from odradek.broker.console.api.topics import visible_topic
 from odradek.broker.http.server import MAX_BODY_BYTES
-from odradek.broker.java_hash import murmur2
+from odradek.broker.java_hash import partition_of_key
 from odradek.log.records.record import BatchBuilder
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.client.connection_pool import choose_version
@@ -59,7 +59,7 @@ class RecordProducer:
     def _partition(self, topic: TopicMetadata, key: bytes | None) -> int:
         """The Java client's choice: by the key's hash, and without a key any partition that has a leader."""
         if key is not None:
-            return (murmur2(key) & 0x7FFFFFFF) % len(topic.partitions)
+            return partition_of_key(key, len(topic.partitions))
         led = [number for number, each in topic.partitions.items() if each.leader >= 0] or list(topic.partitions)
         return led[self._chance.randrange(len(led))]
 
