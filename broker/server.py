@@ -11,12 +11,13 @@ from __future__ import annotations
 import logging
 import os
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from enum import IntEnum
 from functools import partial
 
 from odradek.broker.admin.configs import ConfigAdmin
 from odradek.broker.assembly.configs import listen_for_configs, listen_for_group_configs
+from odradek.broker.assembly.features import finalize_initial_features
 from odradek.broker.assembly.group_lag import GroupLagSampler
 from odradek.broker.assembly.groups import make_group_coordinator
 from odradek.broker.assembly.handlers import import_handlers
@@ -38,6 +39,7 @@ from odradek.broker.config.change_listener import DynamicBrokerConfig
 from odradek.broker.config.honoured import warnings
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.share_settings import ShareGroupSettings
 from odradek.broker.config.stored_passwords import PasswordRotation, StoredPasswords
 from odradek.broker.config.view import ConfigView
 from odradek.broker.console.internals.requests import RequestWatch
@@ -58,7 +60,7 @@ from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher, noted_call
 from odradek.broker.requests.quota_call import QuotaCall
-from odradek.broker.requests.registry import ApiHandler, handlers_for
+from odradek.broker.requests.registry import handlers_for
 from odradek.broker.security.acl_authorizer import AclAuthorizer
 from odradek.broker.security.authorizers import OwnAuthorizer, make_authorizer, may_decide_inline
 from odradek.broker.security.certificate_watch import CHECK_DELAY_MS, CHECK_MS, CertificateWatch
@@ -187,6 +189,7 @@ class BrokerServer:
         self._parts.add(_ZOOKEEPER, self.zk.close)
         self.zk.create_startup_paths()
         self._prepare_zookeeper(self.zk)
+        finalize_initial_features(config, self.zk)
         context.cluster_id = self.zk.create_or_get_cluster_id(self.chance)
         self._determine_broker_id()
         context.broker_id = config.broker_id
@@ -202,8 +205,7 @@ class BrokerServer:
 
         context.metadata_cache = MetadataCache(config.broker_id)
         self.health.add("metadata", metadata_check(context.metadata_cache))
-        handlers = handlers_for(config)
-        context.served_versions = {key: (row.min_version, row.max_version) for key, row in handlers.items()}
+        context.share_settings = ShareGroupSettings(config)
         register_server_gauges(
             metrics,
             broker_id=config.broker_id,
@@ -212,7 +214,7 @@ class BrokerServer:
             started_ms=self._started_ms,
         )
         self._follow_features()
-        self._make_socket_server(handlers)
+        self._make_socket_server()
         self.controller_channel = self._make_controller_channel()
         self._parts.add("controller channel", self.controller_channel.shutdown)
         self.replica_manager = self._make_replica_manager()
@@ -238,7 +240,7 @@ class BrokerServer:
         self.state = BrokerState.RUNNING
         logger.info("broker %d is running in cluster %s", config.broker_id, context.cluster_id)
 
-    def _make_socket_server(self, handlers: Mapping[int, ApiHandler]) -> None:
+    def _make_socket_server(self) -> None:
         self.scram_credentials = ScramCredentials()
         self.context.tokens = make_tokens(self.context, self.scheduler)
         sasl = make_sasl(self.context, self.scheduler, self.scram_credentials)
@@ -247,7 +249,6 @@ class BrokerServer:
         watch = CertificateWatch(self.listener_security, self.clock, self.metrics)
         self.scheduler.schedule("certificate-expiry", watch.check, CHECK_DELAY_MS, CHECK_MS)
         self.dynamic_config.on_every_change.append(watch.check)
-        self.dispatcher = Dispatcher(self.context, handlers)
         budget = self.descriptors = DescriptorBudget(self.descriptors.limit, self.config)  # now with dynamic configs
         logger.info("the file descriptor limit of %d allows %d client connections", budget.limit, budget.clients)
         self.socket_server = self._new_socket_server(
@@ -364,8 +365,11 @@ class BrokerServer:
 
     def _follow_features(self) -> None:
         def publish(features: Features) -> None:
+            self.dispatcher.serve(handlers_for(self.config, has_kafka4=features.has_kafka4))
             self.context.features = features
 
+        self.dispatcher = Dispatcher(self.context, {})
+        publish(Features())
         self.feature_listener = FeatureListener(self.zk, publish, _halt, self.clock, self.context.workers)
         if controller_config(self.config).uses_features:
             self.feature_listener.start()

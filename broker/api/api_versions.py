@@ -14,6 +14,7 @@ import re
 from typing import TYPE_CHECKING
 
 from odradek.broker.requests.registry import Call, api
+from odradek.controller.feature_levels import IMPLIED
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.api_versions import (
@@ -21,6 +22,7 @@ from odradek.network.protocol.messages.api_versions import (
     ApiVersionsRequest,
     ApiVersionsResponse,
     FinalizedFeatureKey,
+    SupportedFeatureKey,
 )
 
 if TYPE_CHECKING:
@@ -52,14 +54,19 @@ def answer(
         connection.software_name = request.client_software_name
         connection.software_version = request.client_software_version
     features = broker.features
+    levels = {**features.levels, **IMPLIED} if features.has_kafka4 else features.levels
     return ApiVersionsResponse(
         api_keys=[
             ApiVersion(api_key=key, min_version=low, max_version=high)
             for key, (low, high) in sorted(broker.served_versions.items())
         ],
+        supported_features=[
+            SupportedFeatureKey(name=name, min_version=0 if version >= 4 else 1, max_version=level)
+            for name, level in sorted(levels.items())
+        ],
         finalized_features_epoch=features.epoch,
         finalized_features=[
             FinalizedFeatureKey(name=name, max_version_level=level, min_version_level=level)
-            for name, level in sorted(features.levels.items())
+            for name, level in sorted(levels.items())
         ],
     )

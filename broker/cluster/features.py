@@ -5,6 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from odradek.controller.feature_levels import KAFKA4
+
+NEEDS_KAFKA4 = "the kafka4 feature, which is disabled on this cluster; enable it with `odradek features enable kafka4`"
+"""Ends every message about something that is refused for that reason."""
+
 
 @dataclass(frozen=True, slots=True)
 class Features:
@@ -12,3 +17,8 @@ class Features:
 
     epoch: int = -1
     levels: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def has_kafka4(self) -> bool:
+        """Whether the cluster serves the APIs of Kafka 4."""
+        return KAFKA4 in self.levels

@@ -147,6 +147,8 @@ def small_cluster_settings(brokers: int) -> dict[str, str]:
         "offsets.topic.replication.factor": str(factor),
         "transaction.state.log.replication.factor": str(factor),
         "transaction.state.log.min.isr": str(min(2, factor)),
+        "share.coordinator.state.topic.replication.factor": str(factor),
+        "share.coordinator.state.topic.min.isr": str(min(2, factor)),
         "default.replication.factor": str(factor),
         "min.insync.replicas": "1",
         "group.initial.rebalance.delay.ms": "0",

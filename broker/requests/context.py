@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from odradek.broker.admin.configs import ConfigAdmin
     from odradek.broker.cluster.metadata_cache import MetadataCache
     from odradek.broker.config.kafka_config import KafkaConfig
+    from odradek.broker.config.share_settings import ShareGroupSettings
     from odradek.broker.config.view import ConfigView
     from odradek.broker.fetching.fetch_contexts import FetchManager
     from odradek.broker.groups.coordinator import GroupCoordinator
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from odradek.broker.security.authorization import Authorizer
     from odradek.broker.security.peers import PeerSecurity
     from odradek.broker.security.tokens.manager import TokenManager
+    from odradek.broker.share.persister import Persister
     from odradek.broker.telemetry.telemetry import ClientTelemetry
     from odradek.broker.topics.auto_topic_creation import AutoTopicCreation
     from odradek.broker.topics.topic_admin import TopicAdmin
@@ -84,6 +86,8 @@ class BrokerContext:
     producer_ids: ProducerIdManager
     controller: Controller
     group_coordinator: GroupCoordinator
+    share_settings: ShareGroupSettings
+    share_persister: Persister
     tokens: TokenManager | None
     telemetry: ClientTelemetry | None
     txn_coordinator: TransactionCoordinator

@@ -13,9 +13,10 @@ import logging
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from odradek.broker.cluster.features import NEEDS_KAFKA4
 from odradek.broker.requests.broker_requests import is_from_broker
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.registry import ApiHandler, Call, RefusedError
+from odradek.broker.requests.registry import HANDLERS, ApiHandler, Call, RefusedError
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError, error_of
 from odradek.network.server.refusal import refusal, unserved
 from odradek.network.server.request import Request
@@ -37,6 +38,11 @@ class Dispatcher:
         """Something else where more has to be known or done of every call than its handler does."""
         self._run_actions = broker.action_queue.run
         self._actions = broker.action_queue.actions
+
+    def serve(self, handlers: Mapping[int, ApiHandler]) -> None:
+        """Serve and advertise this table from now on."""
+        self._handlers = handlers
+        self._broker.served_versions = {key: (row.min_version, row.max_version) for key, row in handlers.items()}
 
     def handle(self, request: Request) -> None:
         """Answer `request`, or hand it to something that will. Never raises."""
@@ -98,7 +104,16 @@ class Dispatcher:
         served = None if handler is None else (handler.min_version, handler.max_version)
         subject = (connection.client_host, header.client_id, header.api_key, header.api_version)
         if self._broker.client_faults.is_new(subject):
-            logger.error("connection %s: %s", connection.id, unserved(header, served))
+            row = HANDLERS.get(header.api_key)
+            if (
+                row is not None
+                and row.kafka4_from is not None
+                and row.kafka4_from <= header.api_version <= row.max_version
+            ):
+                reason = refusal(header, f"needs {NEEDS_KAFKA4}")
+            else:
+                reason = unserved(header, served)
+            logger.error("connection %s: %s", connection.id, reason)
         request.close_connection()
 
     def _refuse(self, request: Request, reason: str) -> None:

@@ -135,6 +135,8 @@ class ApiHandler:
     enabled: Condition | None = None
     needs_brokers: bool = False
     """Answers from what the broker knows of the live brokers, so not before it has been told (`start_gate`)."""
+    kafka4_from: int | None = None
+    """The first version that is served only with the `kafka4` feature."""
 
 
 HANDLERS: dict[int, ApiHandler] = {}
@@ -148,13 +150,14 @@ def api(
     limit: VersionLimit | None = None,
     enabled: Condition | None = None,
     needs_brokers: bool = False,
+    kafka4_from: int | None = None,
 ) -> Callable[[Callable[[Call[Any]], Any]], Callable[[Call[Any]], Any]]:
     """Register the decorated function as the handler of `key` for the inclusive range `versions`.
 
     `error_form(call, code, message)` builds the answer for a request that failed as a whole; without it a response
     with only its top-level error fields set is sent, or, where the API has none, the connection is closed. `limit`
     may lower the highest version by the broker's settings; an API that is not `enabled` by them is not served.
-    `needs_brokers`: see `ApiHandler`.
+    `needs_brokers`, `kafka4_from`: see `ApiHandler`.
     """
 
     def register(handle: Callable[[Call[Any]], Any]) -> Callable[[Call[Any]], Any]:
@@ -165,20 +168,23 @@ def api(
             raise ValueError(f"{key.name} has no versions {versions}")
         form = error_form or _top_level_error
         HANDLERS[int(key)] = ApiHandler(
-            int(key), spec.name, versions[0], versions[1], handle, form, limit, enabled, needs_brokers
+            int(key), spec.name, versions[0], versions[1], handle, form, limit, enabled, needs_brokers, kafka4_from
         )
         return handle
 
     return register
 
 
-def handlers_for(config: KafkaConfig) -> dict[int, ApiHandler]:
-    """The table of a broker with these settings."""
-    return {
-        key: row if row.limit is None else replace(row, max_version=min(row.max_version, row.limit(config)))
-        for key, row in HANDLERS.items()
-        if row.enabled is None or row.enabled(config)
-    }
+def handlers_for(config: KafkaConfig, *, has_kafka4: bool = False) -> dict[int, ApiHandler]:
+    """The table of a broker with these settings, in a cluster with or without the `kafka4` feature."""
+    table = {}
+    for key, row in HANDLERS.items():
+        highest = row.max_version if row.limit is None else min(row.max_version, row.limit(config))
+        if row.kafka4_from is not None and not has_kafka4:
+            highest = min(highest, row.kafka4_from - 1)
+        if highest >= row.min_version and (row.enabled is None or row.enabled(config)):
+            table[key] = replace(row, max_version=highest)
+    return table
 
 
 def _top_level_error(call: Call[Any], code: ErrorCode, message: str | None) -> Any | None:

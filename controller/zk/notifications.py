@@ -97,6 +97,10 @@ class NotificationZnodes(ZnodeAccess):
         found = self.read(paths.FEATURE)
         return None if found is None else (decode_feature(found[0]), found[1].version)
 
+    def create_feature(self, feature: FeatureZnode) -> None:
+        """Create `/feature`, unless it exists."""
+        self.create_recursive(paths.FEATURE, encode_feature(feature), fail_if_exists=False)
+
     def write_feature(self, feature: FeatureZnode) -> int:
         """Create or replace `/feature`; returns its new version."""
         data = encode_feature(feature)

@@ -164,6 +164,9 @@ class ErrorCode(IntEnum):
     DUPLICATE_VOTER = 126, "", "the voter is in the set already"
     VOTER_NOT_FOUND = 127, "", "there is no such voter"
     INVALID_REGULAR_EXPRESSION = 128, "", "the regular expression is not valid"
+    REBOOTSTRAP_REQUIRED = 129, "", "the client's metadata is stale; it must connect to its bootstrap servers again"
+    SHARE_SESSION_LIMIT_REACHED = 133, "R", "the broker has reached its limit of share sessions"
+    GROUP_DELETION_FAILED = 134, "", "the group could not be deleted"
 
     @classmethod
     def of(cls, code: int) -> ErrorCode:

@@ -191,7 +191,7 @@ def blob(
 
 def records(versions: str = "0+", *, nullable: str | None = None) -> memoryview:
     """Record batches: decoded as a view of the frame, never copied."""
-    return cast(memoryview, _field("records", versions, nullable, None, False, None))
+    return cast(memoryview, _field("records", versions, nullable, None if nullable else b"", False, None))
 
 
 def struct(

@@ -12,6 +12,7 @@ from odradek.network.protocol.messages.describe_groups import DescribeGroupsRequ
 from tests.support.cluster import CLOCK, HOST, Cluster, running_cluster
 from tests.support.consumer_member import RawMember, groups_everywhere, wait_assignable
 from tests.support.consumer_protocol import KINDS, OFFSETS_PARTITIONS, SESSION_TIMEOUT_MS, running_consumer_cluster
+from tests.support.kafka4 import running_kafka4
 from tests.support.polling import eventually
 from tests.support.secured import World, running_world
 
@@ -86,3 +87,11 @@ def connection(consumer_cluster: Cluster) -> Iterator[Connection]:
 def newcomer(connection: Connection, group: str) -> RawMember:
     """A member of the consumer protocol that reads `one` and has not joined yet."""
     return RawMember(connection, group, ["one"])
+
+
+@pytest.fixture(scope="session", params=KINDS)
+def kafka4(request, zookeeper, tmp_path_factory):
+    """One broker with everything of Kafka 4 enabled. Tests share it, so each uses names of its own."""
+    directory = tmp_path_factory.mktemp("kafka4")
+    with running_kafka4(request.param, directory, f"{zookeeper}/{directory.name}") as cluster:
+        yield cluster

@@ -1,6 +1,6 @@
-"""Apache Kafka 4.1.0, one broker in KRaft mode: the reference for the consumer group protocol (KIP-848).
+"""Apache Kafka 4.4.0, one broker in KRaft mode: the reference for what ZooKeeper mode never got.
 
-ZooKeeper mode never got that protocol, so 3.9.1 can't tell how it behaves.
+That is the consumer group protocol (KIP-848), share groups (KIP-932) and the API versions of Kafka 4.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from odradek.timer.chance import SystemChance
 from tests.reference import kafka
 from tests.support.cluster import HOST, ROOT, Broker, Cluster, python_environment
 
-VERSION = "4.1.0"
+VERSION = "4.4.0"
 
 _LOG4J = """\
 status = error

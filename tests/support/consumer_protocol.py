@@ -1,4 +1,4 @@
-"""Brokers that serve the consumer group protocol (KIP-848): Odradek, and Apache Kafka 4.1.0 in KRaft mode."""
+"""Brokers that serve the consumer group protocol (KIP-848): Odradek, and Apache Kafka 4.4.0 in KRaft mode."""
 
 from __future__ import annotations
 

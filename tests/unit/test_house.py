@@ -35,8 +35,8 @@ SIDEWAYS = {
 
 BROKER_ORDER = """
     errors java_hash linear_regex internal_topic_names gauge_family metrics registration stopping stop_signals watchdog
-    config logging cluster security quotas replication coordinator fetching groups transactions topics http telemetry
-    admin requests api turns server_settings server_gauges descriptor_budget start_failures
+    config logging cluster security quotas replication coordinator fetching share groups transactions topics http
+    telemetry admin requests api turns server_settings server_gauges descriptor_budget start_failures
     assembly console server server_process dev cli container
 """
 """The subpackages and modules of `broker`: each imports only those before it."""

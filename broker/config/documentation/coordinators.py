@@ -66,6 +66,31 @@ KEYS: dict[str, str] = {
     "group.share.min.record.lock.duration.ms": "Share groups: minimum record lock duration, in ms.",
     "group.share.max.record.lock.duration.ms": "Share groups: maximum record lock duration, in ms.",
     "group.share.partition.max.record.locks": "Share groups: maximum number of locked records per partition.",
+    "group.share.min.delivery.count.limit": "Minimum value of the group config share.delivery.count.limit.",
+    "group.share.max.delivery.count.limit": "Maximum value of the group config share.delivery.count.limit.",
+    "group.share.min.partition.max.record.locks": "Minimum value of the group config share.partition.max.record.locks.",
+    "group.share.max.partition.max.record.locks": "Maximum value of the group config share.partition.max.record.locks.",
+    "group.share.max.share.sessions": "Maximum number of share sessions on a broker. Each share consumer has one.",
+    "share.fetch.purgatory.purge.interval.requests": "Number of completed requests after which the ShareFetch "
+    "purgatory is purged.",
+    "share.coordinator.state.topic.num.partitions": "Number of partitions of __share_group_state, when it is created.",
+    "share.coordinator.state.topic.replication.factor": "Replication factor of __share_group_state. Share groups "
+    "cannot be used until this many brokers are online.",
+    "share.coordinator.state.topic.min.isr": "min.insync.replicas of __share_group_state.",
+    "share.coordinator.state.topic.segment.bytes": "Segment size of __share_group_state, in bytes.",
+    "share.coordinator.state.topic.prune.interval.ms": "Interval at which obsolete records are deleted from "
+    "__share_group_state, in ms.",
+    "share.coordinator.cold.partition.snapshot.interval.ms": "Time without a snapshot after which the share "
+    "coordinator writes one for a share partition, so that older records can be deleted, in ms.",
+    "share.coordinator.snapshot.update.records.per.snapshot": "Number of update records that the share coordinator "
+    "writes between two snapshots of a share partition.",
+    "share.coordinator.load.buffer.size": "Bytes read at a time when a partition of __share_group_state is loaded.",
+    "share.coordinator.write.timeout.ms": "How long the share coordinator waits for all in-sync replicas to receive a "
+    "write, in ms.",
+    "errors.deadletterqueue.topic.name.prefix": "Required prefix of the name of a share group's dead-letter topic. "
+    "Empty: any name is allowed.",
+    "errors.deadletterqueue.auto.create.topics.enable": "Whether a share group's dead-letter topic is created if it "
+    "does not exist.",
     "group.share.max.groups": "Share groups: maximum number of groups.",
     "group.share.max.size": "Share groups: maximum number of members in a group.",
     "auto.include.jmx.reporter": "Whether the JMX reporter is enabled even if metric.reporters does not list it.",

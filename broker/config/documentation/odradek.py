@@ -49,6 +49,8 @@ KEYS: dict[str, str] = {
     "odradek.sasl.login.timeout.ms": "Time allowed for a connection to complete SASL authentication, in ms. The "
     "broker closes the connection within a second after the timeout. With -1 only connections.max.idle.ms applies, as "
     "in Apache Kafka.",
+    "odradek.initial.features": "Features that a new cluster starts with: kafka4, or none. Has no effect on an "
+    "existing cluster; use `odradek features enable` there.",
     "odradek.stuck.thread.timeout.ms": "How long a ZooKeeper or controller thread may make no progress before the "
     "broker logs all stacks and fails /health/live. Waiting for an unreachable ZooKeeper does not count.",
 }

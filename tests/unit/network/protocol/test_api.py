@@ -7,6 +7,8 @@ import pkgutil
 
 import pytest
 
+from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.requests.registry import HANDLERS
 from odradek.network.protocol import messages
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.fields import NEVER
@@ -39,7 +41,9 @@ def test_rows_agree_with_their_messages(key: int) -> None:
 def test_every_message_is_in_the_table() -> None:
     declared = {cls for cls in CLASSES if issubclass(cls, Request | Response)}
     assert declared == {spec.request for spec in API.values()} | {spec.response for spec in API.values()}
-    assert {int(key) for key in ApiKey} == set(API) == {*range(52), 56, 57, 58, 60, 61, *range(65, 70), 71, 72, 74}
+    of_kafka4 = {*range(75, 80), *range(83, 88), 90, 91, 92}
+    assert {int(key) for key in ApiKey} == set(API)
+    assert set(API) == {*range(52), 56, 57, 58, 60, 61, *range(65, 70), 71, 72, 74, *of_kafka4}
 
 
 def test_versions_that_kafka_advertised() -> None:
@@ -48,10 +52,12 @@ def test_versions_that_kafka_advertised() -> None:
     frame = next(bytes.fromhex(line[3]) for line in answers if line[0] == "4" and line[2] == "<")
     answer = ApiVersionsResponse.decode(frame, 4, 8)
     assert len(answer.api_keys) > 50
+    import_handlers()
     for row in answer.api_keys:
         if row.api_key not in (ApiKey.CONSUMER_GROUP_HEARTBEAT, ApiKey.CONSUMER_GROUP_DESCRIBE):
-            spec = API[row.api_key]
-            assert (row.min_version, row.max_version) == (spec.min_version, spec.max_version), spec.name
+            handler = HANDLERS[row.api_key]
+            highest = handler.max_version if handler.kafka4_from is None else handler.kafka4_from - 1
+            assert (row.min_version, row.max_version) == (handler.min_version, highest), handler.name
 
 
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: f"{cls.__module__.rsplit('.', 1)[1]}.{cls.__name__}")
@@ -71,6 +77,6 @@ def test_declarations_are_sound(cls: type[Struct]) -> None:
 
 def test_stored_payloads_have_no_key() -> None:
     stored = [cls for cls in CLASSES if issubclass(cls, StoredPayload)]
-    assert len(stored) == 23
+    assert len(stored) == 39
     assert all(cls.API_KEY == -1 for cls in stored)
     assert API[ApiKey.SASL_HANDSHAKE].flexible_version == NEVER

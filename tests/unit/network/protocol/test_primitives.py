@@ -88,8 +88,8 @@ def test_error_codes_are_those_of_another_implementation() -> None:
             ours = ErrorCode.of(int(other))
             assert ours.name.lower() == other.name
             assert ours.retriable == other.retriable, ours
-    # 128 came with version 1 of ConsumerGroupHeartbeat.
-    assert {int(code) for code in ErrorCode} == set(range(-1, 129))
+    # Those from 128 on came with Kafka 4; the gaps are the errors of Streams groups.
+    assert {int(code) for code in ErrorCode} == {*range(-1, 130), 133, 134}
 
 
 def test_error_codes() -> None:

@@ -1,0 +1,67 @@
+"""The group configs of share groups (KIP-932), with Kafka 4.4's defaults and rules."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from odradek.broker.config.keys import ConfigKey, ConfigType, Importance, at_least, invalid, one_of
+
+_DURATION = re.compile(r"by_duration:P(?=.)(?:(\d+)D)?(?:T(?=.)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d{0,9})?)S)?)?", re.I)
+_UNITS_MS = (86_400_000, 3_600_000, 60_000, 1_000)
+
+
+class OffsetReset(NamedTuple):
+    """Where a share partition starts: `earliest`, `latest`, or `by_duration` so many ms ago."""
+
+    strategy: str
+    duration_ms: int = 0
+
+
+def parse_offset_reset(text: str) -> OffsetReset:
+    """Raises ValueError for anything but a value of `share.auto.offset.reset`."""
+    if text in ("earliest", "latest"):
+        return OffsetReset(text)
+    match = _DURATION.fullmatch(text)
+    if match is None or not text.startswith("by_duration:") or len(text) > 64:
+        raise ValueError(
+            "The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS.>'."
+        )
+    parts = zip(match.groups("0"), _UNITS_MS, strict=True)
+    return OffsetReset("by_duration", int(sum(float(count) * unit for count, unit in parts)))
+
+
+def _offset_reset(name: str, value: object) -> None:
+    try:
+        parse_offset_reset(str(value))
+    except ValueError as error:
+        raise invalid(name, value, str(error)) from None
+
+
+def _bounded(name: str, default: int, least: int) -> ConfigKey:
+    rule = at_least(least)
+    return ConfigKey(name, ConfigType.INT, str(default), Importance.MEDIUM, rule=rule, broker_key=f"group.{name}")
+
+
+def bounds(key: ConfigKey) -> tuple[str, str]:
+    """The broker keys that hold the minimum and the maximum of a group config with a broker default."""
+    short = key.name.removeprefix("share.")
+    return f"group.share.min.{short}", f"group.share.max.{short}"
+
+
+_STRING, _BOOLEAN, _MEDIUM = ConfigType.STRING, ConfigType.BOOLEAN, Importance.MEDIUM
+_KEYS = (
+    ConfigKey("errors.deadletterqueue.copy.record.enable", _BOOLEAN, "false", _MEDIUM),
+    ConfigKey("errors.deadletterqueue.topic.name", _STRING, "", _MEDIUM),
+    ConfigKey("share.auto.offset.reset", _STRING, "latest", _MEDIUM, rule=_offset_reset),
+    _bounded("share.delivery.count.limit", 5, 2),
+    _bounded("share.heartbeat.interval.ms", 5_000, 1),
+    ConfigKey(
+        "share.isolation.level", _STRING, "read_uncommitted", _MEDIUM, rule=one_of("read_committed", "read_uncommitted")
+    ),
+    _bounded("share.partition.max.record.locks", 2_000, 100),
+    _bounded("share.record.lock.duration.ms", 30_000, 1_000),
+    ConfigKey("share.renew.acknowledge.enable", _BOOLEAN, "true", _MEDIUM),
+    _bounded("share.session.timeout.ms", 45_000, 1),
+)
+SHARE_GROUP_KEYS = {key.name: key for key in _KEYS}

@@ -1,0 +1,40 @@
+"""AlterShareGroupOffsets (key 91, version 0): set the start offsets of an empty share group."""
+
+from __future__ import annotations
+
+from odradek.network.protocol.fields import array, int16, int32, int64, string, uuid
+from odradek.network.protocol.message import Request, Response, Struct
+
+
+class AlterShareGroupOffsetsRequestPartition(Struct):
+    partition_index: int = int32()
+    start_offset: int = int64()
+
+
+class AlterShareGroupOffsetsRequestTopic(Struct):
+    topic_name: str = string()
+    partitions: list[AlterShareGroupOffsetsRequestPartition] = array(AlterShareGroupOffsetsRequestPartition)
+
+
+class AlterShareGroupOffsetsRequest(Request, key=91, versions=(0, 0), flexible=0):
+    group_id: str = string()
+    topics: list[AlterShareGroupOffsetsRequestTopic] = array(AlterShareGroupOffsetsRequestTopic)
+
+
+class AlterShareGroupOffsetsResponsePartition(Struct):
+    partition_index: int = int32()
+    error_code: int = int16()
+    error_message: str | None = string(nullable="0+", default=None)
+
+
+class AlterShareGroupOffsetsResponseTopic(Struct):
+    topic_name: str = string()
+    topic_id: bytes = uuid()
+    partitions: list[AlterShareGroupOffsetsResponsePartition] = array(AlterShareGroupOffsetsResponsePartition)
+
+
+class AlterShareGroupOffsetsResponse(Response, key=91, versions=(0, 0), flexible=0):
+    throttle_time_ms: int = int32()
+    error_code: int = int16()
+    error_message: str | None = string(nullable="0+", default=None)
+    responses: list[AlterShareGroupOffsetsResponseTopic] = array(AlterShareGroupOffsetsResponseTopic)

@@ -1,0 +1,46 @@
+"""ReadShareGroupState (key 84, version 0): load the state of share partitions."""
+
+from __future__ import annotations
+
+from odradek.network.protocol.fields import array, int8, int16, int32, int64, string, uuid
+from odradek.network.protocol.message import Request, Response, Struct
+
+
+class PartitionData(Struct):
+    partition: int = int32()
+    leader_epoch: int = int32()
+
+
+class ReadStateData(Struct):
+    topic_id: bytes = uuid()
+    partitions: list[PartitionData] = array(PartitionData)
+
+
+class ReadShareGroupStateRequest(Request, key=84, versions=(0, 0), flexible=0):
+    group_id: str = string()
+    topics: list[ReadStateData] = array(ReadStateData)
+
+
+class StateBatch(Struct):
+    first_offset: int = int64()
+    last_offset: int = int64()
+    delivery_state: int = int8()
+    delivery_count: int = int16()
+
+
+class PartitionResult(Struct):
+    partition: int = int32()
+    error_code: int = int16()
+    error_message: str | None = string(nullable="0+", default=None)
+    state_epoch: int = int32()
+    start_offset: int = int64()
+    state_batches: list[StateBatch] = array(StateBatch)
+
+
+class ReadStateResult(Struct):
+    topic_id: bytes = uuid()
+    partitions: list[PartitionResult] = array(PartitionResult)
+
+
+class ReadShareGroupStateResponse(Response, key=84, versions=(0, 0), flexible=0):
+    results: list[ReadStateResult] = array(ReadStateResult)

@@ -1,0 +1,11 @@
+"""ShareGroupTargetAssignmentMemberKey: a record key; the version is the record type."""
+
+from __future__ import annotations
+
+from odradek.network.protocol.fields import string
+from odradek.network.protocol.message import StoredPayload
+
+
+class ShareGroupTargetAssignmentMemberKey(StoredPayload, versions=(13, 13)):
+    group_id: str = string("0")
+    member_id: str = string("0")

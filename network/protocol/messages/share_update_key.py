@@ -1,0 +1,12 @@
+"""ShareUpdateKey: key of a ShareUpdateValue; the version is the record type."""
+
+from __future__ import annotations
+
+from odradek.network.protocol.fields import int32, string, uuid
+from odradek.network.protocol.message import StoredPayload
+
+
+class ShareUpdateKey(StoredPayload, versions=(1, 1)):
+    group_id: str = string("0")
+    topic_id: bytes = uuid("0")
+    partition: int = int32("0")
