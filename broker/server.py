@@ -26,6 +26,7 @@ from odradek.broker.assembly.inline_apis import inline_rule
 from odradek.broker.assembly.reconfiguration import Reconfiguration
 from odradek.broker.assembly.replication import make_replica_manager
 from odradek.broker.assembly.sasl import make_sasl
+from odradek.broker.assembly.share import LazySharePartitions
 from odradek.broker.assembly.telemetry import listen_for_subscriptions, make_telemetry
 from odradek.broker.assembly.tokens import expire_tokens_on_election, listen_for_tokens, make_tokens
 from odradek.broker.assembly.topics import make_topic_admin, make_zk_admin
@@ -206,6 +207,7 @@ class BrokerServer:
         context.metadata_cache = MetadataCache(config.broker_id)
         self.health.add("metadata", metadata_check(context.metadata_cache))
         context.share_settings = ShareGroupSettings(config)
+        context.share_partitions = LazySharePartitions(context, self.scheduler)
         register_server_gauges(
             metrics,
             broker_id=config.broker_id,

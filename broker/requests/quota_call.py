@@ -89,11 +89,14 @@ class QuotaCall(Call[Any]):
         largest = self._quotas.fetch.largest(self._user, self._client)
         return MAX_INT if largest == UNLIMITED else min(int(largest), MAX_INT)
 
-    def withholds(self, size: int) -> bool:
-        """Whether an answer of so many bytes is held back, because a consumer has had enough for now."""
+    def charge_fetch(self, size: int) -> None:
         self._charged = True
         bytes_delay = self._quotas.fetch.record(self._user, self._client, size)
         self._wait_for([(bytes_delay, self._quotas.fetch), (self._request_time(), self._quotas.request)])
+
+    def withholds(self, size: int) -> bool:
+        """Whether an answer of so many bytes is held back, because a consumer has had enough for now."""
+        self.charge_fetch(size)
         if self.throttle_time_ms <= 0:
             return False
         self._quotas.fetch.take_back(self._user, self._client, size)

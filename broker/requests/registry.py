@@ -69,6 +69,9 @@ class Call(Generic[RequestT]):
         """Whether an answer of so many bytes to a consumer has to be held back."""
         return False
 
+    def charge_fetch(self, size: int) -> None:
+        """Count a response of so many bytes to a consumer that is sent whatever the quota."""
+
     def charge_mutations(self, count: int, *, strict: bool) -> None:
         """Count so many partitions made or deleted; `strict`: raises THROTTLING_QUOTA_EXCEEDED."""
 

@@ -38,6 +38,7 @@ class ConnectionInfo:
         "client_host",
         "id",
         "listener_name",
+        "on_close",
         "principal",
         "privileged",
         "provisional",
@@ -65,6 +66,8 @@ class ConnectionInfo:
         self.client_host = client_host
         self.privileged = privileged
         self.provisional: Callable[[], bool] | None = None
+        self.on_close: Callable[[str], None] | None = None
+        """Called with `id` when the connection has closed, on the processor's thread; must not block."""
         self.repeated: dict[int, Any] = {}
         """By API key: what a group handler keeps of this connection's last request, to recognize the next one."""
         self.token_authenticated = False

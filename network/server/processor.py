@@ -287,6 +287,8 @@ class Processor:
     def _on_closed(self, connection: ServerConnection) -> None:
         self._writer.forget(connection)
         self._reader.forget(connection)
+        if connection.info.on_close is not None:
+            connection.info.on_close(connection.info.id)
 
     def _flush_metrics(self) -> None:
         try:

@@ -32,8 +32,14 @@ class DelayedOperations:
         self.fetch = purgatory("Fetch")
         self.delete_records = purgatory("DeleteRecords")
         self.elect_leader = purgatory("ElectLeader")
+        self.share_fetch: Purgatory[DelayedOperation] | None = None
         self.is_watched = Watched(self.fetch, self.produce, self.delete_records)
         """Whether `check_all` of a partition has anything to look at."""
+
+    def add_share_fetch(self, purgatory: Purgatory[DelayedOperation]) -> None:
+        """Check this one too from now on. A broker has it only once it has had a share consumer."""
+        self.share_fetch = purgatory
+        self.is_watched = Watched(self.fetch, self.produce, self.delete_records, purgatory)
 
     @property
     def num_delete_records(self) -> int:
@@ -44,11 +50,15 @@ class DelayedOperations:
         self.fetch.check_and_complete(topic_partition)
         self.produce.check_and_complete(topic_partition)
         self.delete_records.check_and_complete(topic_partition)
+        if self.share_fetch is not None:
+            self.share_fetch.check_and_complete(topic_partition)
 
     def check_produce_and_fetch(self, topic_partition: TopicPartition) -> None:
         """After the partition was stopped, or became a follower."""
         self.produce.check_and_complete(topic_partition)
         self.fetch.check_and_complete(topic_partition)
+        if self.share_fetch is not None:
+            self.share_fetch.check_and_complete(topic_partition)
 
     def check_fetches_of(self, follower: Hashable) -> None:
         """After this broker has come to lead more that the follower has."""
@@ -58,3 +68,5 @@ class DelayedOperations:
         """Stop the timers; what still waits is not completed."""
         for purgatory in (self.produce, self.fetch, self.delete_records, self.elect_leader):
             purgatory.shutdown()
+        if self.share_fetch is not None:
+            self.share_fetch.shutdown()

@@ -1,0 +1,152 @@
+"""ShareFetch (key 78, versions 1-2): acquire records for a member of a share group (KIP-932).
+
+Acknowledgements in the request are stored first. Then records of the session's partitions are locked for the member, at
+once or within `max_wait_ms`. The response lists only partitions with records, an error or acknowledgements. A client
+over its quota still gets the records that were locked for it, and is throttled afterwards.
+
+Versions: 2 a strict limit on the number of records (KIP-1206), and renewal of locks (KIP-1222).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+
+from odradek.broker.requests.leader_hints import endpoints
+from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.share_checks import (
+    Outcomes,
+    acknowledge,
+    by_topic_id,
+    leader_hint,
+    named_partitions,
+    refusals,
+    require_member,
+)
+from odradek.broker.share.acknowledgements import WireBatch
+from odradek.broker.share.delayed_share_fetch import Results, ShareFetch
+from odradek.broker.share.persister import ShareKey
+from odradek.broker.share.sessions import INITIAL_EPOCH, ShareSession
+from odradek.broker.share.share_partition import Acquired, Limits
+from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.share_fetch import (
+    AcquiredRecords,
+    LeaderIdAndEpoch,
+    NodeEndpoint,
+    PartitionData,
+    ShareFetchableTopicResponse,
+    ShareFetchRequest,
+    ShareFetchResponse,
+)
+
+_RECORD_LIMIT_MODE = 1
+_MAX_PAUSE_MS = 1000
+_MAX_REFUSED = 10_000
+"""Partitions that a session may keep although they do not exist or may not be read."""
+
+
+@api(ApiKey.SHARE_FETCH, versions=(1, 2))
+def handle(call: Call[ShareFetchRequest]) -> None:
+    group_id, member_id = require_member(call)
+    request = call.request
+    if request.is_renew_ack and (request.max_bytes or request.min_bytes or request.max_records or request.max_wait_ms):
+        raise ApiError(ErrorCode.INVALID_REQUEST, "With IsRenewAck, the limits and the wait of a fetch must all be 0.")
+    named = named_partitions(call)
+    batches = {key: each for key, each in named.items() if each}
+    session = _session(call, group_id, member_id, batches)
+    if named or request.forgotten_topics_data:
+        forgotten = [
+            ShareKey(group_id, topic.topic_id, partition)
+            for topic in request.forgotten_topics_data
+            for partition in topic.partitions
+        ]
+        call.broker.share_partitions().on_added(session.update(named, forgotten))
+    acknowledge(call, session, batches, partial(_fetch, call, session))
+
+
+def _session(
+    call: Call[ShareFetchRequest], group_id: str, member_id: str, batches: Mapping[ShareKey, list[WireBatch]]
+) -> ShareSession:
+    partitions, epoch, connection = call.broker.share_partitions(), call.request.share_session_epoch, call.connection
+    if epoch != INITIAL_EPOCH:
+        return partitions.sessions.advance(group_id, member_id, epoch)
+    if batches:
+        raise ApiError(ErrorCode.INVALID_REQUEST, "The first request of a share session cannot acknowledge records.")
+    try:
+        session = partitions.sessions.open(group_id, member_id, connection.id)
+    except ApiError:
+        call.pause(min(call.request.max_wait_ms, _MAX_PAUSE_MS))  # or the client would ask again at once
+        raise
+    connection.on_close = partitions.on_disconnect
+    if call.is_gone:
+        partitions.on_disconnect(connection.id)
+    return session
+
+
+def _fetch(call: Call[ShareFetchRequest], session: ShareSession, acknowledged: Outcomes) -> None:
+    request, broker = call.request, call.broker
+    max_bytes = min(request.max_bytes, broker.fetch_max_bytes, call.most_bytes())
+    if not session.is_open or request.max_records <= 0 or request.max_bytes <= 0:
+        _respond(call, session, acknowledged, {})
+        return
+    keys = session.rotated()
+    refused = refusals(call, keys)
+    if len(refused) > _MAX_REFUSED:
+        session.update((), refused)
+    fetch = ShareFetch(
+        session,
+        Limits(request.max_records, max_bytes, is_strict=request.share_acquire_mode == _RECORD_LIMIT_MODE),
+        min(request.min_bytes, max_bytes),
+        0 if refused else request.max_wait_ms,
+        lambda: call.is_gone,
+    )
+    broker.share_partitions().fetch(
+        fetch,
+        [key for key in keys if key not in refused],
+        lambda results: _respond(call, session, acknowledged, {**refused, **results}),
+    )
+
+
+def _respond(call: Call[ShareFetchRequest], session: ShareSession, acknowledged: Outcomes, results: Results) -> None:
+    broker = call.broker
+    partitions = {
+        key: _partition_data(call, key, acknowledged.get(key), results.get(key)) for key in {**results, **acknowledged}
+    }
+    size = 0
+    for key, result in results.items():
+        if isinstance(result, Acquired):
+            size += result.records.size
+            broker.replica_manager.metrics.sent(
+                broker.metadata_cache.topic_name(key.topic_id) or "", result.records.size
+            )
+    call.charge_fetch(size)
+    leaders = {data.current_leader.leader_id for data in partitions.values()}
+    call.respond(
+        ShareFetchResponse(
+            acquisition_lock_timeout_ms=broker.share_settings.of(session.group_id).lock_duration_ms,
+            responses=[
+                ShareFetchableTopicResponse(topic_id=topic_id, partitions=each)
+                for topic_id, each in by_topic_id(partitions)
+            ],
+            node_endpoints=endpoints(call, leaders, NodeEndpoint),
+        )
+    )
+
+
+def _partition_data(
+    call: Call[ShareFetchRequest], key: ShareKey, acknowledge_error: ApiError | None, result: Acquired | ApiError | None
+) -> PartitionData:
+    data = PartitionData(partition_index=key.partition)
+    if acknowledge_error is not None:
+        data.acknowledge_error_code, data.acknowledge_error_message = acknowledge_error.code, acknowledge_error.message
+    if isinstance(result, ApiError):
+        data.error_code, data.error_message = result.code, result.message
+    elif result is not None:
+        data.records = result.records
+        data.acquired_records = [
+            AcquiredRecords(first_offset=first, last_offset=last, delivery_count=count)
+            for first, last, count in result.ranges
+        ]
+    data.current_leader = leader_hint(call, key, [data.error_code, data.acknowledge_error_code], LeaderIdAndEpoch)
+    return data

@@ -1,0 +1,124 @@
+"""What ShareFetch and ShareAcknowledge have in common: their checks, acknowledgements, and leader hints."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, TypeVar
+
+from odradek.broker.requests.group_checks import require_group, topic_error
+from odradek.broker.requests.kafka4 import require_kafka4
+from odradek.broker.requests.leader_hints import current_leader
+from odradek.broker.requests.registry import Call
+from odradek.broker.security.authorization import Operation
+from odradek.broker.share.acknowledgements import WireBatch, parse_acknowledgements
+from odradek.broker.share.persister import ShareKey
+from odradek.broker.share.sessions import ShareSession
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ApiError, ErrorCode
+
+S = TypeVar("S")
+Outcomes = dict[ShareKey, ApiError | None]
+
+_MAX_MEMBER_ID = 36
+_MOVED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
+
+
+def require_member(call: Call[Any]) -> tuple[str, str]:
+    """The group id and the member id of a caller that may read as that group. Raises ApiError."""
+    require_kafka4(call, "Share groups")
+    group_id, member_id = call.request.group_id, call.request.member_id
+    if group_id is None:
+        raise ApiError(ErrorCode.INVALID_REQUEST, "Invalid group id in the request.")
+    require_group(call, Operation.READ, group_id)
+    if not member_id or len(member_id) > _MAX_MEMBER_ID:
+        raise ApiError(ErrorCode.INVALID_REQUEST, "Invalid member id in the request.")
+    return group_id, member_id
+
+
+def named_partitions(call: Call[Any]) -> dict[ShareKey, list[WireBatch]]:
+    """The partitions of the request, each with its acknowledgement batches."""
+    named: dict[ShareKey, list[WireBatch]] = {}
+    for topic in call.request.topics:
+        for partition in topic.partitions:
+            key = ShareKey(call.request.group_id, topic.topic_id, partition.partition_index)
+            named.setdefault(key, []).extend(partition.acknowledgement_batches)
+    return named
+
+
+def refusals(call: Call[Any], keys: Iterable[ShareKey]) -> dict[ShareKey, ApiError]:
+    """The errors of those partitions that do not exist or that the caller may not read."""
+    snapshot = call.broker.metadata_cache.snapshot
+    by_topic: dict[str, ErrorCode] = {}
+    refused = {}
+    for key in keys:
+        topic = snapshot.topic_names.get(key.topic_id)
+        if topic is None:
+            refused[key] = ApiError(ErrorCode.UNKNOWN_TOPIC_ID)
+            continue
+        if topic not in by_topic:
+            by_topic[topic] = topic_error(call, topic)
+        if by_topic[topic] is not ErrorCode.NONE:
+            refused[key] = ApiError(by_topic[topic])
+        elif snapshot.partition(topic, key.partition) is None:
+            refused[key] = ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    return refused
+
+
+def acknowledge(
+    call: Call[Any],
+    session: ShareSession,
+    batches: Mapping[ShareKey, list[WireBatch]],
+    on_done: Callable[[Outcomes], None],
+) -> None:
+    """Call back with the outcome of each partition. If the request has ended the session, its other records go too."""
+    partitions = call.broker.share_partitions()
+    refused = refusals(call, batches)
+    outcomes: Outcomes = {}
+    lock = threading.Lock()
+
+    def finish() -> None:
+        if not session.is_open:
+            partitions.release(session)
+        on_done(outcomes)
+
+    def note(key: ShareKey) -> Callable[[ApiError | None], None]:
+        def noted(error: ApiError | None) -> None:
+            with lock:
+                outcomes[key] = error
+                is_last = len(outcomes) == len(batches)
+            if is_last:
+                finish()
+
+        return noted
+
+    if not batches:
+        finish()
+    for key, wire in batches.items():
+        try:
+            parsed = parse_acknowledgements(wire, may_renew=call.request.is_renew_ack)
+        except ApiError as error:
+            note(key)(error)
+            continue
+        if key in refused or not parsed:
+            note(key)(refused.get(key))
+        else:
+            partitions.acknowledge(session, key, parsed, note(key))
+
+
+def leader_hint(call: Call[Any], key: ShareKey, errors: Iterable[int], make: Callable[..., S]) -> S:
+    """The current leader if one of the errors says that it is another broker, else -1 and -1."""
+    topic = call.broker.metadata_cache.topic_name(key.topic_id)
+    if topic is not None and any(error in _MOVED for error in errors):
+        hint = current_leader(call, TopicPartition(topic, key.partition), lambda **fields: fields)
+        if hint.get("leader_id", -1) not in (-1, call.broker.broker_id):
+            return make(**hint)
+    return make(leader_id=-1, leader_epoch=-1)
+
+
+def by_topic_id(partitions: Mapping[ShareKey, S]) -> Iterator[tuple[bytes, list[S]]]:
+    """The values grouped by the topic of their keys."""
+    grouped: dict[bytes, list[S]] = {}
+    for key, value in partitions.items():
+        grouped.setdefault(key.topic_id, []).append(value)
+    return iter(grouped.items())

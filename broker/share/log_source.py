@@ -1,0 +1,165 @@
+"""The log of a partition that this broker leads, as a share partition reads it: by batch headers alone."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple, Protocol
+
+from odradek.broker.config.share_group_keys import OffsetReset
+from odradek.broker.replication import partition_reads
+from odradek.broker.replication.partition import NO_EPOCH, Partition
+from odradek.broker.replication.results import CONSUMER_REPLICA_ID, FetchParams, FetchPartitionData
+from odradek.log.errors import CorruptRecordError
+from odradek.log.fetch_data import FetchIsolation
+from odradek.log.files.file_range import LogFileRange
+from odradek.log.files.handles import pread_fully
+from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.offset_lookup import EARLIEST_TIMESTAMP, LATEST_TIMESTAMP
+from odradek.log.records.batch import (
+    CONTROL_MASK,
+    HEADER,
+    HEADER_SIZE,
+    LOG_OVERHEAD,
+    MIN_COUNTED_SIZE,
+    TRANSACTIONAL_MASK,
+)
+from odradek.timer.clock import Clock
+
+_CHUNK_BYTES = 8192
+"""Read at a time: many headers of small batches, and little of the records of a large one."""
+_FETCH_VERSION = 12
+_PARAMS = {
+    committed: FetchParams(_FETCH_VERSION, CONSUMER_REPLICA_ID, -1, 0, 0, 0, isolation)
+    for committed, isolation in ((False, FetchIsolation.HIGH_WATERMARK), (True, FetchIsolation.TXN_COMMITTED))
+}
+
+
+class Bounds(NamedTuple):
+    """The offsets that can be read, from `start` up to but not including `end`."""
+
+    leader_epoch: int
+    start: int
+    end: int
+
+
+class Span(NamedTuple):
+    """Whole batches of the log, which end at `last_offset`.
+
+    `skipped` are the ranges up to there that have nothing to deliver: gaps between batches, transaction markers and
+    aborted batches. `records` is None if that is all there is.
+    """
+
+    records: LogFileRange | None
+    last_offset: int
+    skipped: Sequence[tuple[int, int]]
+
+
+class Source(Protocol):
+    """What a share partition needs of the log. Every method raises ApiError once this broker no longer leads it."""
+
+    def bounds(self, committed: bool) -> Bounds:
+        """With `committed`, the end is the last stable offset instead of the high watermark."""
+
+    def read(self, first: int, last: int, max_bytes: int, committed: bool, is_first: bool) -> Span | None:
+        """The batches that hold the offsets, or as many as fit. With `is_first`, at least one whatever its size."""
+
+    def reset_offset(self, reset: OffsetReset) -> int:
+        """Where a new share partition starts."""
+
+
+class LogSource:
+    """A `Source` over the leader's log."""
+
+    def __init__(self, partition: Partition, clock: Clock) -> None:
+        self._partition = partition
+        self._clock = clock
+
+    def bounds(self, committed: bool) -> Bounds:
+        partition = self._partition
+        with partition.lock:
+            log = partition.local_log(NO_EPOCH, require_leader=True)
+            end = log.last_stable_offset if committed else log.high_watermark
+            return Bounds(partition.leader_epoch, log.log_start_offset, end)
+
+    def read(self, first: int, last: int, max_bytes: int, committed: bool, is_first: bool) -> Span | None:
+        wanted = FetchPartitionData(self._partition.topic_id, first, -1, max_bytes, NO_EPOCH)
+        found = partition_reads.read_records(self._partition, _PARAMS[committed], wanted, max_bytes, is_first, 0, False)
+        try:
+            return _span(found.records, first, last, found.aborted_transactions or ()) if found.size else None
+        finally:
+            found.release()
+
+    def reset_offset(self, reset: OffsetReset) -> int:
+        timestamp = {"earliest": EARLIEST_TIMESTAMP, "latest": LATEST_TIMESTAMP}.get(reset.strategy)
+        if timestamp is None:
+            timestamp = max(0, self._clock.wall_ms() - reset.duration_ms)
+        # Taken first, so that a record that is appended during the search is not passed over.
+        latest = self.bounds(committed=False).end
+        found = partition_reads.offset_for_timestamp(
+            self._partition, timestamp, FetchIsolation.HIGH_WATERMARK, NO_EPOCH, CONSUMER_REPLICA_ID
+        )
+        return latest if found is None else found.offset
+
+
+class _Header(NamedTuple):
+    first_offset: int
+    last_offset: int
+    end_position: int
+    attributes: int
+    producer_id: int
+
+
+def _span(records: LogFileRange, first: int, last: int, aborted: Sequence[AbortedTxn]) -> Span | None:
+    """Goes beyond `last` only while it has found nothing to deliver."""
+    skipped: list[tuple[int, int]] = []
+    following, size = first, 0
+    for batch in _headers(records, first):
+        if batch.first_offset > following:
+            _skip(skipped, following, batch.first_offset - 1)
+            following = batch.first_offset
+        if batch.attributes & CONTROL_MASK or (aborted and _is_aborted(batch, aborted)):
+            _skip(skipped, following, batch.last_offset)
+        elif following > last:
+            break
+        else:
+            size = batch.end_position
+        following = batch.last_offset + 1
+        if size and following > last:
+            break
+    if following == first:
+        return None
+    return Span(records.slice(size) if size else None, following - 1, skipped)
+
+
+def _skip(skipped: list[tuple[int, int]], first: int, last: int) -> None:
+    if skipped and skipped[-1][1] == first - 1:
+        first = skipped.pop()[0]
+    skipped.append((first, last))
+
+
+def _is_aborted(batch: _Header, aborted: Sequence[AbortedTxn]) -> bool:
+    return bool(batch.attributes & TRANSACTIONAL_MASK) and any(
+        txn.producer_id == batch.producer_id and txn.first_offset <= batch.first_offset <= txn.last_offset
+        for txn in aborted
+    )
+
+
+def _headers(records: LogFileRange, first: int) -> Iterator[_Header]:
+    """The whole batches of the range. One of an old format names only its last offset, so it has no gap before it."""
+    chunk, chunk_position, position = b"", 0, 0
+    while position < records.size:
+        if position + HEADER_SIZE > chunk_position + len(chunk):
+            size = min(_CHUNK_BYTES, records.size - position)
+            chunk = pread_fully(records.fd, size, records.position + position).ljust(HEADER_SIZE, b"\0")
+            chunk_position = position
+        fields = HEADER.unpack_from(chunk, position - chunk_position)
+        offset, length, _, magic, _, attributes, last_delta, _, _, producer_id = fields[:10]
+        if records.size - position < LOG_OVERHEAD + max(length, MIN_COUNTED_SIZE):
+            return
+        if length < MIN_COUNTED_SIZE:
+            raise CorruptRecordError(f"the record batch at offset {offset} has an invalid size of {length} bytes")
+        position += LOG_OVERHEAD + length
+        if magic < 2:
+            yield _Header(first, offset, position, 0, -1)
+        else:
+            yield _Header(offset, offset + last_delta, position, attributes, producer_id)

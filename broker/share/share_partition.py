@@ -1,0 +1,352 @@
+"""One share partition on its leader: records are acquired under a lock that expires, and then acknowledged.
+
+Acquisitions are kept in memory only; every other change is stored through `state_sync` before it is confirmed. So a
+new leader delivers again what was held, but nothing whose acceptance was confirmed.
+
+The partition's lock is taken before the replica's. No callback and no call to another component is made under it.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Sequence
+from functools import partial
+from threading import RLock
+from typing import NamedTuple
+
+from odradek.broker.config.share_settings import ShareSettings
+from odradek.broker.share.acknowledgements import Acknowledgement, AcknowledgeType
+from odradek.broker.share.dead_letters import Cause, DeadLetterQueue, DeadLetters
+from odradek.broker.share.log_source import Source, Span
+from odradek.broker.share.meters import ShareMeters
+from odradek.broker.share.persister import (
+    UNINITIALIZED,
+    Done,
+    Persister,
+    RecordState,
+    ShareKey,
+    StateChange,
+    StoredState,
+)
+from odradek.broker.share.record_states import FINAL, Event
+from odradek.broker.share.selection import Selection, is_acquirable, select
+from odradek.broker.share.sessions import ShareSession
+from odradek.broker.share.state_sync import RETRY_MS, StateSync
+from odradek.broker.share.window import AcquisitionLock, Run, Window
+from odradek.log.errors import OffsetOutOfRangeError
+from odradek.log.files.file_range import LogFileRange
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer.scheduler import Scheduler
+
+logger = logging.getLogger("broker.share.share_partition")
+
+_MAX_READS = 4
+"""Reads of one acquisition that find nothing to deliver. Storing what they skipped wakes the fetch again."""
+
+
+class Services(NamedTuple):
+    """What the share partitions of a broker work with. `wake` checks the fetches that wait for a partition."""
+
+    persister: Persister
+    dead_letters: DeadLetterQueue
+    scheduler: Scheduler
+    settings: Callable[[str], ShareSettings]
+    meters: ShareMeters
+    wake: Callable[[TopicPartition], object]
+
+
+class Limits(NamedTuple):
+    """How much a fetch still takes. `is_strict`: not even the rest of a batch beyond `max_records` (KIP-1206)."""
+
+    max_records: int
+    max_bytes: int
+    is_strict: bool = False
+    is_first: bool = True
+    """Whether the response is still empty, so that its first batch may exceed `max_bytes`."""
+
+
+class Acquired(NamedTuple):
+    """Whole batches, and the (first offset, last offset, delivery count) of those records that the member holds."""
+
+    records: LogFileRange
+    ranges: list[tuple[int, int, int]]
+    record_count: int
+
+
+class SharePartition:
+    """Thread-safe."""
+
+    def __init__(self, key: ShareKey, topic_partition: TopicPartition, source: Source, services: Services) -> None:
+        self.key = key
+        self.topic_partition = topic_partition
+        self._source = source
+        self._services = services
+        self._lock = RLock()
+        self._window = Window(UNINITIALIZED)
+        self._sync = StateSync(key, self, self._lock, services.persister, services.scheduler)
+
+    def __str__(self) -> str:
+        return f"{self.topic_partition} of group {self.key.group_id!r}"
+
+    @property
+    def error(self) -> ApiError | None:
+        """Why it has ended; a new one must be loaded then."""
+        return self._sync.error
+
+    @property
+    def in_flight(self) -> tuple[int, int]:
+        """The number of offsets and of runs in the window."""
+        with self._lock:
+            return self._window.end - self._window.start, len(self._window.runs)
+
+    def reload(self) -> None:
+        """Acquire nothing until the stored state has been read again: the group's offsets may have been reset."""
+        with self._lock:
+            self._sync.reload(self._source.bounds(committed=False).leader_epoch)
+        self._sync.run()
+
+    def close(self, error: ApiError) -> None:
+        """End it. Locks are forgotten, and acknowledgements that are not stored yet fail with the error."""
+        self._sync.stop(error)
+
+    def close_if_idle(self) -> None:
+        """End it, unless it holds something that the stored state lacks."""
+        with self._lock:
+            if self._is_idle():
+                self._sync.error = self._sync.error or ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+
+    # --- acquiring ---
+
+    def readable_bytes(self, limits: Limits) -> int:
+        """How many bytes `acquire` would return now. Raises as that does."""
+        with self._lock:
+            found = self._read(limits)
+        self._sync.run()
+        if found is None:
+            return 0
+        records, size = found[0], found[0].size
+        records.release()
+        return size
+
+    def has_records(self) -> bool:
+        """A cheap check before `acquire`. Raises ApiError if this broker can no longer serve the partition."""
+        with self._lock:
+            has_records = self._select(1) is not None
+        self._sync.run()
+        return has_records
+
+    def acquire(self, session: ShareSession, limits: Limits) -> Acquired | None:
+        """Lock records for the session. Raises ApiError or an error of the log."""
+        with self._lock:
+            found = self._read(limits) if session.is_open else None
+            acquired = None if found is None else self._take(session, *found)
+        self._sync.run()
+        return acquired
+
+    def _select(self, max_records: int) -> Selection | None:
+        if self._sync.error is not None:
+            raise ApiError(self._sync.error.code, self._sync.error.message)
+        settings = self._settings
+        bounds = self._source.bounds(settings.reads_committed)
+        if bounds.leader_epoch != self._sync.leader_epoch:
+            self._sync.reload(bounds.leader_epoch)
+        if not self._sync.is_current:
+            return None
+        if bounds.start > self._window.start:
+            self._window.drop_below(bounds.start)
+            self._window.advance()
+            self._sync.next_change()
+        return select(self._window, self._sync.stored, settings, max_records, bounds.end)
+
+    def _read(self, limits: Limits) -> tuple[LogFileRange, int, int] | None:
+        """The batches of the next selection, with the first and the last offset to acquire of them."""
+        committed = self._settings.reads_committed
+        for _ in range(_MAX_READS):
+            wanted = self._select(limits.max_records)
+            if wanted is None:
+                break
+            try:
+                span = self._source.read(wanted.first, wanted.last, limits.max_bytes, committed, limits.is_first)
+            except OffsetOutOfRangeError:
+                continue  # the log start offset has just moved
+            if span is None:
+                break
+            self._archive_skipped(span)
+            if span.records is not None:
+                is_exact = wanted.is_exact or limits.is_strict
+                return span.records, wanted.first, min(wanted.last, span.last_offset) if is_exact else span.last_offset
+        return None
+
+    def _archive_skipped(self, span: Span) -> None:
+        for first, last in span.skipped:
+            for run in self._window.cut_out(first, last):
+                if run.state is RecordState.AVAILABLE:
+                    self._change(run, Event.ARCHIVE)
+        if span.skipped:
+            self._window.advance()
+
+    def _take(self, session: ShareSession, records: LogFileRange, first: int, last: int) -> Acquired | None:
+        runs = [run for run in self._window.cut_out(first, last) if is_acquirable(run, self._sync.stored)]
+        if not runs:
+            records.release()
+            return None
+        lock = self._new_lock(session)
+        ranges: list[tuple[int, int, int]] = []
+        for run in runs:
+            run.apply(Event.ACQUIRE, lock)
+            follows = ranges and ranges[-1][1:] == (run.first - 1, run.delivery_count)
+            ranges.append((ranges.pop()[0] if follows else run.first, run.last, run.delivery_count))
+        return Acquired(records, ranges, lock.records)
+
+    def _new_lock(self, session: ShareSession) -> AcquisitionLock:
+        lock = AcquisitionLock(session)
+        expire = partial(self._expire, lock)
+        lock.expiry = self._services.scheduler.schedule_once("share-lock", expire, self._settings.lock_duration_ms)
+        return lock
+
+    # --- acknowledging and releasing ---
+
+    def acknowledge(self, session: ShareSession, acknowledgements: Sequence[Acknowledgement], on_done: Done) -> None:
+        """Apply all or none, and call back once they are stored. Offsets below the start offset are ignored."""
+        try:
+            with self._lock:
+                self._check(session, acknowledgements)
+                for acknowledgement in acknowledgements:
+                    self._apply(session, acknowledgement)
+                self._window.advance()
+                is_stored = self._sync.is_settled
+                if not is_stored:
+                    self._sync.wait(on_done)
+        except ApiError as error:
+            on_done(error)
+            return
+        if is_stored:
+            on_done(None)
+        self._sync.run()
+
+    def release(self, session: ShareSession) -> None:
+        """Release all that a session holds."""
+        self._release(lambda lock: lock.session is session)
+
+    def _expire(self, expired: AcquisitionLock) -> None:
+        self._services.meters.lock_timeouts.mark(self._release(lambda lock: lock is expired))
+
+    def _release(self, applies: Callable[[AcquisitionLock], bool]) -> int:
+        with self._lock:
+            runs = [run for run in self._window.runs if run.lock is not None and applies(run.lock)]
+            count = sum(run.size for run in runs)
+            for run in runs:
+                self._give_back(run)
+            self._window.advance()
+        self._sync.run()
+        return count
+
+    def _check(self, session: ShareSession, acknowledgements: Sequence[Acknowledgement]) -> None:
+        self._select(1)
+        window = self._window
+        for first, last, kind in acknowledgements:
+            if last >= window.end:
+                code = ErrorCode.INVALID_REQUEST if window.runs else ErrorCode.INVALID_RECORD_STATE
+                raise ApiError(code, f"Offset {last} has not been acquired.")
+            if kind is AcknowledgeType.RENEW and not self._settings.allows_renewal:
+                raise ApiError(ErrorCode.INVALID_RECORD_STATE, "The group has share.renew.acknowledge.enable=false.")
+            for run in window.overlapping(first, last):
+                if run.lock is None or run.lock.session.member_id != session.member_id:
+                    raise ApiError(
+                        ErrorCode.INVALID_RECORD_STATE,
+                        f"The member does not hold offset {max(first, run.first)}; its lock may have expired.",
+                    )
+
+    def _apply(self, session: ShareSession, acknowledgement: Acknowledgement) -> None:
+        first, last, kind = acknowledgement
+        runs = self._window.cut_out(first, last)
+        renewed = self._new_lock(session) if kind is AcknowledgeType.RENEW and runs else None
+        for run in runs:
+            if kind is AcknowledgeType.RENEW:
+                run.apply(Event.RENEW, renewed)
+            elif kind is AcknowledgeType.RELEASE:
+                self._give_back(run)
+            elif kind is AcknowledgeType.REJECT:
+                self._give_up(run, Cause.REJECTED)
+            else:
+                self._change(run, Event.ACCEPT if kind is AcknowledgeType.ACCEPT else Event.ARCHIVE)
+        if kind is not AcknowledgeType.GAP:
+            self._services.meters.acknowledged[kind].mark(sum(run.size for run in runs))
+
+    def _give_back(self, run: Run) -> None:
+        if run.delivery_count >= self._settings.delivery_count_limit:
+            self._give_up(run, Cause.DELIVERY_LIMIT)
+        else:
+            self._change(run, Event.RELEASE)
+
+    def _give_up(self, run: Run, cause: Cause) -> None:
+        if self._settings.dead_letter_topic:
+            run.cause = cause
+        self._change(run, Event.ARCHIVE if run.cause is None else Event.DEAD_LETTER)
+
+    def _change(self, run: Run, event: Event) -> None:
+        run.apply(event)
+        run.change = self._sync.next_change()
+
+    # --- dead letters: sent once ARCHIVING is stored, so that a new leader sends what this one could not ---
+
+    def _take_dead_letters(self) -> list[DeadLetters]:
+        letters = []
+        for run in self._window.runs:
+            if run.cause is not None and run.change <= self._sync.stored:
+                offsets = run.first, run.last
+                letters.append(
+                    DeadLetters(self.key.group_id, self.topic_partition, *offsets, run.delivery_count, run.cause)
+                )
+                run.cause = None
+        return letters
+
+    def _send(self, letters: DeadLetters) -> None:
+        if self.error is None:
+            self._services.dead_letters.send(letters, partial(self._on_sent, letters))
+
+    def _on_sent(self, letters: DeadLetters, error: ApiError | None) -> None:
+        if error is not None and error.code.retriable:
+            self._services.scheduler.schedule_once("share-dead-letter-retry", partial(self._send, letters), RETRY_MS)
+            return
+        with self._lock:
+            for run in self._window.overlapping(letters.first_offset, letters.last_offset):
+                if run.state is RecordState.ARCHIVING and run.cause is None:
+                    self._change(run, Event.ARCHIVE)
+            self._window.advance()
+        self._sync.run()
+
+    # --- what `StateSync` calls ---
+
+    def on_loaded(self, stored: StoredState, is_replaced: bool) -> None:
+        if is_replaced or self._is_idle():
+            start = stored.start_offset
+            if start == UNINITIALIZED:
+                start = self._source.reset_offset(self._settings.offset_reset)
+                self._sync.next_change()
+            self._window.drop_below(self._window.end)
+            self._window = Window(start)
+        self._window.merge(stored, self._settings.delivery_count_limit)
+
+    def unstored(self, state_epoch: int, leader_epoch: int) -> StateChange:
+        window = self._window
+        batches = window.changed_after(self._sync.stored)
+        return StateChange(state_epoch, leader_epoch, window.start, window.finished, batches)
+
+    def on_progress(self) -> None:
+        with self._lock:
+            if self.error is not None:
+                self._window.drop_below(self._window.end)
+            letters = self._take_dead_letters()
+        for each in letters:
+            self._send(each)
+        self._services.wake(self.topic_partition)
+
+    def _is_idle(self) -> bool:
+        runs = self._window.runs
+        return self._sync.is_settled and all(run.state in FINAL or run.state is RecordState.AVAILABLE for run in runs)
+
+    @property
+    def _settings(self) -> ShareSettings:
+        return self._services.settings(self.key.group_id)

@@ -1,0 +1,141 @@
+"""The share partitions and share sessions of one broker. A partition is loaded by its first fetch."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from operator import attrgetter
+
+from odradek.broker.share.acknowledgements import Acknowledgement
+from odradek.broker.share.delayed_share_fetch import DelayedShareFetch, Results, ShareFetch
+from odradek.broker.share.log_source import Source
+from odradek.broker.share.persister import Done, ShareKey
+from odradek.broker.share.sessions import ShareSession, ShareSessions
+from odradek.broker.share.share_partition import Services, SharePartition
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer.metrics import Metrics
+from odradek.timer.purgatory import DelayedOperation, Purgatory
+
+SWEEP_MS = 10_000
+
+Locate = Callable[[ShareKey], tuple[TopicPartition, Source]]
+"""The log of a share partition. Raises ApiError if this broker has no replica of it."""
+
+
+class SharePartitions:
+    """Thread-safe. Fetches wait in `purgatory` by topic partition."""
+
+    def __init__(
+        self,
+        locate: Locate,
+        services: Services,
+        sessions: ShareSessions,
+        purgatory: Purgatory[DelayedOperation],
+        metrics: Metrics,
+    ) -> None:
+        self.sessions = sessions
+        self._locate = locate
+        self._services = services
+        self._purgatory = purgatory
+        self._lock = threading.Lock()
+        self._loaded: dict[ShareKey, SharePartition] = {}
+        metrics.gauge("kafka.server", "ShareSessionCache", "ShareSessionsCount", lambda: len(sessions.all()))
+        self._gauges = metrics.family(
+            "kafka.server",
+            "SharePartitionMetrics",
+            ("group", "topic", "partition"),
+            ("InFlightMessageCount", "InFlightBatchCount"),
+            attrgetter("in_flight"),
+        )
+        services.scheduler.schedule("share-partition-sweep", self.sweep, SWEEP_MS, SWEEP_MS)
+
+    def fetch(self, fetch: ShareFetch, keys: Iterable[ShareKey], callback: Callable[[Results], None]) -> None:
+        """Acquire records of the partitions, in their order, or wait for some. An error ends the wait."""
+        partitions: list[SharePartition] = []
+        failed: Results = {}
+        for key in keys:
+            try:
+                partitions.append(self._get_or_create(key))
+            except ApiError as error:
+                failed[key] = error
+        if not partitions:
+            callback(failed)
+            return
+        if failed:
+            fetch = fetch._replace(max_wait_ms=0)
+        operation = DelayedShareFetch(fetch, partitions, lambda results: callback(failed | results))
+        self._purgatory.try_complete_else_watch(operation, [each.topic_partition for each in partitions])
+
+    def acknowledge(
+        self, session: ShareSession, key: ShareKey, acknowledgements: Sequence[Acknowledgement], on_done: Done
+    ) -> None:
+        """Call back once the acknowledgements are stored, or with the error."""
+        partition = self._loaded.get(key)
+        if partition is not None:
+            partition.acknowledge(session, acknowledgements, on_done)
+            return
+        try:
+            self._locate(key)[1].bounds(committed=False)
+        except ApiError as error:
+            on_done(error)
+        else:
+            on_done(ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "No records of the partition have been acquired."))
+
+    def on_added(self, keys: Iterable[ShareKey]) -> None:
+        """A session has new partitions. The group may have been empty, and its offsets reset, since they were read."""
+        for key in keys:
+            partition = self._loaded.get(key)
+            if partition is not None:
+                self._close_on_error(partition, partition.reload)
+
+    def release(self, session: ShareSession) -> None:
+        """Release the records of a session that has ended."""
+        for partition in self._all():
+            if partition.key.group_id == session.group_id:
+                partition.release(session)
+
+    def on_disconnect(self, connection_id: str) -> None:
+        """End the sessions of a connection. Does not block."""
+        for session in self.sessions.disconnect(connection_id):
+            self._services.scheduler.schedule_once("share-session-release", partial(self.release, session))
+
+    def sweep(self) -> None:
+        """Unload the partitions that this broker no longer leads, and those that no session uses."""
+        used = {key for session in self.sessions.all() for key in session.partitions}
+        for partition in self._all():
+            self._close_on_error(partition, partition.has_records)
+            with self._lock:
+                if partition.key not in used:
+                    partition.close_if_idle()
+                if partition.error is not None and self._loaded.get(partition.key) is partition:
+                    del self._loaded[partition.key]
+                    self._gauges.remove(*_tags(partition))
+
+    def _get_or_create(self, key: ShareKey) -> SharePartition:
+        partition = self._loaded.get(key)
+        if partition is not None and partition.error is None:
+            return partition
+        topic_partition, source = self._locate(key)
+        with self._lock:
+            partition = self._loaded.get(key)
+            if partition is None or partition.error is not None:
+                partition = self._loaded[key] = SharePartition(key, topic_partition, source, self._services)
+                self._gauges.add(partition, *_tags(partition))
+            return partition
+
+    def _all(self) -> list[SharePartition]:
+        with self._lock:
+            return list(self._loaded.values())
+
+    @staticmethod
+    def _close_on_error(partition: SharePartition, action: Callable[[], object]) -> None:
+        try:
+            action()
+        except ApiError as error:
+            partition.close(error)
+
+
+def _tags(partition: SharePartition) -> tuple[str, str, str]:
+    return partition.key.group_id, partition.topic_partition.topic, str(partition.key.partition)

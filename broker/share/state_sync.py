@@ -1,0 +1,179 @@
+"""Keeps the stored state of one share partition in step with its leader: one read or write at a time.
+
+Changes are numbered. Those made while a write is in progress share the next write. A change is never undone: if its
+write fails, whoever waits for it gets an error and the write is repeated. Only a fenced leader gives up.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from threading import RLock
+from typing import Protocol
+
+from odradek.broker.share.persister import UNINITIALIZED, Done, Persister, ShareKey, StateChange, StoredState
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer.scheduler import Scheduler
+
+logger = logging.getLogger("broker.share.state_sync")
+
+RETRY_MS = 500
+
+_FATAL = {
+    ErrorCode.FENCED_LEADER_EPOCH: ErrorCode.NOT_LEADER_OR_FOLLOWER,
+    ErrorCode.FENCED_STATE_EPOCH: ErrorCode.NOT_LEADER_OR_FOLLOWER,
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.INVALID_REQUEST: ErrorCode.UNKNOWN_SERVER_ERROR,
+}
+"""The coordinator's errors that end the share partition, and what its consumers are told."""
+
+
+class Synced(Protocol):
+    """The share partition. All but `on_progress` are called with its lock held."""
+
+    def on_loaded(self, stored: StoredState, is_replaced: bool) -> None:
+        """`is_replaced`: the state was reset or deleted since the last read. Raises ApiError to have it read again."""
+
+    def unstored(self, state_epoch: int, leader_epoch: int) -> StateChange:
+        """All that has changed since the last successful write."""
+
+    def on_progress(self) -> None:
+        """A read or a write has ended."""
+
+
+class StateSync:
+    """Methods need the share partition's lock, except `run` and `stop`, which must be called without it."""
+
+    def __init__(self, key: ShareKey, owner: Synced, lock: RLock, persister: Persister, scheduler: Scheduler) -> None:
+        self._key = key
+        self._owner = owner
+        self._lock = lock
+        self._persister = persister
+        self._scheduler = scheduler
+        self.changes = 0
+        self.stored = 0
+        """The number of the last change that is stored."""
+        self.error: ApiError | None = None
+        """Why the share partition has ended."""
+        self.leader_epoch = UNINITIALIZED
+        self._state_epoch = self._stored_start = UNINITIALIZED
+        self._reads_wanted = self._reads_done = 0
+        self._waiting: deque[tuple[int, Done]] = deque()
+        self._is_busy = self._is_running = self._is_failing = False
+
+    @property
+    def is_current(self) -> bool:
+        """Whether records may be acquired: the state is loaded, and a new leader would start where this one did."""
+        return self._reads_done == self._reads_wanted and self._stored_start != UNINITIALIZED
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether every change is stored."""
+        return self.stored == self.changes
+
+    def reload(self, leader_epoch: int) -> None:
+        """Have the state read again, which also fences earlier leaders."""
+        self.leader_epoch = leader_epoch
+        self._reads_wanted += 1
+
+    def next_change(self) -> int:
+        """The number of a change that the caller is making."""
+        self.changes += 1
+        return self.changes
+
+    def wait(self, on_done: Done) -> None:
+        """Call back when the changes so far are stored; there must be some."""
+        assert not self.is_settled
+        self._waiting.append((self.changes, on_done))
+
+    def run(self) -> None:
+        """Start the next read or write. A loop rather than recursion, as a local coordinator calls back at once."""
+        with self._lock:
+            if self._is_running:
+                return
+            self._is_running = True
+        try:
+            while (call := self._next_call()) is not None:
+                call()
+        except BaseException:
+            self._is_running = False
+            raise
+
+    def stop(self, error: ApiError) -> None:
+        """Store nothing more, and fail whoever waits."""
+        with self._lock:
+            self.error = self.error or error
+        self._finish(error)
+
+    def _next_call(self) -> Callable[[], None] | None:
+        with self._lock:
+            needs_read = self._reads_done != self._reads_wanted
+            if self._is_busy or self.error is not None or (self.is_settled and not needs_read):
+                self._is_running = False
+                return None
+            self._is_busy = True
+            if needs_read:
+                on_read = partial(self._on_read, self._reads_wanted)
+                return partial(self._persister.read, self._key, self.leader_epoch, on_read)
+            change = self._owner.unstored(self._state_epoch, self.leader_epoch)
+            on_written = partial(self._on_written, self.changes, change.start_offset)
+            return partial(self._persister.write, self._key, change, on_written)
+
+    def _on_read(self, number: int, result: StoredState | ApiError) -> None:
+        if isinstance(result, ApiError):
+            self._on_failure(result)
+            return
+        dropped: list[tuple[int, Done]] = []
+        try:
+            with self._lock:
+                is_replaced = result.state_epoch != self._state_epoch or result.start_offset < self._stored_start
+                before = self.changes
+                self._owner.on_loaded(result, is_replaced)
+                if is_replaced:
+                    self.stored, dropped, self._waiting = before, list(self._waiting), deque()
+                self._state_epoch, self._stored_start = result.state_epoch, result.start_offset
+                self._reads_done, self._is_busy, self._is_failing = number, False, False
+        except ApiError as error:
+            self._on_failure(error)
+            return
+        for _, on_done in dropped:
+            on_done(ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The offsets of the share group have been reset."))
+        self._finish(None)
+
+    def _on_written(self, change: int, start_offset: int, error: ApiError | None) -> None:
+        if error is not None:
+            self._on_failure(error)
+            return
+        with self._lock:
+            self.stored, self._stored_start = change, start_offset
+            self._is_busy = self._is_failing = False
+        self._finish(None)
+
+    def _on_failure(self, error: ApiError) -> None:
+        if error.code in _FATAL:
+            logger.info("unloading share partition %s: %s", self._owner, error)
+            self.stop(ApiError(_FATAL[error.code], str(error)))
+            return
+        if not self._is_failing:
+            self._is_failing = True
+            logger.warning("cannot load or store the state of share partition %s; retrying: %s", self._owner, error)
+        self._scheduler.schedule_once("share-state-retry", self._retry, RETRY_MS)
+        self._finish(ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, str(error)))
+
+    def _retry(self) -> None:
+        with self._lock:
+            self._is_busy = False
+        self.run()
+
+    def _finish(self, error: ApiError | None) -> None:
+        """Waiting fetches come before the acknowledging member's next one, so that members take turns."""
+        done = []
+        with self._lock:
+            while self._waiting and (error is not None or self._waiting[0][0] <= self.stored):
+                done.append(self._waiting.popleft()[1])
+        self._owner.on_progress()
+        for on_done in done:
+            on_done(error)
+        self.run()
