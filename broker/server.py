@@ -17,7 +17,7 @@ from functools import partial
 
 from odradek.broker.admin.configs import ConfigAdmin
 from odradek.broker.assembly.configs import listen_for_configs, listen_for_group_configs
-from odradek.broker.assembly.features import finalize_initial_features
+from odradek.broker.assembly.features import apply_features, finalize_initial_features, refuse_old_protocol
 from odradek.broker.assembly.group_lag import GroupLagSampler
 from odradek.broker.assembly.groups import make_group_coordinator
 from odradek.broker.assembly.handlers import import_handlers
@@ -61,7 +61,6 @@ from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher, noted_call
 from odradek.broker.requests.quota_call import QuotaCall
-from odradek.broker.requests.registry import handlers_for
 from odradek.broker.security.acl_authorizer import AclAuthorizer
 from odradek.broker.security.authorizers import OwnAuthorizer, make_authorizer, may_decide_inline
 from odradek.broker.security.certificate_watch import CHECK_DELAY_MS, CHECK_MS, CertificateWatch
@@ -366,11 +365,13 @@ class BrokerServer:
         self._parts.add("log manager", self.log_manager.shutdown)
 
     def _follow_features(self) -> None:
-        def publish(features: Features) -> None:
-            self.dispatcher.serve(handlers_for(self.config, has_kafka4=features.has_kafka4))
-            self.context.features = features
+        def on_enabled() -> None:
+            if self.state is BrokerState.RUNNING:
+                self.socket_server.close_negotiated()
 
+        refuse_old_protocol(self.config, self.zk)
         self.dispatcher = Dispatcher(self.context, {})
+        publish = partial(apply_features, self.context, self.dispatcher, on_enabled)
         publish(Features())
         self.feature_listener = FeatureListener(self.zk, publish, _halt, self.clock, self.context.workers)
         if controller_config(self.config).uses_features:

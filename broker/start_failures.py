@@ -13,6 +13,7 @@ import socket
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
+from odradek.broker.cluster.feature_listener import IncompatibleFeaturesError
 from odradek.broker.config.broker_keys import BROKER_KEYS, synonyms_of
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError, ConfigType
@@ -47,7 +48,7 @@ def explain(error: BaseException, config: KafkaConfig) -> str | None:
             return f"{error}; stop the other broker, or set a unique broker.id"
         case ConfigError():
             return config_explained(str(error), config.unresolved)
-        case LogDirLayoutError():
+        case LogDirLayoutError() | IncompatibleFeaturesError():
             return str(error)
         case LogDirLockedError():
             return f"{error}; stop the other broker, or set log.dirs to a different directory"

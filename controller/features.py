@@ -1,4 +1,4 @@
-"""`/feature`: finalized feature levels. Brokers in ZooKeeper mode support none, so it stays empty."""
+"""`/feature`: finalized feature levels. The only one is `kafka4` (see `feature_levels`), which cannot be removed."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from odradek.controller.core import ControllerCore
+from odradek.controller.feature_levels import IMPLIED, KAFKA4, lacking_message
 from odradek.controller.reassignment import PartitionError
 from odradek.controller.zk.payloads import FeatureZnode
 from odradek.network.protocol.errors import ErrorCode
@@ -48,7 +49,9 @@ class Features:
         config, zk = self._core.config, self._core.zk
         found = zk.feature()
         current = None if found is None else found[0]
-        if not config.uses_features:
+        if current is not None and current.enabled and KAFKA4 in current.features:
+            wanted = current
+        elif not config.uses_features:
             wanted = FeatureZnode(config.feature_json_version, enabled=False)
         elif current is not None and current.enabled:
             wanted = FeatureZnode(config.feature_json_version, True, current.features)
@@ -59,26 +62,32 @@ class Features:
         if config.uses_features and self._await_version is not None:
             self._await_version(version)
 
-    def update(self, updates: Sequence[FeatureUpdate], validate_only: bool) -> dict[str, PartitionError]:
+    def update(
+        self, updates: Sequence[FeatureUpdate], validate_only: bool, *, all_or_none: bool = False
+    ) -> dict[str, PartitionError]:
         """The outcome of each update; all accepted ones are written at once."""
         finalized = dict(self._core.context.finalized_features)
         results: dict[str, PartitionError] = {}
         for update in updates:
             error = self._refusal(update, finalized)
             results[update.name] = PartitionError() if error is None else PartitionError(*error)
-            if error is None:
+            if error is None and update.name == KAFKA4:
+                finalized[KAFKA4] = update.level
+            elif error is None:
                 finalized.pop(update.name, None)
+        if all_or_none and not all(result.ok for result in results.values()):
+            return results
         if validate_only or finalized == self._core.context.finalized_features:
             return results
         try:
             version = self._core.zk.write_feature(FeatureZnode(self._core.config.feature_json_version, True, finalized))
+            self._core.context.finalized_features = finalized
             if self._await_version is not None:
                 self._await_version(version)
         except Exception as error:
             logger.exception("Could not update the finalized features")
             failed = PartitionError(ErrorCode.FEATURE_UPDATE_FAILED, str(error))
             return {name: failed if result.ok else result for name, result in results.items()}
-        self._core.context.finalized_features = finalized
         return results
 
     def _refusal(self, update: FeatureUpdate, finalized: dict[str, int]) -> tuple[ErrorCode, str] | None:
@@ -89,6 +98,9 @@ class Features:
             return refuse("Feature name can not be empty.")
         if update.upgrade_type not in (UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE):
             return refuse("Received unknown upgrade type.")
+        if update.name == KAFKA4 or update.name in IMPLIED:
+            reason = self._kafka4_refusal(update, is_enabled=KAFKA4 in finalized)
+            return None if reason is None else (ErrorCode.INVALID_UPDATE_VERSION, reason)
         if update.level >= 1:
             return refuse("Could not apply finalized feature update because the provided feature is not supported.")
         if update.upgrade_type == UPGRADE:
@@ -96,3 +108,16 @@ class Features:
         if update.name not in finalized:
             return refuse(f"Can not delete non-existing finalized feature: '{update.name}'")
         return None
+
+    def _kafka4_refusal(self, update: FeatureUpdate, *, is_enabled: bool) -> str | None:
+        level = IMPLIED.get(update.name, 1)
+        if is_enabled:
+            return None if update.level == level else f"{update.name} is fixed at {level}: {KAFKA4} cannot be disabled."
+        if update.name != KAFKA4:
+            return f"{update.name} is part of the {KAFKA4} feature; enable it with `odradek features enable {KAFKA4}`."
+        if update.level != level:
+            return f"{KAFKA4} has only the level {level}."
+        # From ZooKeeper: the controller may not have processed the latest registration yet.
+        registered = self._core.zk.brokers(skip_unreadable=True)
+        lacking = sorted(broker_id for broker_id, broker in registered.items() if KAFKA4 not in broker.features)
+        return lacking_message(lacking) if lacking else None

@@ -234,10 +234,14 @@ class ControllerRequests:
     def update_features(
         self, request: UpdateFeaturesRequest, version: int, callback: Callable[[UpdateFeaturesResponse], None]
     ) -> None:
-        """Change finalized features. Brokers in ZooKeeper mode support none, so upgrades are refused."""
+        """Change finalized features. From version 2 on, one refusal fails the whole request."""
         updates = [FeatureUpdate.of(item, version) for item in request.feature_updates]
 
         def answer(results: dict[str, PartitionError]) -> None:
+            if version >= 2:
+                failed = next((result for result in results.values() if not result.ok), PartitionError())
+                callback(UpdateFeaturesResponse(error_code=failed.code, error_message=failed.message))
+                return
             callback(
                 UpdateFeaturesResponse(
                     error_message=None,
@@ -251,7 +255,7 @@ class ControllerRequests:
         self._request(
             "UpdateFeatures",
             ControllerState.UPDATE_FEATURES,
-            lambda: self._features.update(updates, request.validate_only),
+            lambda: self._features.update(updates, request.validate_only, all_or_none=version >= 2),
             answer,
             lambda code: callback(UpdateFeaturesResponse(error_code=code, error_message=code.message)),
         )

@@ -54,7 +54,8 @@ def answer(
         connection.software_name = request.client_software_name
         connection.software_version = request.client_software_version
     features = broker.features
-    levels = {**features.levels, **IMPLIED} if features.has_kafka4 else features.levels
+    implied = IMPLIED if features.has_kafka4 else {}
+    levels, supported = {**features.levels, **implied}, {**features.supported, **implied}
     return ApiVersionsResponse(
         api_keys=[
             ApiVersion(api_key=key, min_version=low, max_version=high)
@@ -62,7 +63,7 @@ def answer(
         ],
         supported_features=[
             SupportedFeatureKey(name=name, min_version=0 if version >= 4 else 1, max_version=level)
-            for name, level in sorted(levels.items())
+            for name, level in sorted(supported.items())
         ],
         finalized_features_epoch=features.epoch,
         finalized_features=[

@@ -1,6 +1,6 @@
-"""UpdateFeatures (key 57, versions 0-1): controller only. In ZooKeeper mode brokers support no features.
+"""UpdateFeatures (key 57, versions 0-2): controller only. The one feature that can be enabled is `kafka4`.
 
-Versions: 1 the kind of a downgrade, and checks without a change (KIP-584).
+Versions: 1 the kind of a downgrade, and checks without a change (KIP-584); 2 one result for all features.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.update_features import UpdateFeaturesRequest
 
 
-@api(ApiKey.UPDATE_FEATURES, versions=(0, 1))
+@api(ApiKey.UPDATE_FEATURES, versions=(0, 2), kafka4_from=2)
 def handle(call: Call[UpdateFeaturesRequest]) -> None:
     require_cluster(call, Operation.ALTER)
     if not call.broker.is_controller:

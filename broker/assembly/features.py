@@ -1,14 +1,21 @@
-"""The `kafka4` feature in a broker: whether it supports it, and how a new cluster starts with it."""
+"""The `kafka4` feature in a broker: how a new cluster starts with it, and what changes when it is enabled."""
 
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
+from dataclasses import replace
 
+from odradek.broker.cluster.feature_listener import IncompatibleFeaturesError
+from odradek.broker.cluster.features import Features
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.dispatcher import Dispatcher
+from odradek.broker.requests.registry import handlers_for
 from odradek.broker.server_settings import controller_config, supported_features
 from odradek.controller.feature_levels import KAFKA4
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.payloads import FeatureZnode
+from odradek.controller.zk.payloads import FeatureZnode, PayloadError
 
 logger = logging.getLogger("broker.assembly.features")
 
@@ -24,3 +31,33 @@ def finalize_initial_features(config: KafkaConfig, zk: ZkClient) -> None:
         zk.create_feature(FeatureZnode(controller_config(config).feature_json_version, True, {KAFKA4: 1}))
     else:
         logger.warning("odradek.initial.features has no effect: %s needs inter.broker.protocol.version 3.9", KAFKA4)
+
+
+def refuse_old_protocol(config: KafkaConfig, zk: ZkClient) -> None:
+    """Raises IncompatibleFeaturesError if the cluster has the feature and this broker is configured to lack it."""
+    if KAFKA4 in supported_features(config):
+        return
+    try:
+        found = zk.feature()
+    except PayloadError:
+        return  # counts as no features, as in the listener
+    if found is not None and KAFKA4 in found[0].features:
+        raise IncompatibleFeaturesError(
+            f"the cluster has the {KAFKA4} feature, which needs inter.broker.protocol.version 3.9; remove that setting"
+        )
+
+
+def apply_features(
+    broker: BrokerContext, dispatcher: Dispatcher, on_enabled: Callable[[], None], now: Features
+) -> None:
+    """Serve what the cluster's features allow.
+
+    `on_enabled` must make clients negotiate versions again. One that learned of transactions version 2 on a new
+    connection would otherwise send its transactional writes over an old one, in a version that adds no partitions.
+    """
+    is_new = now.has_kafka4 and not broker.features.has_kafka4
+    supported = {name: levels["max_version"] for name, levels in supported_features(broker.config).items()}
+    dispatcher.serve(handlers_for(broker.config, has_kafka4=now.has_kafka4))
+    broker.features = replace(now, supported=supported)
+    if is_new:
+        on_enabled()

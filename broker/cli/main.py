@@ -25,6 +25,7 @@ COMMANDS = {
     "delete-records": ("odradek.broker.cli.delete_records", "Delete records before an offset."),
     "dev": ("odradek.broker.cli.dev", "Run a local cluster of real processes."),
     "elect-leaders": ("odradek.broker.cli.elect_leaders", "Elect preferred (or unclean) leaders."),
+    "features": ("odradek.broker.cli.features", "Show and enable the features of Kafka 4."),
     "get-offsets": ("odradek.broker.cli.get_offsets", "Show the earliest or latest offsets, or those at a time."),
     "groups": ("odradek.broker.cli.groups", "Inspect consumer groups and change their offsets."),
     "log": ("odradek.broker.cli.log", "Dump and verify files of a data directory."),

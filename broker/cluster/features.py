@@ -17,6 +17,8 @@ class Features:
 
     epoch: int = -1
     levels: Mapping[str, int] = field(default_factory=dict)
+    supported: Mapping[str, int] = field(default_factory=dict)
+    """The highest level of each feature that this broker can run with."""
 
     @property
     def has_kafka4(self) -> bool:

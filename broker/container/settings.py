@@ -11,6 +11,8 @@ SINGLE_REPLICA = {
     "offsets.topic.replication.factor": "1",
     "transaction.state.log.replication.factor": "1",
     "transaction.state.log.min.isr": "1",
+    "share.coordinator.state.topic.replication.factor": "1",
+    "share.coordinator.state.topic.min.isr": "1",
 }
 NO_REBALANCE_DELAY = {"group.initial.rebalance.delay.ms": "0"}
 _IMAGE_DEFAULTS = {Image.BITNAMI: SINGLE_REPLICA, Image.WURSTMEISTER: SINGLE_REPLICA | NO_REBALANCE_DELAY}

@@ -180,7 +180,7 @@ class DevCluster:
         console_ports = [each.getsockname()[1] for each in consoles] or console_ports
         self._clock = clock
         self._wrap = security.wrapper(security.brokers_user, clock) if security else None
-        merged = {**small_cluster_settings(len(ports)), **_ONE_MACHINE}
+        merged = {**small_cluster_settings(len(ports)), **_ONE_MACHINE, "odradek.initial.features": "kafka4"}
         self.consoles = [f"http://{HOST}:{port}/console/" for port in console_ports]
         if console_ports:
             merged["odradek.console.peers"] = ",".join(f"{number}={url}" for number, url in enumerate(self.consoles))

@@ -92,4 +92,6 @@ class DelayedShareFetch(DelayedOperation):
         code, message = error_of(error)
         if code is ErrorCode.UNKNOWN_SERVER_ERROR and not isinstance(error, ApiError):
             logger.error("reading share partition %s failed", partition, exc_info=error)
+        if code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
+            partition.close(ApiError(code))
         self._results[partition.key] = ApiError(code, message)

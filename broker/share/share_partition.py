@@ -108,7 +108,8 @@ class SharePartition:
 
     def close(self, error: ApiError) -> None:
         """End it. Locks are forgotten, and acknowledgements that are not stored yet fail with the error."""
-        self._sync.stop(error)
+        if self.error is None:
+            self._sync.stop(error)
 
     def close_if_idle(self) -> None:
         """End it, unless it holds something that the stored state lacks."""
@@ -122,7 +123,7 @@ class SharePartition:
         """How many bytes `acquire` would return now. Raises as that does."""
         with self._lock:
             found = self._read(limits)
-        self._sync.run()
+            self._sync.run_soon()
         if found is None:
             return 0
         records, size = found[0], found[0].size
@@ -133,7 +134,7 @@ class SharePartition:
         """A cheap check before `acquire`. Raises ApiError if this broker can no longer serve the partition."""
         with self._lock:
             has_records = self._select(1) is not None
-        self._sync.run()
+            self._sync.run_soon()
         return has_records
 
     def acquire(self, session: ShareSession, limits: Limits) -> Acquired | None:
@@ -141,7 +142,7 @@ class SharePartition:
         with self._lock:
             found = self._read(limits) if session.is_open else None
             acquired = None if found is None else self._take(session, *found)
-        self._sync.run()
+            self._sync.run_soon()
         return acquired
 
     def _select(self, max_records: int) -> Selection | None:
@@ -220,9 +221,9 @@ class SharePartition:
                     self._sync.wait(on_done)
         except ApiError as error:
             on_done(error)
-            return
-        if is_stored:
-            on_done(None)
+        else:
+            if is_stored:
+                on_done(None)
         self._sync.run()
 
     def release(self, session: ShareSession) -> None:

@@ -14,7 +14,7 @@ from threading import RLock
 from typing import Protocol
 
 from odradek.broker.share.persister import UNINITIALIZED, Done, Persister, ShareKey, StateChange, StoredState
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.share.state_sync")
@@ -34,7 +34,7 @@ class Synced(Protocol):
     """The share partition. All but `on_progress` are called with its lock held."""
 
     def on_loaded(self, stored: StoredState, is_replaced: bool) -> None:
-        """`is_replaced`: the state was reset or deleted since the last read. Raises ApiError to have it read again."""
+        """`is_replaced`: the state was reset or deleted since the last read. If it raises, the read is repeated."""
 
     def unstored(self, state_epoch: int, leader_epoch: int) -> StateChange:
         """All that has changed since the last successful write."""
@@ -61,7 +61,7 @@ class StateSync:
         self._state_epoch = self._stored_start = UNINITIALIZED
         self._reads_wanted = self._reads_done = 0
         self._waiting: deque[tuple[int, Done]] = deque()
-        self._is_busy = self._is_running = self._is_failing = False
+        self._is_busy = self._is_running = self._is_scheduled = self._is_failing = False
 
     @property
     def is_current(self) -> bool:
@@ -91,6 +91,7 @@ class StateSync:
     def run(self) -> None:
         """Start the next read or write. A loop rather than recursion, as a local coordinator calls back at once."""
         with self._lock:
+            self._is_scheduled = False
             if self._is_running:
                 return
             self._is_running = True
@@ -101,20 +102,29 @@ class StateSync:
             self._is_running = False
             raise
 
+    def run_soon(self) -> None:
+        """`run` on the scheduler, for the checks of waiting fetches: its callbacks start further checks."""
+        if not self._is_busy and not self._is_scheduled and self._has_work:
+            self._is_scheduled = True
+            self._scheduler.schedule_once("share-state-sync", self.run)
+
     def stop(self, error: ApiError) -> None:
         """Store nothing more, and fail whoever waits."""
         with self._lock:
             self.error = self.error or error
         self._finish(error)
 
+    @property
+    def _has_work(self) -> bool:
+        return self.error is None and (self._reads_done != self._reads_wanted or not self.is_settled)
+
     def _next_call(self) -> Callable[[], None] | None:
         with self._lock:
-            needs_read = self._reads_done != self._reads_wanted
-            if self._is_busy or self.error is not None or (self.is_settled and not needs_read):
+            if self._is_busy or not self._has_work:
                 self._is_running = False
                 return None
             self._is_busy = True
-            if needs_read:
+            if self._reads_done != self._reads_wanted:
                 on_read = partial(self._on_read, self._reads_wanted)
                 return partial(self._persister.read, self._key, self.leader_epoch, on_read)
             change = self._owner.unstored(self._state_epoch, self.leader_epoch)
@@ -135,8 +145,8 @@ class StateSync:
                     self.stored, dropped, self._waiting = before, list(self._waiting), deque()
                 self._state_epoch, self._stored_start = result.state_epoch, result.start_offset
                 self._reads_done, self._is_busy, self._is_failing = number, False, False
-        except ApiError as error:
-            self._on_failure(error)
+        except Exception as error:  # of the log, while it looks for the start offset
+            self._on_failure(ApiError(error_of(error)[0], str(error)))
             return
         for _, on_done in dropped:
             on_done(ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The offsets of the share group have been reset."))

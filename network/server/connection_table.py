@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from odradek.network.server.connection_budget import CONTENDED_PROVISIONAL_MS, PROVISIONAL_MS, ConnectionBudget
+from odradek.network.server.connection_info import UNKNOWN_SOFTWARE
 from odradek.network.server.deadlines import Deadlines
 from odradek.network.server.server_connection import HOLD_CLOSING, HOLD_DRAINING, ServerConnection
 
@@ -177,6 +178,11 @@ class ConnectionTable:
     def close_all(self) -> None:
         for connection in list(self._connections):
             self.close(connection)
+
+    def close_negotiated(self) -> None:
+        for connection in list(self._connections):
+            if connection.info.software_name != UNKNOWN_SOFTWARE:
+                self.close(connection, "closed: the supported API versions have changed", logging.DEBUG)
 
     def drain(self) -> None:
         """Read no more from any connection."""

@@ -97,6 +97,7 @@ class Processor:
         self._made = 0
         self._excess = False
         self._reserve_full = False
+        self._renegotiates = False
         self._wake_up = WakeUp()
         self._woken = False
         self._stopping = False
@@ -128,6 +129,11 @@ class Processor:
     def close_provisional(self) -> None:
         """Close connections that hold a place reserved for brokers and have had time to show that they are one."""
         self._reserve_full = True
+        self._wake()
+
+    def close_negotiated(self) -> None:
+        """Close the connections of clients that have named their software."""
+        self._renegotiates = True
         self._wake()
 
     def drain(self) -> None:
@@ -251,6 +257,9 @@ class Processor:
         if self._reserve_full:
             self._reserve_full = False
             self._table.close_provisional()
+        if self._renegotiates:
+            self._renegotiates = False
+            self._table.close_negotiated()
         if self._table.draining:
             self._table.drain()
             self._check_drained()

@@ -213,6 +213,11 @@ class SocketServer:
     def listener_names(self) -> list[str]:
         return [each.name for each in self._config.listeners]
 
+    def close_negotiated(self) -> None:
+        """Close the connections of clients that have named their software, so that they ask for versions again."""
+        for processor in self.processors():
+            processor.close_negotiated()
+
     def stop_accepting(self) -> None:
         """Accept no more connections and read no more requests; what has been read is still answered."""
         if self._stopped_accepting:

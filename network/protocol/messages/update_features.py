@@ -1,4 +1,4 @@
-"""UpdateFeatures (key 57, versions 0 to 1): raise or lower finalized feature levels."""
+"""UpdateFeatures (key 57, versions 0 to 2): raise or lower finalized feature levels."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ class FeatureUpdateKey(Struct):
     upgrade_type: int = int8("1+", default=1)
 
 
-class UpdateFeaturesRequest(Request, key=57, versions=(0, 1), flexible=0):
+class UpdateFeaturesRequest(Request, key=57, versions=(0, 2), flexible=0):
     timeout_ms: int = int32(default=60000)
     feature_updates: list[FeatureUpdateKey] = array(FeatureUpdateKey)
     validate_only: bool = boolean("1+")
@@ -25,8 +25,8 @@ class UpdatableFeatureResult(Struct):
     error_message: str | None = string(nullable="0+")
 
 
-class UpdateFeaturesResponse(Response, key=57, versions=(0, 1), flexible=0):
+class UpdateFeaturesResponse(Response, key=57, versions=(0, 2), flexible=0):
     throttle_time_ms: int = int32()
     error_code: int = int16()
     error_message: str | None = string(nullable="0+")
-    results: list[UpdatableFeatureResult] = array(UpdatableFeatureResult)
+    results: list[UpdatableFeatureResult] = array(UpdatableFeatureResult, "0-1", ignorable=True)
