@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from typing import Any
 
 from odradek.network.json_text import RoundedFloat, parse_json
@@ -41,8 +42,13 @@ class JsonCodec:
                 raise ValueError(TOO_DEEP)
             self._validate(value)
         except (ValueError, TypeError, ArithmeticError, RecursionError) as error:
-            raise RecordError(str(error)) from None
+            raise RecordError(_reason(str(error))) from None
         return _with_all_digits(value).encode() if _has_rounded(value) else payload
+
+
+def _reason(text: str) -> str:
+    """The validator calls the value ``data``, and its fields ``data.name``."""
+    return re.sub(r"^data\b\.?", lambda found: "field " if found[0].endswith(".") else "the value", text)
 
 
 def _has_rounded(value: Any) -> bool:

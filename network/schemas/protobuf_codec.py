@@ -2,12 +2,39 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from odradek.network.schemas.errors import RecordError, UnsupportedSchemaError
 from odradek.network.schemas.framing import message_path, path_bytes
 from odradek.network.schemas.protobuf import chosen_message, compile_schema, message_paths
 from odradek.network.schemas.registry import Schema
+
+_FIELD = re.compile(r"Failed to parse (\S+) field: ")
+_UNKNOWN_FIELD = re.compile(
+    r'Message type "(\S+)" has no field named (".*") at "\S*"\.\s+Available Fields\(except extensions\): "\[(.*)\]"'
+)
+_PYTHON_REASONS = {
+    r"invalid literal for int\(\) with base 10: (.*)": r"expected an integer, got \1",
+    r"expected string or bytes-like object, got '\w+'": "expected a string",
+    r"'\w+' object is not iterable": "expected an object",
+}
+
+
+def _reason(text: str) -> str:
+    """The library's nested message as ``path.to.field: reason``, the form of the Avro errors."""
+    path, at = [], 0
+    while found := _FIELD.match(text, at):
+        path.append(found[1])
+        at = found.end()
+    reason = text[at:].rstrip(".")
+    if found := _UNKNOWN_FIELD.fullmatch(reason):
+        fields = found[3].replace("'", "") or "none"
+        reason = f"{found[1]} has no field named {found[2]} (its fields: {fields})"
+    for pattern, plain in _PYTHON_REASONS.items():
+        if found := re.fullmatch(pattern, reason):
+            reason = found.expand(plain)
+    return f"{'.'.join(path)}: {reason}" if path else reason
 
 
 class ProtobufCodec:
@@ -53,7 +80,7 @@ class ProtobufCodec:
             message = json_format.ParseDict(value, self._class(self._message)(), descriptor_pool=self._file.pool)
             payload: bytes = message.SerializeToString(deterministic=True)
         except Exception as error:  # ParseError, EncodeError, and TypeError for a value of the wrong shape
-            raise RecordError(str(error)) from None
+            raise RecordError(_reason(str(error))) from None
         return path_bytes(self._paths[self._message]) + payload
 
     def _class(self, name: str) -> Any:

@@ -144,7 +144,7 @@ def test_json_schema_with_a_reference(both):
 
     encoder = ValueEncoder(ours, "t-value")
     assert JSONDeserializer(None, schema_registry_client=client)(encoder.encode(value), CONTEXT) == value
-    with pytest.raises(RecordError, match=r"does not match schema \d+: data.n must be bigger"):
+    with pytest.raises(RecordError, match=r"does not match schema \d+: field n must be bigger"):
         encoder.encode({"n": 0})
 
 

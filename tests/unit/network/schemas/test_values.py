@@ -25,6 +25,8 @@ from tests.support.avro_schemas import doubling, record
 from tests.support.cluster import python_environment
 from tests.support.schema_registries import folder, framed
 
+NESTED = 'syntax = "proto3"; message O { I i = 1; } message I { string s = 1; int32 n = 2; }'
+
 
 def registry_of(schema, kind=AVRO):
     return FolderRegistry({1: Schema(1, kind, schema if kind == PROTOBUF else json.dumps(schema))}, {}, "test")
@@ -227,9 +229,14 @@ def test_other_forms_of_avro_input(schema, value, shown):
         (AVRO, [record("A", "int"), record("B", "int")], {"f0": 1}, "one of the branches A, B"),
         (AVRO, ["int", "string"], None, "expected one of int, string, got null"),
         (PROTOBUF, PROTO, {"nope": 1}, 'no field named "nope"'),
+        (PROTOBUF, NESTED, {"i": {"q": 1}}, 'i: I has no field named "q" (its fields: s, n)'),
+        (PROTOBUF, NESTED, {"i": {"s": 1}}, "i.s: expected a string"),
+        (PROTOBUF, NESTED, {"i": {"n": "a"}}, "i.n: expected an integer, got 'a'"),
+        (PROTOBUF, NESTED, {"i": 1}, "i: expected an object"),
         (PROTOBUF, PROTO, [], "expected an object"),
         (PROTOBUF, 'syntax = "proto2"; message M { required int32 a = 1; }', {}, "missing required fields"),
-        (JSON, {"required": ["a"]}, {}, "must contain"),
+        (JSON, {"required": ["a"]}, {}, ": the value must contain"),
+        (JSON, {"properties": {"a": {"items": {"type": "string"}}}}, {"a": [1]}, ": field a[0] must be string"),
         (JSON, {}, float("nan"), "not JSON compliant"),
     ],
 )
