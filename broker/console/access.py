@@ -50,11 +50,11 @@ class Doorkeeper:
     def check(self, request: HttpRequest) -> None:
         """Raises `Problem` for a request that has to stay outside."""
         if self._access != ANYBODY and not is_loopback(request.peer):
-            text = "The console answers this machine only; odradek.console.access=any opens it to others."
+            text = "The console accepts only local connections; set odradek.console.access=any to allow others."
             raise Problem(HTTPStatus.FORBIDDEN, "remote", text)
         host = request.headers.get("host", "")
         if not self.knows(host):
-            text = "The console does not go by this name; odradek.console.hosts lists those that it answers to."
+            text = "The console is not served under this host name; add the name to odradek.console.hosts."
             raise Problem(HTTPStatus.MISDIRECTED_REQUEST, "host", text)
 
     def knows(self, host: str) -> bool:
@@ -93,7 +93,7 @@ def check_post(request: HttpRequest, token: str) -> None:
     foreign = origin is not None and origin.partition("://")[2] != request.headers.get("host", "")
     given = request.headers.get(TOKEN_HEADER, "")
     if foreign or site != "same-origin" or not hmac.compare_digest(given.encode(), token.encode()):
-        raise Problem(HTTPStatus.FORBIDDEN, "token", "The page is too old or not ours: load it again.")
+        raise Problem(HTTPStatus.FORBIDDEN, "token", "The page has expired or comes from another site: reload it.")
 
 
 def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:

@@ -31,7 +31,9 @@ class Calls:
     async def run(self, call: Callable[[], T]) -> T:
         """What `call` returns or raises. Raises `Problem` when there are too many."""
         if self._waiting >= MAX_WAITING:
-            raise Problem(HTTPStatus.SERVICE_UNAVAILABLE, "busy", "Too many pages ask at once; try again in a moment.")
+            raise Problem(
+                HTTPStatus.SERVICE_UNAVAILABLE, "busy", "Too many concurrent console requests; try again in a moment."
+            )
         loop = asyncio.get_running_loop()
         future: asyncio.Future[T] = loop.create_future()
 

@@ -63,7 +63,7 @@ class Clients:
         listener has and that does with that, the better first. Raises `Problem` where there is no listener for that,
         or such a name cannot be."""
         if not 0 < len(name) <= MAX_NAME or len(password) > MAX_PASSWORD or "\0" in name + password:
-            raise Problem(HTTPStatus.BAD_REQUEST, "credentials", "Give a name and a password.")
+            raise Problem(HTTPStatus.BAD_REQUEST, "credentials", "Enter a user name and a password.")
         endpoint = self._endpoint()
         mechanisms = self._mechanisms(endpoint.listener_name)
         if not mechanisms or not endpoint.security_protocol.startswith("SASL"):
@@ -128,6 +128,6 @@ class Clients:
     def _why_none(self) -> str:
         wanted = "a SASL listener" if self._has_authorizer else "a PLAINTEXT or SASL listener"
         return (
-            f"The console needs {wanted} with one of {', '.join(MECHANISMS)} to ask the cluster through; "
-            "odradek.console.listener can name it."
+            f"The console needs {wanted} with one of {', '.join(MECHANISMS)} to connect to the cluster; select "
+            "one with odradek.console.listener."
         )

@@ -139,7 +139,7 @@ class Console:
         try:
             return await self._calls.run(call)
         except AuthenticationFailed:
-            text = "Your name or password is not accepted any more: log in again."
+            text = "Your user name or password is no longer accepted: log in again."
             raise Problem(HTTPStatus.UNAUTHORIZED, "login", text) from None
         except (ConnectionFailed, OSError) as error:
             raise Problem(HTTPStatus.SERVICE_UNAVAILABLE, "unavailable", str(error)) from None
@@ -169,11 +169,11 @@ class Console:
             session, question = self.session_of(request), Question(request.query)
         elif (reader := self._posts.get(name)) is not None:
             if request.method != "POST":
-                raise Problem(HTTPStatus.METHOD_NOT_ALLOWED, "method", "This is asked with POST.")
+                raise Problem(HTTPStatus.METHOD_NOT_ALLOWED, "method", "This endpoint requires POST.")
             session, question = self.session_of(request), Question.of_body(request.body)
             check_post(request, session.token)
         else:
-            raise Problem(HTTPStatus.NOT_FOUND, "path", "There is no such question.")
+            raise Problem(HTTPStatus.NOT_FOUND, "path", "There is no such API endpoint.")
         return HttpResponse(HTTPStatus.OK, JSON, await self.ask(session, reader, question), SAFE_HEADERS)
 
     async def _session(self, request: HttpRequest) -> HttpResponse:
@@ -193,9 +193,9 @@ class Console:
         """A name and a password are tried on the cluster itself. The page sends them as JSON, which no form can."""
         check_post(request, "")
         if request.method != "POST" or not request.headers.get("content-type", "").startswith("application/json"):
-            raise Problem(HTTPStatus.BAD_REQUEST, "method", "A login is sent as JSON.")
+            raise Problem(HTTPStatus.BAD_REQUEST, "method", "A login request must be sent as JSON.")
         if not self._clients.needs_login:
-            raise Problem(HTTPStatus.BAD_REQUEST, "login", "There is nothing to log in to here.")
+            raise Problem(HTTPStatus.BAD_REQUEST, "login", "This console does not require a login.")
         if self._failures.too_many(request.peer):
             raise Problem(HTTPStatus.TOO_MANY_REQUESTS, "failures", "Too many logins have failed: wait a minute.")
         question = Question.of_body(request.body)
@@ -204,7 +204,7 @@ class Console:
         if client is None:
             self._failures.note(request.peer)
             logger.info("a login to the console from %s has failed", request.peer)
-            raise Problem(HTTPStatus.UNAUTHORIZED, "credentials", "Name or password is not right.")
+            raise Problem(HTTPStatus.UNAUTHORIZED, "credentials", "Incorrect user name or password.")
         self._sessions.end(_session_id(request))
         cookie = set_cookie(_cookie_name(request), self._sessions.open(user, client))
         return _json(HTTPStatus.OK, {"in": True}, {"set-cookie": cookie})

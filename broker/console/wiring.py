@@ -51,7 +51,7 @@ def make_console(parts: Parts) -> Console:
         raise ConfigError(f"odradek.console.peers: {error}") from None
     listener = config["odradek.console.listener"]
     if listener is not None and listener.upper() not in {each.listener_name for each in config.advertised_listeners}:
-        raise ConfigError(f"odradek.console.listener: {listener} is none of the advertised listeners")
+        raise ConfigError(f"odradek.console.listener: {listener} is not one of the advertised listeners")
     writes = config.get_bool("odradek.console.write")
     schemas = configured_worker(config)
 

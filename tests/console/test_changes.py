@@ -57,7 +57,7 @@ def test_a_topic_from_its_making_to_its_end(visit: Visit, cluster: Cluster) -> N
     page.get_by_role("button", name="Delete topic").click()
     dialog.get_by_label("to confirm").fill("made-her")
     dialog.get_by_role("button", name="Delete topic").click()
-    expect(dialog.get_by_text("the name has to be given once more")).to_be_visible()
+    expect(dialog.get_by_text("repeat the name to confirm")).to_be_visible()
     dialog.get_by_label("to confirm").fill("made-here")
     dialog.get_by_role("button", name="Delete topic").click()
     page.wait_for_selector('body[data-shown="/topics"]', state="attached")
@@ -69,11 +69,11 @@ def test_offsets_are_shown_before_they_are_set(visit: Visit) -> None:
     before = stat(page, "Lag")
     page.get_by_role("button", name="Reset offsets").click()
     dialog = page.get_by_role("dialog")
-    dialog.get_by_role("button", name="Go on").click()
-    expect(dialog.get_by_text("Nothing is set yet.")).to_be_visible()
+    dialog.get_by_role("button", name="Continue").click()
+    expect(dialog.get_by_text("Nothing has changed yet.")).to_be_visible()
     expect(dialog.locator(".facts dd").first).to_have_text(re.compile("→ 0$"))
     assert stat(page, "Lag") == before
-    dialog.get_by_role("button", name="Go on").click()
+    dialog.get_by_role("button", name="Continue").click()
     expect(dialog).to_have_count(0)
     found = rows(page, "Offsets")
     assert {row[2] for row in found} == {"0"}

@@ -119,12 +119,12 @@ def test_a_broker_that_is_down_and_comes_back(visit: Visit, cluster: Cluster) ->
     away = cluster.brokers[2]
     away.kill()
     try:
-        expect(page.get_by_text(re.compile("Broker 2 is away"))).to_be_visible(timeout=60_000)
+        expect(page.get_by_text(re.compile("Broker 2 is offline"))).to_be_visible(timeout=60_000)
         row = page.locator(".tbody .row", has_text="Broker 2")
-        expect(row).to_contain_text("away")
+        expect(row).to_contain_text("offline")
         page.get_by_role("link", name="Topics").click()
         page.get_by_label("Which topics").select_option("trouble")
-        expect(page.locator(".tbody .row", has_text="orders")).to_contain_text("6 behind")
+        expect(page.locator(".tbody .row", has_text="orders")).to_contain_text("6 lagging")
         for view in ("/topics/orders", "/groups", "/records?topic=orders", "/transactions"):
             visit.open(view)
             expect(page.get_by_role("heading", level=1)).to_be_visible()

@@ -102,7 +102,7 @@ def test_nothing_is_told_without_a_login(guarded: Cluster) -> None:
 
 def test_a_wrong_password_is_told_and_the_right_one_lets_in(guarded_visit: Visit) -> None:
     page = log_in(guarded_visit, "alice", "wrong")
-    expect(page.get_by_text("Name or password is not right.")).to_be_visible()
+    expect(page.get_by_text("Incorrect user name or password.")).to_be_visible()
     expect(page.get_by_label("Password")).to_have_value("")
     page.get_by_label("Password").fill(USERS["alice"])
     page.get_by_role("button", name="Log in").click()
@@ -114,11 +114,11 @@ def test_a_user_sees_only_what_he_may(guarded_visit: Visit) -> None:
     page.wait_for_selector('body[data-shown="/topics"]', state="attached")
     assert [row[0] for row in rows(page, "Topics")] == ["seen"]
     guarded_visit.page.goto(f"{guarded_visit.console}#/topics/hidden")
-    expect(page.get_by_text("You may not see this topic.")).to_be_visible()
+    expect(page.get_by_text("You are not authorized to describe this topic.")).to_be_visible()
     guarded_visit.open("/records?topic=hidden")
     expect(page.get_by_text("Nothing to show")).to_be_visible()
     guarded_visit.open("/internals")
-    expect(page.get_by_text("they need Describe on the cluster")).to_be_visible()
+    expect(page.get_by_text("internals requires Describe on the cluster")).to_be_visible()
     expect(page.get_by_text("alice")).to_be_visible()
     page.get_by_role("button", name="Log out").click()
     expect(page.get_by_role("button", name="Log in")).to_be_visible()

@@ -56,7 +56,7 @@ class TestBrowser:
         page.get_by_text("Filters and formats").click()
         page.get_by_label("Value contains").fill('"id": 377,')
         page.get_by_role("button", name="Show").click()
-        expect(page.get_by_text(re.compile("1 record found in 400 looked at, to the end"))).to_be_visible()
+        expect(page.get_by_text(re.compile("1 record found in 400 scanned, to the end"))).to_be_visible()
         assert '"id": 377,' in shown(page)[0][4]
         page.get_by_label("Value contains").fill("")
         page.get_by_label("Header").fill("trace=00000005")
@@ -161,8 +161,8 @@ class TestForms:
         assert producer.flush(60) == 0
         page = visit.open("/records?topic=clicks&partition=0")
         page.get_by_text("Filters and formats").click()
-        page.get_by_label("Keys are").select_option("msgpack")
-        page.get_by_label("Values are").select_option("avro")
+        page.get_by_label("Decode keys as").select_option("msgpack")
+        page.get_by_label("Decode values as").select_option("avro")
         schema = tmp_path / "order.avsc"
         schema.write_text(SCHEMA)
         page.get_by_label("Avro schema file").set_input_files(schema)

@@ -96,13 +96,13 @@ def test_protobuf_json_schema_and_data_without_a_schema(visit: Visit) -> None:
 
 def test_a_chosen_format_wins(visit: Visit, tmp_path_factory: pytest.TempPathFactory) -> None:
     page = visit.open("/records?topic=mixed&start=offset&value=2&values=registry&record=0-2")
-    expect(page.get_by_label("Values are")).to_have_value("registry")
+    expect(page.get_by_label("Decode values as")).to_have_value("registry")
     expect(page.get_by_role("complementary", name="Record")).to_contain_text("does not start with a zero byte")
     visit.open("/records?topic=orders&start=first&values=hex")
     assert shown(page)[0][4].startswith("00 00 00 00 02")
     schema = tmp_path_factory.mktemp("avsc") / "order.avsc"
     schema.write_text(SCHEMA.replace("who", "name"))
-    page.get_by_label("Values are").select_option("avro")
+    page.get_by_label("Decode values as").select_option("avro")
     page.get_by_label("Avro schema file").set_input_files(schema)
     expect(page.locator(".tbody .row").first).to_contain_text('"name": "alice"')
 

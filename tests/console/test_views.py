@@ -76,10 +76,10 @@ class TestTopics:
 
     def test_a_filter_that_nothing_fits_says_so(self, visit: Visit) -> None:
         page = visit.open("/topics?q=nothing-has-this-name")
-        expect(page.get_by_text("Nothing fits")).to_be_visible()
+        expect(page.get_by_text("No matches")).to_be_visible()
         expect(page.locator(".tfoot")).to_have_text("0 of 7 topics")
         page.get_by_role("searchbox").fill("orders")
-        expect(page.get_by_text("Nothing fits")).to_be_hidden()
+        expect(page.get_by_text("No matches")).to_be_hidden()
         assert [row[0] for row in rows(page, "Topics")] == ["orders"]
 
     def test_one_topic_with_leaders_copies_and_offsets(self, visit: Visit) -> None:
@@ -119,7 +119,7 @@ class TestGroups:
         assert {row[0] for row in found} == {"orders"}
         committed = sum(int(row[2]) for row in found)
         assert sum(int(row[4]) for row in found) == sum(int(row[3]) for row in found) - committed
-        expect(page.get_by_text("Nobody is in this group")).to_be_visible()
+        expect(page.get_by_text("This group has no members")).to_be_visible()
 
 
 def test_transactions(visit: Visit) -> None:
@@ -216,7 +216,7 @@ class TestEverywhere:
         page.keyboard.press("u")
         page.wait_for_selector('body[data-shown="/topics"]', state="attached")
         page.keyboard.press("?")
-        expect(page.get_by_role("dialog", name="Keys")).to_be_visible()
+        expect(page.get_by_role("dialog", name="Keyboard shortcuts")).to_be_visible()
         page.keyboard.press("Escape")
         expect(page.get_by_role("dialog")).to_have_count(0)
 

@@ -101,10 +101,10 @@ def reset_offsets(client: ClusterClient, question: Question) -> Any:
     target = Target(question.one_of("target", _TARGETS), question.number("value", 0, low=-(2**63)))
     found = view(client, group)
     if found.state not in ("Empty", "Dead"):
-        raise cluster_refused(f"The group is {found.state}: its members must be gone before its offsets can be set.")
+        raise cluster_refused(f"The group is {found.state}: stop its consumers before you reset its offsets.")
     known = client.metadata([topic]).topics.get(topic)
     if known is None or known.error is not ErrorCode.NONE:
-        raise cluster_refused("There is no such topic, or you may not see it.")
+        raise cluster_refused("The topic does not exist, or you are not authorized to describe it.")
     partitions = [TopicPartition(topic, number) for number in known.partitions]
     try:
         committed = committed_offsets(client, group)
@@ -121,7 +121,7 @@ def reset_offsets(client: ClusterClient, question: Question) -> Any:
 
 def _confirmed(question: Question, name: str) -> None:
     if question.text("confirm", "") != name:
-        raise refused("the name has to be given once more, to confirm it")
+        raise refused("repeat the name to confirm")
 
 
 def _check(code: int, message: str | None) -> None:

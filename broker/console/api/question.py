@@ -26,13 +26,13 @@ class Question:
         except ValueError:
             values = None
         if not isinstance(values, dict):
-            raise refused("the request is no JSON object")
+            raise refused("the request body must be a JSON object")
         return cls(values)
 
     def text(self, name: str, default: str | None = None, maximum: int = MAX_TEXT) -> str:
         value = self._values.get(name, default)
         if not isinstance(value, str) or len(value) > maximum:
-            raise refused(f"{name} has to be a text of at most {maximum} characters")
+            raise refused(f"{name} must be a string of at most {maximum} characters")
         return value
 
     def number(self, name: str, default: int | None = None, low: int = 0, high: int = 2**63 - 1) -> int:
@@ -43,13 +43,13 @@ class Question:
             except ValueError:
                 value = None
         if isinstance(value, bool) or not isinstance(value, int) or not low <= value <= high:
-            raise refused(f"{name} has to be a number from {low} to {high}")
+            raise refused(f"{name} must be a number from {low} to {high}")
         return value
 
     def one_of(self, name: str, choices: tuple[str, ...], default: str | None = None) -> str:
         value = self._values.get(name, default)
         if value not in choices:
-            raise refused(f"{name} has to be one of {', '.join(choices)}")
+            raise refused(f"{name} must be one of {', '.join(choices)}")
         return str(value)
 
     def texts(self, name: str, maximum: int) -> list[str]:
@@ -59,14 +59,14 @@ class Question:
             value = value.split("\n")
         is_list = isinstance(value, list) and all(isinstance(item, str) and len(item) <= MAX_TEXT for item in value)
         if not is_list or len(value) > maximum:
-            raise refused(f"{name} has to be a list of at most {maximum} texts")
+            raise refused(f"{name} must be a list of at most {maximum} strings")
         return list(value)
 
     def objects(self, name: str, maximum: int) -> list[Question]:
         """A list of objects, empty if there is none."""
         value = self._values.get(name, [])
         if not isinstance(value, list) or len(value) > maximum or not all(isinstance(item, dict) for item in value):
-            raise refused(f"{name} has to be a list of at most {maximum} objects")
+            raise refused(f"{name} must be a list of at most {maximum} objects")
         return [Question(item) for item in value]
 
     def is_null(self, name: str) -> bool:
@@ -77,7 +77,7 @@ class Question:
         """An object, empty if there is none."""
         value = self._values.get(name) or {}
         if not isinstance(value, dict) or len(value) > maximum:
-            raise refused(f"{name} has to be an object of at most {maximum} entries")
+            raise refused(f"{name} must be an object of at most {maximum} entries")
         return value
 
 

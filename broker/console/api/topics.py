@@ -72,7 +72,7 @@ def visible_topic(client: ClusterClient, name: str) -> tuple[ClusterMetadata, To
         error = found.error if found is not None else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         hidden = error is ErrorCode.TOPIC_AUTHORIZATION_FAILED
         status = HTTPStatus.FORBIDDEN if hidden else HTTPStatus.NOT_FOUND
-        text = "You may not see this topic." if hidden else "There is no such topic."
+        text = "You are not authorized to describe this topic." if hidden else "There is no such topic."
         raise Problem(status, error.name, text)
     return seen, found
 

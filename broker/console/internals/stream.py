@@ -49,7 +49,11 @@ class Internals:
         """Raises `Problem` for who may not look, and when too many do."""
         await self._check(request)
         if self._listeners >= MAX_LISTENERS:
-            raise Problem(HTTPStatus.SERVICE_UNAVAILABLE, "busy", "Too many look at this broker's internals already.")
+            raise Problem(
+                HTTPStatus.SERVICE_UNAVAILABLE,
+                "busy",
+                "Too many pages are showing this broker's internals; close one and try again.",
+            )
         self._sampler = self._sampler or self._make()
         if self._sampler is None:
             raise Problem(HTTPStatus.SERVICE_UNAVAILABLE, "starting", "The broker is still starting; try again soon.")
@@ -70,7 +74,7 @@ class Internals:
             answer = json.loads(await self._console.ask(session, may_look_inside, Question({})))
             session.internals = bool(answer["internals"]), now
         if not session.internals[0]:
-            text = "A broker's internals name all topics: they need Describe on the cluster."
+            text = "Viewing a broker's internals requires Describe on the cluster, because they name all topics."
             raise Problem(HTTPStatus.FORBIDDEN, "internals", text)
 
     async def _events(self, sampler: Sampler) -> AsyncIterator[bytes]:

@@ -14,6 +14,7 @@ import struct
 from collections.abc import Callable
 from typing import Any
 
+from odradek.broker.plurals import counted
 from odradek.network.json_text import parse_json
 
 MAX_DEPTH = 64
@@ -40,14 +41,14 @@ class AvroSchema:
         try:
             parsed = parse_json(text)
         except ValueError:
-            raise AvroError("Avro: the schema is no JSON") from None
+            raise AvroError("Avro: the schema is not valid JSON") from None
         self._names: dict[str, Read] = {}
         try:
             self._read = self._of(parsed, "", 0)
         except AvroError:
             raise
         except (KeyError, TypeError, AttributeError, ValueError, OverflowError, RecursionError) as error:
-            raise AvroError(f"Avro: the schema lacks something, or has it in another form: {error}") from None
+            raise AvroError(f"Avro: the schema has a missing or malformed attribute: {error}") from None
 
     def decode(self, data: bytes) -> Any:
         """The value that all of `data` is, with or without a registry's head. Raises `AvroError`."""
@@ -62,7 +63,7 @@ class AvroSchema:
         reader = _Reader(data, start)
         value = self._read(reader, 0)
         if reader.position != len(data):
-            raise AvroError(f"Avro: {len(data) - reader.position} bytes are left over")
+            raise AvroError(f"Avro: {counted(len(data) - reader.position, 'byte')} left over")
         return value
 
     def _of(self, schema: Any, space: str, depth: int) -> Read:

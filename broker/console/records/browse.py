@@ -102,7 +102,7 @@ class RecordBrowser:
         page = _Page(self._positions(client, question, seen, names, firsts, ends, limit), ends)
         for tp in names:
             if tp not in ends:
-                page.problems[str(tp.partition)] = "its leader does not answer, or may not be asked"
+                page.problems[str(tp.partition)] = "its leader does not respond, or you are not authorized to read it"
         begins = dict(page.positions)
         self._fill(client, page, wish, isolation)
         return {
@@ -216,7 +216,7 @@ def _wish(question: Question, limit: int, schemas: SchemaWorker | None) -> _Wish
 def _cursor(cursors: dict[str, Any], partition: int, default: int) -> int:
     found = cursors.get(str(partition), default)
     if isinstance(found, bool) or not isinstance(found, int):
-        raise refused("cursors have to be numbers")
+        raise refused("cursors must be numbers")
     return found
 
 

@@ -59,7 +59,7 @@ def fetch(
         except AuthenticationFailed:
             raise
         except (ConnectionFailed, ApiError) as error:
-            found |= {tp: Fetched(problem=f"its leader does not answer: {error}") for tp in names}
+            found |= {tp: Fetched(problem=f"its leader does not respond: {error}") for tp in names}
     return found
 
 
@@ -120,7 +120,7 @@ def _read(answer: Any, position: int, isolation: int) -> Fetched:
             fetched.records.extend(record for record in records if record.offset >= position)
             fetched.next_offset = batch.last_offset + 1
     except LogError as error:
-        fetched.problem = f"what follows offset {fetched.next_offset} cannot be read: {error}"
+        fetched.problem = f"the records from offset {fetched.next_offset} cannot be read: {error}"
     return fetched
 
 

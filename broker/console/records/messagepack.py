@@ -9,6 +9,8 @@ from typing import Any
 
 import msgpack
 
+from odradek.broker.plurals import counted
+
 MAX_DEPTH = 64
 MAX_ITEMS = 1_000_000
 """Array items and map entries in one value: one byte of data can become an object of 64 bytes."""
@@ -32,7 +34,7 @@ def unpack(data: bytes) -> Any:
     except ValueError as error:
         raise MessagePackError(f"MessagePack: {str(error) or 'unknown type'}") from None
     if left := len(data) - reader.unpacker.tell():
-        raise MessagePackError(f"MessagePack: {left} bytes are left over")
+        raise MessagePackError(f"MessagePack: {counted(left, 'byte')} left over")
     return value
 
 

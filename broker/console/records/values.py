@@ -115,4 +115,4 @@ def _json_text(data: bytes) -> tuple[str, str]:
 
 
 def _no_schema() -> Any:
-    raise AvroError("no schema has been given")
+    raise AvroError("no Avro schema file is selected")

@@ -46,7 +46,7 @@ async function show(frame, facts) {
   document.body.dataset.shown = "";
   delete document.body.dataset.records;
   if (!view) {
-    replace(page, empty("There is no such view", h("a", { href: "#/" }, "To the overview")));
+    replace(page, empty("Page not found", h("a", { href: "#/" }, "Go to the overview")));
     replace(frame.main, page);
     return;
   }

@@ -105,7 +105,7 @@ TARGETS = {
         console.read_by_fastavro,
         limits="more than|too deeply",
         # The specification forbids these; fastavro does not check.
-        stricter="inside a union|too long|neither 0 nor 1|no (symbol|branch) -|in another form",
+        stricter="inside a union|too long|neither 0 nor 1|no (symbol|branch) -|malformed attribute",
     ),
     "messagepack": Target(
         console.messagepack,

@@ -18,10 +18,10 @@ async function answer(response) {
     value = await response.json();
   } catch {
     if (response.status === 413) throw new ApiError(413, "size", "The request is larger than the broker's HTTP server accepts.");
-    throw new ApiError(response.status, "form", "The broker's answer cannot be read.");
+    throw new ApiError(response.status, "form", "The broker's response cannot be read.");
   }
   if (response.ok) return value;
-  throw new ApiError(response.status, value.error, value.text ?? "The broker refused the question.");
+  throw new ApiError(response.status, value.error, value.text ?? "The broker rejected the request.");
 }
 
 async function send(path, options) {
@@ -29,7 +29,7 @@ async function send(path, options) {
     return await (early(path) ?? fetch(`api/${path}`, { credentials: "same-origin", ...options }));
   } catch (error) {
     if (error.name === "AbortError") throw error;
-    throw new ApiError(0, "away", "This broker does not answer. The page tries again by itself.");
+    throw new ApiError(0, "away", "This broker does not respond. The page retries automatically.");
   }
 }
 

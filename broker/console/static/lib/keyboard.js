@@ -4,13 +4,13 @@ import { h } from "./dom.js";
 
 const GO = { o: "/", t: "/topics", p: "/partitions", g: "/groups", x: "/transactions", r: "/records", a: "/acls", q: "/quotas", i: "/internals" };
 const HELP = [
-  ["/", "Filter what is shown"],
+  ["/", "Filter the list"],
   ["g t", "Topics; also g o overview, g p partitions, g g groups, g x transactions, g r records, g a ACLs, g q quotas, g i internals"],
   ["↑ ↓", "Move in a table; j and k, Page, Home and End too"],
   ["Enter", "Open the row"],
-  ["u", "Up: to the list that this came from"],
-  ["d", "Light or dark"],
-  ["?", "These keys"],
+  ["u", "Go up to the parent list"],
+  ["d", "Switch between the light and dark themes"],
+  ["?", "Show these shortcuts"],
 ];
 
 export function startKeyboard({ theme, up }) {
@@ -49,8 +49,8 @@ function focusTable() {
 }
 
 export function help() {
-  const dialog = h("dialog", { "aria-label": "Keys" }, h("div", { class: "dialog" },
-    h("h2", null, "Keys"),
+  const dialog = h("dialog", { "aria-label": "Keyboard shortcuts" }, h("div", { class: "dialog" },
+    h("h2", null, "Keyboard shortcuts"),
     h("dl", { class: "keys" }, HELP.map(([keys, text]) => [h("dt", null, keys.split(" ").map((key) => h("kbd", null, key))), h("dd", null, text)])),
     h("div", { class: "dialog-end" }, h("button", { type: "button", onclick: () => dialog.close() }, "Close"))));
   dialog.addEventListener("close", () => dialog.remove());

@@ -57,10 +57,10 @@ export function shell(session) {
   const rail = h("div", { class: "rail" }, brand(), h("nav", { "aria-label": "Views" }, links),
     h("div", { class: "rail-end" },
       h("div", { class: "row wide" }, h("span", null, `Served by broker ${session.broker}`), h("span", { class: "faint" }, session.version)),
-      session.write ? h("div", { class: "row wide" }, h("span", { class: "warn" }, "Changes are allowed here")) : null,
+      session.write ? h("div", { class: "row wide" }, h("span", { class: "warn" }, "Write access enabled")) : null,
       session.user ? h("div", { class: "row wide" }, h("span", { class: "clip", title: session.user }, session.user), h("button", { type: "button", onclick: logout }, "Log out")) : null,
       h("div", { class: "row" },
-        h("button", { type: "button", class: "quiet wide", onclick: help, title: "Keys (?)" }, "Keys"),
+        h("button", { type: "button", class: "quiet wide", onclick: help, title: "Keyboard shortcuts (?)" }, "Shortcuts"),
         h("button", { type: "button", class: "quiet", onclick: toggleTheme, title: "Light or dark (d)" }, "Light / dark"))));
   return { element: h("div", { class: "shell" }, rail, main), main, mark: () => mark(links) };
 }
@@ -86,7 +86,7 @@ export function showLogin(root, text) {
   const problem = h("div", { hidden: !text }, text ? note("warn", text) : null);
   const button = h("button", { class: "primary", type: "submit" }, "Log in");
   const form = h("form", { method: "post" }, brand(),
-    h("p", { class: "muted" }, "This cluster shows each user what that user may see."),
+    h("p", { class: "muted" }, "Log in as a Kafka user. Your ACLs determine what you can see."),
     problem,
     h("label", null, "Name", h("input", { name: "user", autocomplete: "username", required: true, autocapitalize: "none", spellcheck: "false" })),
     h("label", null, "Password", h("input", { name: "password", type: "password", autocomplete: "current-password", required: true })),

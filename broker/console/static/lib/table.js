@@ -110,7 +110,7 @@ export class Table {
     this.space.setAttribute("aria-rowcount", rows.length);
     const isEmpty = rows.length === 0;
     this.blank.hidden = !isEmpty;
-    if (isEmpty && this.options.all) replace(this.blank, this.options.all() ? empty("Nothing fits", "Change what you filter by, to see more.") : this.options.empty);
+    if (isEmpty && this.options.all) replace(this.blank, this.options.all() ? empty("No matches", "Change or clear the filter.") : this.options.empty);
     this.body.hidden = isEmpty;
     this.head.hidden = isEmpty;
     const text = this.options.foot?.(this.rows) ?? "";

@@ -75,7 +75,7 @@ export class Notices {
     const reasons = [...new Set(Object.values(silent))];
     if (reasons.every((reason) => reason === "CLUSTER_AUTHORIZATION_FAILED")) return null;
     const who = names.length === 1 ? `Broker ${names[0]} does` : `Brokers ${names.join(", ")} do`;
-    return ["warn", `${who} not answer, so ${what} from there are missing here. ${reasons[0]}`];
+    return ["warn", `${who} not respond, so some ${what} are missing. ${reasons[0]}`];
   }
 }
 

@@ -38,7 +38,7 @@ export async function showList({ page, main, life }, { name, label, noun, column
       explain(instead?.(response));
       draw();
     } catch (error) {
-      if (error.status === 403) explain(empty(`You may not list ${noun}s`, error.message));
+      if (error.status === 403) explain(empty(`You are not authorized to list ${noun}s`, error.message));
       else {
         message.querySelector(".loading")?.remove();
         notices.failed(error);

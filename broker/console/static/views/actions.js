@@ -13,14 +13,14 @@ export function createTopic(done) {
       field("Name", { name: "name", required: true, maxlength: 249, pattern: "[a-zA-Z0-9._\\-]+", title: "Letters, digits, '.', '_' and '-'", autofocus: true }),
       field("Partitions (empty: the brokers' default)", { name: "partitions", type: "number", min: 1, max: 10000 }),
       field("Replicas (empty: the brokers' default)", { name: "replicas", type: "number", min: 1 }),
-      h("label", null, "Configuration, one key=value a line", h("textarea", { name: "configs", rows: 3, spellcheck: "false", placeholder: "retention.ms=604800000" })),
+      h("label", null, "Configuration, one key=value per line", h("textarea", { name: "configs", rows: 3, spellcheck: "false", placeholder: "retention.ms=604800000" })),
     ],
     send: async (data) => {
       const name = data.get("name");
       const wanted = { name, configs: pairs(data.get("configs")) };
       for (const each of ["partitions", "replicas"]) if (data.get(each)) wanted[each] = Number(data.get(each));
       await post("create-topic", wanted);
-      say(`The topic ${name} is made.`);
+      say(`Created topic ${name}.`);
       await done();
       location.hash = topicAddress(name);
     },
@@ -40,11 +40,11 @@ function pairs(text) {
 export function deleteTopic(name) {
   ask({
     title: `Delete ${name}?`, action: "Delete topic", danger: true,
-    text: "The topic, all its records and its configuration go, and do not come back.",
-    fields: [field("Write the topic's name to confirm", { name: "confirm", required: true, autofocus: true })],
+    text: "The topic, its records and its configuration will be permanently deleted.",
+    fields: [field("Type the topic name to confirm", { name: "confirm", required: true, autofocus: true })],
     send: async (data) => {
       await post("delete-topic", { name, confirm: data.get("confirm") });
-      say(`The topic ${name} is deleted.`);
+      say(`Deleted topic ${name}.`);
       location.hash = "#/topics";
     },
   });
@@ -56,11 +56,11 @@ export function alterConfig(topic, row, done) {
     title: row.name, action: "Change", text: row.about,
     fields: [
       field("Value", { name: "value", value: row.value ?? "", autofocus: true }),
-      row.source === "topic" ? h("label", { class: "check" }, reset, "Back to the default") : null,
+      row.source === "topic" ? h("label", { class: "check" }, reset, "Reset to the default") : null,
     ],
     send: async (data) => {
       await post("alter-config", { topic, key: row.name, value: data.get("value") ?? "", reset: data.get("reset") ? 1 : 0 });
-      say(`${row.name} is changed.`);
+      say(`Changed ${row.name}.`);
       await done();
     },
   });
@@ -70,23 +70,23 @@ export function deleteRecords(topic, latest, done) {
   const partitions = latest?.partitions ?? [];
   ask({
     title: `Delete records of ${topic}`, action: "Delete records", danger: true,
-    text: "What is before the offset goes from all replicas, and does not come back.",
+    text: "Records before the offset will be permanently deleted from all replicas.",
     fields: [
       h("label", null, "Partition", h("select", { name: "partition" }, partitions.map((each) =>
         h("option", { value: each.partition }, `${each.partition}, offsets ${count(each.first)} to ${count(each.end)}`)))),
-      field("Before offset (empty: all records that there are)", { name: "before", type: "number", min: 0 }),
-      field("Write the topic's name to confirm", { name: "confirm", required: true }),
+      field("Before offset (empty: all records)", { name: "before", type: "number", min: 0 }),
+      field("Type the topic name to confirm", { name: "confirm", required: true }),
     ],
     send: async (data) => {
       const before = data.get("before") === "" ? -1 : Number(data.get("before"));
       const answer = await post("delete-records", { topic, partition: Number(data.get("partition")), before, confirm: data.get("confirm") });
-      say(`The partition begins at offset ${count(answer.first)} now.`);
+      say(`The partition now starts at offset ${count(answer.first)}.`);
       await done();
     },
   });
 }
 
-const TARGETS = [["to_earliest", "The first record"], ["to_latest", "The end"], ["to_offset", "An offset"], ["to_datetime", "A time"], ["shift_by", "So many records on, or back"]];
+const TARGETS = [["to_earliest", "Earliest"], ["to_latest", "Latest"], ["to_offset", "An offset"], ["to_datetime", "A time"], ["shift_by", "Shift by a number of records"]];
 
 export function resetOffsets(group, latest, done) {
   const topics = [...new Set((latest?.offsets ?? []).map(([topic]) => topic))];
@@ -103,11 +103,11 @@ export function resetOffsets(group, latest, done) {
   });
   let wasShown = "";
   ask({
-    title: `Reset offsets of ${group}`, action: "Go on", danger: true,
-    text: "The group must have no members. First you see where it would go on; a second press sets it.",
+    title: `Reset offsets of ${group}`, action: "Continue", danger: true,
+    text: "The group must have no members. Continue previews the new offsets; press it again to set them.",
     fields: [
       h("label", null, "Topic", h("input", { name: "topic", required: true, list: "reset-topics", value: topics[0] ?? "" }), h("datalist", { id: "reset-topics" }, topics.map((each) => h("option", { value: each })))),
-      h("label", null, "Go on at", target), place, shown,
+      h("label", null, "Reset to", target), place, shown,
     ],
     send: async (data) => {
       const text = data.get("value");
@@ -117,14 +117,14 @@ export function resetOffsets(group, latest, done) {
       const execute = key === wasShown ? 1 : 0;
       const answer = await post("reset-offsets", { ...wanted, execute });
       if (execute) {
-        say("The offsets are set.");
+        say("The offsets were reset.");
         await done();
         return;
       }
       wasShown = key;
       replace(shown, h("dl", { class: "facts" }, answer.offsets.slice(0, 100).map(([partition, from, to]) => [
         h("dt", null, `Partition ${partition}`), h("dd", null, `${from === null ? NONE : count(from)} → ${count(to)}`)])),
-      note("warn", "Nothing is set yet. Press once more to set these offsets."));
+      note("warn", "Nothing has changed yet. Press Continue again to set these offsets."));
       throw new Preview();
     },
   });

@@ -18,7 +18,7 @@ export async function show({ page, life, args, facts }) {
   const own = id === facts.broker;
   const elsewhere = facts.peers?.[id];
   const tools = own ? h("a", { class: "button", href: "#/internals" }, "Internals")
-    : elsewhere ? h("a", { class: "button", href: elsewhere }, "Its own console") : null;
+    : elsewhere ? h("a", { class: "button", href: elsewhere }, "Open its console") : null;
   replace(page, head({ crumb: ["Overview", "#/"], title: `Broker ${args.id}`, sub: own ? "serves this page" : "", tools }), notices.element, numbers,
     h("section", { class: "section" }, h("h2", null, "Log directories"), dirs),
     h("section", { class: "section" }, h("h2", null, "Configuration"), configs.element));
@@ -28,16 +28,16 @@ export async function show({ page, life, args, facts }) {
       latest = found;
       const broker = overview.brokers.find((each) => each.id === id);
       notices.show([
-        !broker?.alive ? ["bad", `Broker ${id} is away.`] : null,
+        !broker?.alive ? ["bad", `Broker ${id} is offline.`] : null,
         broker?.alive ? notices.silent(found.silent, "log directories") : null,
       ]);
       replace(numbers, stats([
         ["Address", broker?.host ? `${broker.host}:${broker.port}` : NONE, broker?.controller ? "is controller" : null, "text"],
-        ["Leads", count(broker?.leaders ?? 0), "partitions"],
+        ["Leaders", count(broker?.leaders ?? 0), "partitions"],
         ["Replicas", count(broker?.replicas ?? 0), null],
-        ["Behind", count(broker?.lagging ?? 0), broker?.lagging ? "replicas not in sync" : "all in sync", broker?.lagging ? "warn" : null],
+        ["Out of sync", count(broker?.lagging ?? 0), broker?.lagging ? "replicas not in sync" : "all in sync", broker?.lagging ? "warn" : null],
       ]));
-      replace(dirs, found.dirs.length ? found.dirs.map(directory) : h("p", { class: "muted" }, "Not told: it needs Describe on the cluster, and a broker that answers."));
+      replace(dirs, found.dirs.length ? found.dirs.map(directory) : h("p", { class: "muted" }, "Not available: the broker does not respond, or you lack Describe on the cluster."));
       configs.draw();
     } catch (error) {
       notices.failed(error);

@@ -24,7 +24,7 @@ export async function show({ page, life, args, facts }) {
       { key: "host", label: "Host", width: "minmax(0, 0.8fr)", cell: (row) => h("span", { class: "mono muted" }, row.host) },
       { key: "partitions", label: "Partitions", width: "84px", num: true, cell: (row) => count(row.partitions) },
     ],
-    empty: empty("Nobody is in this group", "Its offsets are kept; a consumer with this group.id goes on from there."),
+    empty: empty("This group has no members", "Its offsets are kept; a consumer with this group.id resumes from them."),
   });
   const offsets = new Table({
     label: "Offsets", life, short: false, key: (row) => `${row.topic}-${row.partition}`, order: "-lag",
@@ -35,7 +35,7 @@ export async function show({ page, life, args, facts }) {
       { key: "offset", label: "Committed", width: "minmax(84px, 0.7fr)", phone: false, num: true, cell: (row) => count(row.offset) },
       { key: "end", label: "End", width: "minmax(84px, 0.7fr)", phone: false, num: true, cell: (row) => count(row.end) },
       { key: "lag", label: "Lag", width: "minmax(70px, 0.6fr)", phoneWidth: "72px", num: true, cell: (row) => count(row.lag) },
-      { key: "owner", label: "Read by", width: "minmax(0, 1.2fr)", phone: false, cell: (row) => (row.owner ? names.get(row.owner) ?? row.owner : h("span", { class: "faint" }, "nobody")) },
+      { key: "owner", label: "Consumer", width: "minmax(0, 1.2fr)", phone: false, cell: (row) => (row.owner ? names.get(row.owner) ?? row.owner : h("span", { class: "faint" }, "unassigned")) },
     ],
     empty: empty("This group has committed no offsets", "They appear here as soon as one of its members commits."),
   });
@@ -66,13 +66,13 @@ export async function show({ page, life, args, facts }) {
     const worst = known.reduce((most, row) => Math.max(most, row.lag), 0);
     const strategy = latest.strategy === "-" ? null : latest.strategy || null;
     replace(sub, groupState(latest.state));
-    notices.show([latest.left_out ? ["warn", `${count(latest.left_out)} more partitions are not shown.`] : null]);
+    notices.show([latest.left_out ? ["warn", `Not shown: ${plural(latest.left_out, "more partition")}.`] : null]);
     replace(numbers, stats([
       ["Lag", known.length ? count(known.reduce((sum, row) => sum + row.lag, 0)) : NONE, "records still to read"],
-      ["Furthest behind", known.length ? count(worst) : NONE, "one partition"],
+      ["Largest lag", known.length ? count(worst) : NONE, "one partition"],
       ["Members", count(latest.members.length), latest.type === "consumer" ? "consumer protocol" : "classic protocol"],
       ["Coordinator", brokerName(latest.coordinator), null, "text"],
-      ["Assignor", strategy ?? NONE, strategy ? null : "nobody to assign to", "text"],
+      ["Assignor", strategy ?? NONE, strategy ? null : "no members", "text"],
     ]));
     members.setRows(latest.members);
     offsets.setRows(rows);

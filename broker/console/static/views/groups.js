@@ -31,7 +31,7 @@ export async function show({ page, main, life }) {
     ],
     onShow: (rows) => askLags(rows),
     all: () => groups.length,
-    empty: empty("There is no group yet", "A group appears here once a consumer with its group.id has joined or committed. Try one with:", h("code", null, "kcat -b HOST:PORT -G my-group my-topic")),
+    empty: empty("No groups yet", "A group appears here once a consumer with its group.id has joined or committed. Try one with:", h("code", null, "kcat -b HOST:PORT -G my-group my-topic")),
   });
   const draw = () => table.setRows(chosen(groups));
   replace(page, head({ title: "Groups", tools: [filter(life, "Filter by id", draw), choice(life, "Which states", "kind", KINDS, draw)] }), notices.element, table.element);

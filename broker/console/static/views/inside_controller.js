@@ -31,27 +31,27 @@ export function make(facts) {
     elsewhere.hidden = controller.active || controller.controller < 0;
     if (!elsewhere.hidden) {
       const url = facts.peers?.[controller.controller];
-      replace(elsewhere, note("idle", `Broker ${controller.controller} is the controller: what happens is decided there. `,
-        url ? h("a", { href: `${url}#/internals/controller` }, "To its console") : null));
+      replace(elsewhere, note("idle", `Broker ${controller.controller} is the controller; its console shows the events. `,
+        url ? h("a", { href: `${url}#/internals/controller` }, "Open its console") : null));
     }
     replace(numbers, stats([
       ["Controller", brokerName(controller.controller), controller.active ? "this broker" : "another broker", "text"],
-      ["Epoch", count(controller.epoch), controller.active ? null : "known here"],
-      ["At work on", controller.state === "IDLE" ? "nothing" : controller.state.toLowerCase().replaceAll("_", " "), null, "text"],
+      ["Epoch", count(controller.epoch), controller.active ? null : "as seen by this broker"],
+      ["Processing", controller.state === "IDLE" ? "nothing" : controller.state.toLowerCase().replaceAll("_", " "), null, "text"],
       ["Queued", count(controller.queued), "events", controller.queued > 20 ? "warn" : null],
     ]));
-    replace(queue, controller.waiting.length ? controller.waiting.map((name) => h("span", { class: "tag" }, name)) : h("span", { class: "faint" }, "Nothing waits."));
+    replace(queue, controller.waiting.length ? controller.waiting.map((name) => h("span", { class: "tag" }, name)) : h("span", { class: "faint" }, "The queue is empty."));
     const processed = keep("events", controller.events);
     replace(events, processed.length ? [trailHead("Event", "Waited", "Took"), processed.map((each) => h("div", { class: "trail-row" },
       h("span", { class: "mono faint" }, time(each.at).slice(11)), h("span", { class: "name clip", title: each.name }, each.name),
       h("span", { class: "num muted", title: "waited in the queue" }, duration(each.waited)), h("span", { class: "num", title: "took" }, duration(each.took))))]
-      : empty("No event since you look", "Create a topic, or stop a broker, and see what the controller does about it."));
+      : empty("No events since this page was opened", "Create a topic or stop a broker to see controller events."));
     const changes = keep("transitions", controller.transitions);
     replace(transitions, changes.length ? changes.map((each) => h("div", { class: "trail-row change" },
       h("span", { class: "mono faint" }, time(each.at).slice(11)),
       h("span", { class: "name clip", title: each.partition }, each.partition, each.replica === null ? "" : h("span", { class: "muted" }, ` on ${each.replica}`)),
       h("span", { class: "num clip" }, h("span", { class: "faint" }, `${name(each.from)} → `), h("span", { class: kind(each.to) }, name(each.to)))))
-      : empty("No transition since you look", "Partitions and replicas that change their state pass by here."));
+      : empty("No transitions since this page was opened", "State changes of partitions and replicas appear here."));
   }
 
   return { element, draw };

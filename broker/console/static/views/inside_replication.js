@@ -11,14 +11,14 @@ const STRAIGHT = 92;
 export function make() {
   const picture = h("div", { class: "arrows" });
   const behind = h("div", { class: "trail" });
-  const element = h("div", { class: "section" }, picture, h("h2", null, "Furthest behind"), behind);
+  const element = h("div", { class: "section" }, picture, h("h2", null, "Largest lag"), behind);
 
   function draw({ replication }) {
     replace(picture, arrows(replication));
     replace(behind, replication.behind.length ? replication.behind.map((each) => h("div", { class: "trail-row change" },
       h("span", { class: "muted" }, `broker ${each.replica}`), h("span", { class: "name clip", title: each.partition }, each.partition),
-      h("span", { class: "num" }, each.in_sync ? `${count(each.lag)} records` : state("warn", `out of sync, ${plural(each.lag, "record")}`))))
-      : empty("Every follower has everything", `${plural(replication.led, "partition")} led here, all copies complete.`));
+      h("span", { class: "num" }, each.in_sync ? plural(each.lag, "record") : state("warn", `out of sync, ${plural(each.lag, "record")}`))))
+      : empty("All followers are caught up", `${plural(replication.led, "partition")} led by this broker, with no lag.`));
   }
 
   return { element, draw };

@@ -1,7 +1,7 @@
 // The way of a request through the broker, and the six parts of its time.
 
 import { h, replace, s } from "../lib/dom.js";
-import { count, duration, rate } from "../lib/format.js";
+import { count, duration, plural, rate } from "../lib/format.js";
 import { empty, spark } from "../lib/widgets.js";
 
 const PARTS = [["Request queue", 1], ["Local", 2], ["Remote", 3], ["Throttle", 4], ["Response queue", 5], ["Send", 6]];
@@ -18,7 +18,7 @@ export function make() {
     way,
     h("div", { class: "section-head" }, h("h2", null, "Where the time goes"), legend()),
     table,
-    h("div", { class: "section-head" }, h("h2", null, "Slowest of the last minute"), h("span", { class: "muted small" }, "Without fetches that only waited for records")),
+    h("div", { class: "section-head" }, h("h2", null, "Slowest of the last minute"), h("span", { class: "muted small" }, "Excludes fetches that only waited for records")),
     slow);
 
   function draw(sample) {
@@ -30,7 +30,7 @@ export function make() {
     if (rates.length > HISTORY) rates.shift();
     replace(way, drawWay(reactor, rates));
     replace(table, apis.length ? [apiHead(), apis.map((api) => apiRow(api, longest(apis)))]
-      : empty("No request in this second", "Whatever a client asks of this broker shows here."));
+      : empty("No requests in the last second", "Requests to this broker appear here."));
     const old = sample.at - 60_000;
     slowest = [...slowest.filter((one) => one.at > old), ...requests.slowest.map((one) => ({ ...one, at: sample.at }))]
       .sort((a, b) => total(b.parts) - total(a.parts)).slice(0, SLOW);
@@ -79,9 +79,9 @@ function drawWay(reactor, rates) {
   const busy = (idle) => (idle === null ? "–" : `${Math.round((1 - idle) * 100)} %`);
   const fullness = reactor.queue / reactor.capacity;
   return [
-    step("Connections", count(connections), spark(rates, HISTORY), `${count(Math.round(rates.at(-1)))} requests a second`),
+    step("Connections", count(connections), spark(rates, HISTORY), `${plural(Math.round(rates.at(-1)), "request")} per second`),
     step("Network threads", count(reactor.processors.length),
-      h("span", { class: "lamps" }, reactor.processors.map((each) => h("i", { title: `${each.listener} ${each.id}: ${each.connections} connections, ${busy(each.idle)} busy`, vars: { "--busy": String(1 - each.idle) } }))),
+      h("span", { class: "lamps" }, reactor.processors.map((each) => h("i", { title: `${each.listener} ${each.id}: ${plural(each.connections, "connection")}, ${busy(each.idle)} busy`, vars: { "--busy": String(1 - each.idle) } }))),
       `${busy(reactor.processors.reduce((sum, each) => sum + each.idle, 0) / Math.max(1, reactor.processors.length))} busy`),
     step("Request queue", count(reactor.queue), gauge(fullness), `of ${count(reactor.capacity)}`, fullness > 0.5 ? "warn" : null),
     step("Handlers", count(reactor.handlers), gauge(reactor.handlers_idle === null ? 0 : 1 - reactor.handlers_idle), `${busy(reactor.handlers_idle)} busy`),

@@ -1,16 +1,16 @@
-// Purgatories, each with the timing wheel that its operations wait in: a ring a level, a segment a bucket.
+// Purgatories, each with the timing wheel that its operations wait in: a ring a level, a segment per bucket.
 
 import { h, replace, s } from "../lib/dom.js";
 import { count, duration, plural } from "../lib/format.js";
 
 const ABOUT = {
-  Produce: "Writes with acks=all, until enough replicas have them.",
-  Fetch: "Reads that wait for data.",
+  Produce: "Produce requests with acks=all that wait for replication.",
+  Fetch: "Fetch requests that wait for data.",
   DeleteRecords: "Deletions that wait for all replicas.",
-  ElectLeader: "Elections that somebody has asked for.",
+  ElectLeader: "Requested leader elections that are in progress.",
   Rebalance: "Groups that wait for their members to join.",
-  Heartbeat: "Members, until their next sign of life is due.",
-  topic: "Topics that are being made or deleted.",
+  Heartbeat: "Group members whose next heartbeat is awaited.",
+  topic: "Topics that are being created or deleted.",
 };
 const CENTRE = 110;
 const INNER = 30;
@@ -36,7 +36,7 @@ function wheel(purgatory) {
   const { levels } = purgatory;
   const rings = Math.max(levels.length, RINGS);
   const width = (OUTER - INNER) / rings;
-  const text = levels.map((level) => `${duration(level.tick)} a bucket: ${level.buckets.reduce((sum, each) => sum + each, 0)} waiting`).join("; ");
+  const text = levels.map((level) => `${duration(level.tick)} per bucket: ${level.buckets.reduce((sum, each) => sum + each, 0)} waiting`).join("; ");
   return s("svg", { class: "wheel", viewBox: "0 0 220 220", role: "img", "aria-label": `${purgatory.name}. ${text}` },
     Array.from({ length: rings - levels.length }, (_, number) =>
       s("circle", { cx: CENTRE, cy: CENTRE, r: INNER + (levels.length + number + 0.5) * width - 1.5, class: "ghost" })),
@@ -44,7 +44,7 @@ function wheel(purgatory) {
       const inner = INNER + number * width;
       const outer = inner + width - 3;
       return s("g", null,
-        s("title", null, `${duration(level.tick)} a bucket, ${duration(level.tick * level.buckets.length)} a turn`),
+        s("title", null, `${duration(level.tick)} per bucket, ${duration(level.tick * level.buckets.length)} per rotation`),
         level.buckets.map((size, index) => segment(inner, outer, index, level.buckets.length, size)),
         hand(inner, outer, level.at, level.buckets.length));
     }),

@@ -18,7 +18,7 @@ export async function show({ page, life, args, facts }) {
   const notices = new Notices();
   const room = h("div", { class: "section inside" }, h("p", { class: "loading" }, "Waiting for the first sample …"));
   const others = Object.entries(facts.peers ?? {}).filter(([id]) => Number(id) !== facts.broker);
-  const sub = h("span", null, `Broker ${facts.broker}, as it is this second`,
+  const sub = h("span", null, `Broker ${facts.broker}, sampled every second`,
     others.length ? [" · also ", others.map(([id, url], index) => [index ? ", " : "", h("a", { href: `${url}#/internals/${tab}` }, `broker ${id}`)])] : null);
   replace(page, head({ title: "Internals", sub }), tabs(TABS, tab), notices.element, room);
   const view = PARTS[tab].make(facts);
@@ -50,7 +50,7 @@ function listen(life, take, tell) {
       // The browser gives up when the answer is a refusal, and does not say which.
       try {
         await get("internals-allowed", null, life.signal);
-        tell("The broker ends the stream of samples; the page asks again.");
+        tell("The broker closed the stream of samples; reconnecting.");
       } catch (error) {
         if (error.name === "AbortError") return;
         if (error.status === 401) location.reload();

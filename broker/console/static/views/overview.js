@@ -2,7 +2,7 @@
 
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
-import { brokerName, bytes, count, NONE } from "../lib/format.js";
+import { brokerName, bytes, count, NONE, plural } from "../lib/format.js";
 import { address } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { head, Notices, state, stats, tag } from "../lib/widgets.js";
@@ -21,7 +21,7 @@ export async function show({ page, life, facts }) {
       { key: "host", label: "Address", width: "minmax(130px, 1.2fr)", phone: false, cell: (row) => (row.host ? h("span", { class: "mono muted" }, `${row.host}:${row.port}`) : NONE) },
       { key: "rack", label: "Rack", width: "80px", phone: false, cell: (row) => row.rack ?? NONE },
       { key: "state", label: "State", width: "minmax(90px, 1fr)", phoneWidth: "minmax(152px, 2fr)", value: (row) => (row.alive ? (row.lagging ? 1 : 0) : 2), cell: brokerState },
-      { key: "leaders", label: "Leads", width: "80px", phoneWidth: "52px", num: true, cell: (row) => count(row.leaders) },
+      { key: "leaders", label: "Leaders", width: "80px", phoneWidth: "52px", num: true, cell: (row) => count(row.leaders) },
       { key: "replicas", label: "Replicas", width: "80px", num: true, phone: false, cell: (row) => count(row.replicas) },
       { key: "size", label: "Size", width: "90px", phone: false, num: true, value: (row) => sizes?.[row.id] ?? null, cell: (row) => bytes(sizes?.[row.id]) },
     ],
@@ -34,17 +34,17 @@ export async function show({ page, life, facts }) {
       const seen = await get("overview", null, life.signal);
       const away = seen.brokers.filter((broker) => !broker.alive).map((broker) => broker.id);
       notices.show([
-        away.length ? ["bad", `${away.length === 1 ? "Broker" : "Brokers"} ${away.join(", ")} ${away.length === 1 ? "is" : "are"} away: what is led there has moved to others, as far as there were replicas in sync.`] : null,
+        away.length ? ["bad", `${away.length === 1 ? "Broker" : "Brokers"} ${away.join(", ")} ${away.length === 1 ? "is" : "are"} offline. Leadership has moved to other brokers where an in-sync replica was available.`] : null,
         seen.controller < 0 ? ["bad", "The cluster has no controller at the moment."] : null,
       ]);
       sub.textContent = `Cluster ${seen.cluster_id}`;
       replace(numbers, stats([
-        ["Brokers", count(seen.brokers.length - away.length), away.length ? `${away.length} away` : "all there", away.length ? "bad" : null],
+        ["Brokers", count(seen.brokers.length - away.length), away.length ? `${away.length} offline` : "all online", away.length ? "bad" : null],
         ["Controller", brokerName(seen.controller), seen.controller < 0 ? "none elected" : null, "text"],
-        ["Topics", count(seen.topics), "with internal ones"],
-        ["Partitions", count(seen.partitions), `${count(seen.brokers.reduce((sum, broker) => sum + broker.replicas, 0))} replicas`],
+        ["Topics", count(seen.topics), "including internal"],
+        ["Partitions", count(seen.partitions), plural(seen.brokers.reduce((sum, broker) => sum + broker.replicas, 0), "replica")],
         ["Under-replicated", count(seen.under_replicated), seen.under_replicated ? "not all in sync" : "all in sync", seen.under_replicated ? "warn" : null],
-        ["Without a leader", count(seen.offline), seen.offline ? "cannot be used" : "all led", seen.offline ? "bad" : null],
+        ["Without a leader", count(seen.offline), seen.offline ? "unavailable" : "all have a leader", seen.offline ? "bad" : null],
       ]));
       table.setRows(seen.brokers);
     } catch (error) {
@@ -62,7 +62,7 @@ export async function show({ page, life, facts }) {
 }
 
 function brokerState(row) {
-  const kind = !row.alive ? state("bad", "away") : row.lagging ? state("warn", `${count(row.lagging)} behind`) : state("good", "in sync");
+  const kind = !row.alive ? state("bad", "offline") : row.lagging ? state("warn", `${count(row.lagging)} lagging`) : state("good", "in sync");
   return row.controller ? h("span", { class: "tagged" }, kind, tag("controller")) : kind;
 }
 

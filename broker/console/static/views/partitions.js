@@ -9,7 +9,7 @@ import { choice, empty, filter, head, leader, Notices, replicas, state, tabs } f
 import { TABS } from "./topics.js";
 
 export const title = "Partitions";
-const KINDS = [["", "All partitions"], ["behind", "Under-replicated"], ["offline", "Without a leader"], ["moved", "Not led by the first replica"]];
+const KINDS = [["", "All partitions"], ["behind", "Under-replicated"], ["offline", "Without a leader"], ["moved", "Not led by the preferred replica"]];
 
 export async function show({ page, main, life }) {
   main.className = "fixed";
@@ -27,7 +27,7 @@ export async function show({ page, main, life }) {
       { key: "replicas", label: "Replicas", width: "minmax(110px, 1fr)", phoneWidth: "100px", sort: false, cell: replicas },
     ],
     all: () => partitions.length,
-    empty: empty("There is no partition yet", "The cluster has no topics."),
+    empty: empty("No partitions yet", "The cluster has no topics."),
   });
   const draw = () => table.setRows(chosen(partitions));
   replace(page, head({ title: "Topics", tools: [filter(life, "Filter by topic", draw), choice(life, "Which partitions", "kind", KINDS, draw)] }),

@@ -63,8 +63,8 @@ function shown(content) {
 async function copyLink() {
   try {
     await navigator.clipboard.writeText(location.href);
-    say("The link is copied.");
+    say("Link copied.");
   } catch {
-    say("The address of this page is the link.");
+    say("Copy the link from the address bar.");
   }
 }

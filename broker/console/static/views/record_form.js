@@ -5,7 +5,7 @@ import { current, setParameters } from "../lib/router.js";
 import { say } from "../lib/widgets.js";
 
 const STARTS = [["end", "Newest"], ["first", "Oldest"], ["offset", "From offset"], ["time", "From time"]];
-const FORMATS = [["auto", "As it looks"], ["text", "Text"], ["json", "JSON"], ["hex", "Hex"], ["msgpack", "MessagePack"], ["avro", "Avro"]];
+const FORMATS = [["auto", "Auto-detect"], ["text", "Text"], ["json", "JSON"], ["hex", "Hex"], ["msgpack", "MessagePack"], ["avro", "Avro"]];
 const SCHEMA = "odradek.schema";
 const MAX_SCHEMA = 128 * 1024;
 
@@ -47,8 +47,8 @@ export function form(life, { names, ask, hasRegistry }) {
       h("label", null, "Key contains", text("key")),
       h("label", null, "Value contains", text("text")),
       h("label", null, "Header", text("header", { placeholder: "name=text, or text" })),
-      h("label", null, "Keys are", select("keys", formatsOf("keys"), "auto")),
-      h("label", null, "Values are", select("values", formatsOf("values"), "auto")),
+      h("label", null, "Decode keys as", select("keys", formatsOf("keys"), "auto")),
+      h("label", null, "Decode values as", select("values", formatsOf("values"), "auto")),
       h("label", { class: "check" }, h("input", { type: "checkbox", name: "committed", checked: get("committed") === "1" }), "Committed only"),
       schemaLine));
   more.open = ["key", "text", "header", "keys", "values", "committed"].some((name) => get(name));
@@ -127,6 +127,6 @@ export function form(life, { names, ask, hasRegistry }) {
 
 async function keepSchema(file) {
   if (!file) return;
-  if (file.size > MAX_SCHEMA) say("A schema has at most 128 KiB.");
+  if (file.size > MAX_SCHEMA) say("The schema file must not exceed 128 KiB.");
   else sessionStorage.setItem(SCHEMA, await file.text());
 }

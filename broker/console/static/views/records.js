@@ -88,7 +88,7 @@ export async function show({ page, main, life, facts }) {
     const wanted = question(LIMIT);
     if (produce) produce.disabled = !wanted.topic;
     if (!wanted.topic) {
-      blank("Choose a topic", "Its records appear here: the newest first, or from an offset or a time on.");
+      blank("Choose a topic", "Its records appear here: newest first, or starting at an offset or a time.");
       return;
     }
     asked?.abort();
@@ -134,14 +134,14 @@ export async function show({ page, main, life, facts }) {
     const hasOlder = Object.entries(found.answer.begins).some(([partition, offset]) => offset > (answer.firsts[partition] ?? 0));
     older.disabled = !hasOlder;
     newer.disabled = !answer.more;
-    newer.textContent = controls.isFiltered() ? "Search on" : "Newer";
+    newer.textContent = controls.isFiltered() ? "Search further" : "Newer";
     const total = Object.values(answer.ends).reduce((sum, offset) => sum + offset, 0) - Object.values(answer.firsts).reduce((sum, offset) => sum + offset, 0);
     said.textContent = controls.isFiltered()
-      ? `${plural(found.rows.length, "record")} found in ${count(found.scanned)} looked at${answer.more ? "" : ", to the end"}`
+      ? `${plural(found.rows.length, "record")} found in ${count(found.scanned)} scanned${answer.more ? "" : ", to the end"}`
       : `${plural(found.rows.length, "record")} of ${plural(total, "offset")}`;
     if (!found.rows.length) {
-      const nothing = total === 0 ? ["This topic has no records", "Write one: odradek produce TOPIC, or any producer; with Live on it appears at once."]
-        : answer.more ? ["Nothing found so far", "Search on, or ask for less."] : ["Nothing fits", "Begin earlier, or ask for less: key, value and header all have to fit."];
+      const nothing = total === 0 ? ["This topic has no records", "Send one with odradek produce TOPIC or any producer. With Live on, it appears immediately."]
+        : answer.more ? ["Nothing found so far", "Search further, or use fewer filters."] : ["No matches", "Start earlier, or use fewer filters: the key, value and header filters must all match."];
       blank(...nothing);
     }
     table.setRows(found.rows);

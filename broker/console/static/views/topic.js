@@ -30,7 +30,7 @@ export async function show({ page, life, args, facts }) {
       { key: "first", label: "First", width: "minmax(80px, 0.8fr)", phone: false, num: true, cell: (row) => count(row.first) },
       { key: "end", label: "End", width: "minmax(80px, 0.8fr)", num: true, cell: (row) => count(row.end) },
       { key: "size", label: "Size", width: "90px", phone: false, num: true, value: sizeOf, cell: (row) => bytes(sizeOf(row)) },
-      { key: "lag", label: "Behind", width: "84px", num: true, phone: false, value: lagOf, cell: (row) => count(lagOf(row)) },
+      { key: "lag", label: "Max lag", width: "84px", num: true, phone: false, value: lagOf, cell: (row) => count(lagOf(row)) },
     ],
     empty: empty("This topic has no partitions"),
   });
@@ -70,9 +70,9 @@ export async function show({ page, life, args, facts }) {
     notices.show([notices.silent(latest.silent, "sizes and lags")]);
     replace(numbers, stats([
       ["Partitions", count(partitions.length), plural(Math.max(0, ...partitions.map((row) => row.replicas.length)), "replica") + " each"],
-      ["Offsets held", known.length ? count(known.reduce((total, row) => total + row.end - row.first, 0)) : NONE, known.length < partitions.length ? `of ${known.length} partitions` : "from first to end"],
-      ["Size", isSized ? bytes(sum(sizeOf)) : NONE, isSized ? "of one copy" : "needs Describe on the cluster"],
-      ["In sync", count(partitions.length - behind), behind ? `${count(behind)} behind` : "all partitions", behind ? "warn" : null],
+      ["Offsets held", known.length ? count(known.reduce((total, row) => total + row.end - row.first, 0)) : NONE, known.length < partitions.length ? `of ${plural(known.length, "partition")}` : "from first to end"],
+      ["Size", isSized ? bytes(sum(sizeOf)) : NONE, isSized ? "of one replica" : "needs Describe on the cluster"],
+      ["In sync", count(partitions.length - behind), behind ? `${count(behind)} under-replicated` : "all partitions", behind ? "warn" : null],
     ]));
     if (produce) produce.hidden = latest.internal;
     rates.add(latest, askedAt);

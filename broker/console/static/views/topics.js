@@ -9,7 +9,7 @@ import { choice, empty, filter, head, Notices, state, tabs } from "../lib/widget
 
 export const title = "Topics";
 export const TABS = [["topics", "Topics", "#/topics"], ["partitions", "Partitions", "#/partitions"]];
-const KINDS = [["", "All topics"], ["user", "Without internal ones"], ["trouble", "With trouble"]];
+const KINDS = [["", "All topics"], ["user", "Exclude internal"], ["trouble", "With problems"]];
 
 export async function show({ page, main, life, facts }) {
   main.className = "fixed";
@@ -27,7 +27,7 @@ export async function show({ page, main, life, facts }) {
       { key: "size", label: "Size", width: "100px", phone: false, num: true, value: (row) => sizes?.[row.name] ?? null, cell: (row) => bytes(sizes?.[row.name]) },
     ],
     all: () => topics.length,
-    empty: h("div", null, empty("There is no topic yet", "A topic comes into being when a program writes to it, or with:", h("code", null, "odradek topics create orders --partitions 3"))),
+    empty: h("div", null, empty("No topics yet", "Produce to a topic to create it, if auto-creation is enabled, or run:", h("code", null, "odradek topics create orders --partitions 3"))),
   });
   const draw = () => table.setRows(chosen(topics));
   const tools = [
@@ -71,7 +71,7 @@ function chosen(topics) {
 const trouble = (topic) => (topic.offline ? 2 : topic.under ? 1 : 0);
 
 function topicState(topic) {
-  if (topic.offline) return state("bad", `${count(topic.offline)} without leader`);
-  if (topic.under) return state("warn", `${count(topic.under)} behind`);
+  if (topic.offline) return state("bad", `${count(topic.offline)} without a leader`);
+  if (topic.under) return state("warn", `${count(topic.under)} lagging`);
   return state("good", topic.internal ? "internal" : "in sync");
 }

@@ -25,7 +25,7 @@ export async function show({ page, main, life }) {
       { key: "coordinator", label: "Coordinator", width: "110px", phone: false, num: true },
     ],
     all: () => found.length,
-    empty: empty("There is no transactional id yet", "A producer with a transactional.id appears here after initTransactions()."),
+    empty: empty("No transactional ids yet", "A producer with a transactional.id appears here after initTransactions()."),
   });
   const draw = () => table.setRows(chosen(found));
   replace(page, head({ title: "Transactions", tools: [filter(life, "Filter by id", draw), choice(life, "Which states", "kind", KINDS, draw)] }), notices.element, table.element);

@@ -52,5 +52,5 @@ def test_what_is_missing_has_its_default_or_is_refused() -> None:
     question = Question({})
     assert question.number("n", 7) == 7
     assert question.text("t", "") == ""
-    with pytest.raises(Problem, match="n has to be a number"):
+    with pytest.raises(Problem, match="n must be a number"):
         question.number("n")

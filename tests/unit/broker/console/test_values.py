@@ -217,4 +217,4 @@ class TestDecoder:
 
     def test_what_is_not_of_the_form_says_why(self) -> None:
         assert Decoder("json").decode(b"{no")[0] == "text"
-        assert Decoder("avro").decode(b"x") == ("text", "x", "no schema has been given")
+        assert Decoder("avro").decode(b"x") == ("text", "x", "no Avro schema file is selected")
