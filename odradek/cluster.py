@@ -20,11 +20,10 @@ _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 
 
 class Cluster:
-    """Brokers 0 to N-1 and their ZooKeeper, in processes of their own on the loopback interface.
+    """Brokers 0 to N-1 and their ZooKeeper, as separate processes on the loopback interface.
 
-    Use it as a context manager, plain or async, or call `start` and `stop`. When the program ends without `stop`,
-    however it ends, the processes end too. Every method raises ClusterError when something goes wrong, with the end of
-    the log that says why. Methods may be called from any thread.
+    Use it as a context manager, plain or async, or call `start` and `stop`. The processes also exit with the program,
+    however it ends. Methods are thread-safe, and raise ClusterError with the end of the relevant log.
     """
 
     def __init__(
@@ -38,20 +37,20 @@ class Cluster:
         log_level: str = "INFO",
         security: str = "PLAINTEXT",
     ) -> None:
-        """``config`` holds Kafka's keys, for all brokers; booleans may be Python's. For an unknown key, `start` warns
-        with `odradek.errors.ClusterConfigWarning`.
+        """``config``: broker settings; Python booleans are accepted. For an unknown key, `start` warns with
+        `odradek.errors.ClusterConfigWarning`.
 
-        ``zookeeper``: "embedded", "java" (a real one; needs Java and ZooKeeper's jars) or the ``host:port`` of one that
-        runs. ``data_dir`` keeps the data. ``port`` is the first broker's, the others follow; 0 takes free ones.
+        ``zookeeper``: "embedded", "java" (needs Java and ZooKeeper's jars) or ``host:port``. ``data_dir``: a directory
+        for persistent data. ``port``: the first of consecutive broker ports; 0 picks free ones.
 
-        ``security``: "PLAINTEXT", "SSL", "SASL_PLAINTEXT" or "SASL_SSL", as Kafka has them; those with SSL need
-        `odradek[security]`. With SASL there are users and ACLs: "admin" may do everything, "alice" writes to and
-        creates topics, "bob" reads. `client_config` is what clients need.
+        ``security``: "PLAINTEXT", "SSL", "SASL_PLAINTEXT" or "SASL_SSL". TLS needs the `security` extra: run
+        ``pip install '.[security]'`` in a clone of Odradek. SASL adds users with ACLs: "admin" is a super user,
+        "alice" creates and writes to topics, "bob" reads. Pass `client_config` to clients.
         """
         if brokers < 1:
-            raise ValueError(f"a cluster has at least one broker, not {brokers}")
+            raise ValueError(f"brokers must be at least 1, not {brokers}")
         if security not in _PROTOCOLS:
-            raise ValueError(f"security is one of {', '.join(_PROTOCOLS)}, not {security!r}")
+            raise ValueError(f"security must be one of {', '.join(_PROTOCOLS)}, not {security!r}")
         self.brokers = brokers
         self._arguments = [f"--brokers={brokers}", f"--port={port}", f"--log-level={log_level}"]
         self._arguments += [f"--override={key}={_text(value)}" for key, value in (config or {}).items()]
@@ -70,12 +69,12 @@ class Cluster:
     # ------------------------------------------------------------------ from start to stop
 
     def start(self, timeout: float | None = None) -> Cluster:
-        """Start everything; all brokers serve when this returns.
+        """Start the cluster and wait until all brokers are ready.
 
-        ``timeout`` in seconds (60 without it) is for ZooKeeper and the brokers to serve; then all is stopped again.
+        ``timeout`` is in seconds (default: 60). If it expires, the cluster is stopped.
         """
         if self._process is not None:
-            raise ClusterError("the cluster has been started")
+            raise ClusterError("the cluster has already been started")
         limit = [] if timeout is None else [f"--ready-timeout-ms={max(0, int(timeout * 1000))}"]
         self._process = SupervisorProcess([*self._arguments, *limit])
         try:
@@ -92,7 +91,7 @@ class Cluster:
             warnings.warn(f"broker config {line}", ClusterConfigWarning, stacklevel=3)
 
     def stop(self) -> None:
-        """Stop everything in order; nothing is left when this returns. Does nothing when nothing runs."""
+        """Shut down all processes and wait for them. Does nothing if none is running."""
         process, connection = self._process, self._connection
         self._process = self._connection = None
         if process is not None:
@@ -124,17 +123,17 @@ class Cluster:
 
     @property
     def bootstrap_servers(self) -> str:
-        """``host:port,host:port``, as every client takes it."""
+        """``host:port,host:port`` for clients."""
         return str(self._known("bootstrap"))
 
     @property
     def client_config(self) -> dict[str, str]:
-        """The configuration of confluent-kafka (and of whatever else is built on librdkafka), `bootstrap.servers`
-        included. Where there are users it is that of "admin", who may do everything."""
+        """Settings for librdkafka clients such as confluent-kafka, including `bootstrap.servers`. With SASL, the user
+        is "admin"."""
         return self.client_config_of(next(iter(self._known("clients"))))
 
     def client_config_of(self, user: str) -> dict[str, str]:
-        """The same for one of the users "admin", "alice" and "bob"."""
+        """The same for "admin", "alice" or "bob"."""
         clients: dict[str, dict[str, str]] = self._known("clients")
         if user not in clients:
             raise ClusterError(f"there is no user {user}: the cluster has {', '.join(filter(None, clients)) or 'none'}")
@@ -147,27 +146,27 @@ class Cluster:
 
     @property
     def directory(self) -> Path:
-        """Where the data and the logs are."""
+        """The directory of the data and logs."""
         return Path(str(self._known("directory")))
 
     def running(self) -> list[int]:
-        """The brokers whose process runs, paused or not."""
+        """The ids of the running or paused brokers."""
         running: list[int] = self._ask("describe")["running"]
         return running
 
     def log_file(self, broker: int) -> Path:
-        """The log of a broker."""
+        """The path of a broker's log."""
         self._check(broker)
         files: list[str] = self._description["logs"] if self._known("logs") else []
         return Path(files[broker])
 
     def logs(self, broker: int) -> str:
-        """What a broker has logged so far."""
+        """The text of a broker's log."""
         path = self.log_file(broker)
         try:
             return path.read_text("utf-8", "replace")
         except OSError as error:
-            raise ClusterError(f"the log of broker {broker} can't be read: {error}") from error
+            raise ClusterError(f"the log of broker {broker} cannot be read: {error}") from error
 
     # ------------------------------------------------------------------ what it does
 
@@ -178,9 +177,9 @@ class Cluster:
         replication_factor: int | None = None,
         config: Mapping[str, object] | None = None,
     ) -> None:
-        """Every broker knows the topic, with a leader for each partition, when this returns.
+        """Create a topic and wait until every broker knows a leader for each partition.
 
-        Without ``replication_factor`` it is 3, or as many as there are brokers. ``partitions`` -1: `num.partitions`.
+        Default ``replication_factor``: the number of brokers, up to 3. ``partitions=-1`` uses `num.partitions`.
         """
         self._ask(
             "create_topic",
@@ -191,30 +190,29 @@ class Cluster:
         )
 
     def delete_topic(self, name: str) -> None:
-        """No broker knows the topic any more when this returns."""
+        """Delete a topic and wait until no broker lists it."""
         self._ask("delete_topic", name=name)
 
     def kill(self, broker: int) -> None:
-        """SIGKILL: the broker is gone at once; the others notice when its session ends (6 s, unless
-        `zookeeper.session.timeout.ms` says otherwise)."""
+        """Send SIGKILL. Other brokers notice after `zookeeper.session.timeout.ms` (6 s unless configured)."""
         self._ask("kill", broker=self._check(broker))
 
     def pause(self, broker: int) -> None:
-        """SIGSTOP: the broker stands still, with its connections open."""
+        """Send SIGSTOP. Connections stay open."""
         self._ask("pause", broker=self._check(broker))
 
     def resume(self, broker: int) -> None:
-        """SIGCONT: a broker that was paused goes on."""
+        """Send SIGCONT."""
         self._ask("resume", broker=self._check(broker))
 
     def restart(self, broker: int) -> None:
-        """Stop a broker in a controlled way if it runs, and start it; it serves again when this returns."""
+        """Shut a broker down if it is running, start it, and wait until it is ready."""
         self._ask("restart", broker=self._check(broker))
 
     def _ask(self, do: str, **arguments: Any) -> Any:
         connection, process = self._connection, self._process
         if connection is None:
-            raise ClusterError("the cluster does not run")
+            raise ClusterError("the cluster is not running; call start() first")
         try:
             return connection.ask(do, **arguments)
         except ClusterError as error:
@@ -226,12 +224,12 @@ class Cluster:
 
     def _known(self, name: str) -> Any:
         if self._connection is None:
-            raise ClusterError("the cluster does not run")
+            raise ClusterError("the cluster is not running; call start() first")
         return self._description[name]
 
     def _check(self, broker: int) -> int:
         if not 0 <= broker < self.brokers:
-            raise ClusterError(f"there is no broker {broker}: the cluster has 0 to {self.brokers - 1}")
+            raise ClusterError(f"there is no broker {broker}: the broker ids are 0 to {self.brokers - 1}")
         return broker
 
 

@@ -63,7 +63,9 @@ def broker_settings(env: Mapping[str, str], listeners: Collection[str], ignored:
                 settings[f"listener.name.{listener.lower()}.{key}"] = value
             elif listener not in ignored:
                 have = ", ".join(listeners)
-                raise ClusterError(f"{name} is for none of the listeners ({have}); add its listener to KAFKA_LISTENERS")
+                raise ClusterError(
+                    f"{name} does not match any of the listeners ({have}); add its listener to KAFKA_LISTENERS"
+                )
         elif name.startswith(_NOT_SETTINGS):
             _check_droppable(name, value)
         elif name.startswith(_PREFIX):
@@ -128,6 +130,6 @@ def _check_known(name: str, key: str, value: str) -> None:
 def _check_droppable(name: str, value: str) -> None:
     if name.startswith(("KAFKA_ZOOKEEPER_", "KAFKA_INTER_BROKER_")) and _is_security(name, value):
         raise ClusterError(
-            f"{name} cannot be applied: the broker and its embedded ZooKeeper use no login among themselves; "
-            "remove it, or use odradek.Cluster(zookeeper=..., config=...)"
+            f"{name} cannot be applied: the broker and its embedded ZooKeeper do not authenticate to each "
+            "other; remove it, or use odradek.Cluster(zookeeper=..., config=...)"
         )

@@ -102,7 +102,9 @@ def _parse(env: Mapping[str, str]) -> list[Listener]:
             raise ClusterError(f"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP has no protocol for the listener {found[1]}")
         protocol = protocols.get(found[1], PLAINTEXT)
         if protocol not in _PROTOCOLS:
-            raise ClusterError(f"listener {found[1]}: the protocol is one of {', '.join(_PROTOCOLS)}, not {protocol!r}")
+            raise ClusterError(
+                f"listener {found[1]}: the protocol must be one of {', '.join(_PROTOCOLS)}, not {protocol!r}"
+            )
         listeners.append(Listener(found[1], int(found[2]), protocol))
     declared = {each.name for each in listeners}
     if all(each.protocol == PLAINTEXT for each in listeners):

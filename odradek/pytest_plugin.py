@@ -27,13 +27,13 @@ _OPTIONS = {
         "embedded",
         "ZooKeeper of the fixtures' clusters: embedded, java, or HOST:PORT of a running one",
     ),
-    "kafka_data_dir": ("", "directory that keeps the data of the session's clusters; temporary without it"),
+    "kafka_data_dir": ("", "directory for the data of the session's clusters (default: a temporary directory)"),
     "kafka_log_level": ("INFO", "log level of the brokers: DEBUG, INFO, WARNING or ERROR"),
 }
 _SECURITY = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _MARKER = (
     "kafka(brokers=1, config={}, security='PLAINTEXT'): the cluster that `kafka` and `kafka_topic` (default: one "
-    "broker) or `kafka_cluster` (default: three) stand for in this test"
+    "broker) or `kafka_cluster` (default: three) provide in this test"
 )
 # So much of a broker's log goes into the report of a failed test, from its end.
 _REPORT_BYTES = 32_768
@@ -62,7 +62,7 @@ class Settings(NamedTuple):
         security = marker.kwargs.get("security", _SECURITY[0])
         if security not in _SECURITY:
             raise pytest.UsageError(
-                f"@pytest.mark.kafka(security=...) is one of {', '.join(_SECURITY)}, not {security!r}"
+                f"@pytest.mark.kafka(security=...) must be one of {', '.join(_SECURITY)}, not {security!r}"
             )
         config = marker.kwargs.get("config") or {}
         texts = {key: str(value).lower() if isinstance(value, bool) else str(value) for key, value in config.items()}
@@ -105,8 +105,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 @pytest.fixture(scope="session")
 def kafka(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """One broker for the whole session, an `odradek.Cluster`: `kafka.bootstrap_servers` is what clients need, or
-    `kafka.client_config`."""
+    """A one-broker `odradek.Cluster` for the session. Use `kafka.bootstrap_servers` or `kafka.client_config`."""
     _require_platform()
     from odradek.shared import SharedCluster
 
@@ -132,7 +131,7 @@ def kafka(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 
 @pytest.fixture
 def kafka_topic(request: pytest.FixtureRequest, kafka: Cluster) -> Iterator[str]:
-    """The name of a topic that nobody else uses, deleted when the test is over."""
+    """The name of a unique topic, deleted after the test."""
     from odradek.errors import ClusterError
 
     name = f"{re.sub('[^A-Za-z0-9._-]+', '-', request.node.name)[:_NAME_LENGTH]}-{secrets.token_hex(4)}"
@@ -147,7 +146,7 @@ def kafka_topic(request: pytest.FixtureRequest, kafka: Cluster) -> Iterator[str]
 
 @pytest.fixture
 def kafka_cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """Three brokers of the test's own, to be killed, paused and started again."""
+    """Three brokers for this test alone, to kill, pause and restart."""
     _require_platform()
     from odradek.cluster import Cluster
 

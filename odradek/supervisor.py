@@ -52,7 +52,7 @@ class Connection:
             self._socket.settimeout(_ANSWER_TIMEOUT_S)
             self._socket.sendall(address.token.encode() + b"\n")
         except OSError as error:
-            raise ClusterError(f"the cluster's supervisor does not answer: {error}") from error
+            raise ClusterError(f"the cluster's supervisor does not respond: {error}") from error
         self._answers = self._socket.makefile("rb")
 
     def ask(self, do: str, **arguments: Any) -> Any:
@@ -63,9 +63,9 @@ class Connection:
                 self._socket.sendall(request)
                 line = self._answers.readline()
         except (OSError, ValueError) as error:
-            raise ClusterError(f"the cluster's supervisor does not answer: {error}") from error
+            raise ClusterError(f"the cluster's supervisor does not respond: {error}") from error
         if not line:
-            raise ClusterError("the cluster has ended")
+            raise ClusterError("the cluster has exited")
         answer = json.loads(line)
         if "error" in answer:
             raise ClusterError(answer["error"])
@@ -107,7 +107,9 @@ class SupervisorProcess:
             line = output.readline()
         if not line:
             self._process.wait()
-            raise ClusterError(self.errors().removeprefix("odradek: ") or "the cluster's supervisor ended at start")
+            raise ClusterError(
+                self.errors().removeprefix("odradek: ") or "the cluster's supervisor exited during startup"
+            )
         self.address = Address(json.loads(line)["port"], token, self._process.pid)
 
     @property

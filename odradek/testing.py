@@ -42,7 +42,7 @@ _INSTEAD = {
     "get_container_id": "use get_bootstrap_server() to identify the broker",
     "get_container_info": "use status and get_exposed_port",
     "get_docker_client": "use cluster to kill, pause or restart the broker",
-    "wait": "use status or cluster.running() to see whether the broker has ended",
+    "wait": "use status or cluster.running() to see whether the broker has exited",
 }
 _HOST_ONLY = "other containers cannot reach the broker, which listens on 127.0.0.1; use Odradek's container image"
 _DOCKER_NETWORK_OPTIONS = {"network", "network_mode", "networking_config"}
@@ -54,7 +54,7 @@ class _ContainerCluster(Cluster):
 
 
 class KafkaContainer:
-    """One broker. Settings come as a container's environment: ``with_env("KAFKA_NUM_PARTITIONS", "3")``.
+    """One broker, configured by environment variables: ``with_env("KAFKA_NUM_PARTITIONS", "3")``.
 
     [Moving from testcontainers](testcontainers.md) lists the differences.
     """
@@ -115,18 +115,18 @@ class KafkaContainer:
     # ------------------------------------------------------------------ before the start
 
     def with_env(self, key: str, value: object) -> KafkaContainer:
-        """A setting of the broker. `start` raises ClusterError for a security setting that it cannot apply."""
+        """Set a variable. `start` raises ClusterError for a security setting that it cannot apply."""
         self.env[key] = str(value)
         return self
 
     def with_envs(self, **variables: object) -> KafkaContainer:
-        """Several settings."""
+        """Set several variables."""
         for key, value in variables.items():
             self.with_env(key, value)
         return self
 
     def with_env_file(self, env_file: str | os.PathLike[str]) -> KafkaContainer:
-        """The settings in a `.env` file."""
+        """Read variables from a `.env` file."""
         return self.with_envs(**read_env_file(env_file))
 
     def with_bind_ports(self, container: str | int, host: str | int | None = None) -> KafkaContainer:
@@ -146,7 +146,7 @@ class KafkaContainer:
         return self
 
     def waiting_for(self, strategy: WaitStrategy) -> KafkaContainer:
-        """A wait strategy of testcontainers, which `start` runs once the broker serves."""
+        """A wait strategy of testcontainers, which `start` runs once the broker is ready."""
         check_strategy(strategy)
         self._strategy = strategy
         return self
@@ -169,7 +169,7 @@ class KafkaContainer:
         return self
 
     def with_cluster_id(self, cluster_id: str) -> KafkaContainer:
-        """The cluster makes its own id. With `with_kraft`, where testcontainers applies this one, `start` warns."""
+        """The cluster generates its id. With `with_kraft`, where testcontainers applies this one, `start` warns."""
         self.cluster_id = cluster_id
         return self
 
@@ -202,7 +202,7 @@ class KafkaContainer:
     # ------------------------------------------------------------------ while it runs
 
     def start(self, timeout: float = 30) -> KafkaContainer:
-        """The broker serves when this returns. Raises ClusterError when it does not within ``timeout`` seconds."""
+        """Start the broker. Raises ClusterError if it is not ready within ``timeout`` seconds."""
         if self._cluster is not None:
             KafkaContainer.stop(self)
         self.configure()
@@ -250,8 +250,8 @@ class KafkaContainer:
             for host in unused
         ]
         problems += [
-            f"port {port} is not bound to {host}: it is none of the broker's listeners; "
-            "use get_exposed_port, or add it to KAFKA_LISTENERS"
+            f"port {port} is not bound to {host}: it is not one of the broker's listeners; use "
+            "get_exposed_port, or add it to KAFKA_LISTENERS"
             for port, host in bound.items()
             if port not in ports
         ]
@@ -262,7 +262,7 @@ class KafkaContainer:
         return settings, ports
 
     def stop(self, force: bool = True, delete_volume: bool = True) -> None:
-        """Nothing is left when this returns."""
+        """Stop the broker and clean up."""
         if self._cluster is not None:
             self._cluster.stop()
             self._cluster = None
@@ -277,7 +277,7 @@ class KafkaContainer:
 
     @property
     def cluster(self) -> Cluster:
-        """The cluster inside. Raises RuntimeError before `start`."""
+        """The underlying cluster. Raises RuntimeError before `start`."""
         if self._cluster is None:
             raise RuntimeError("the container has not been started")
         return self._cluster
@@ -301,7 +301,7 @@ class KafkaContainer:
         return f"{self.get_container_host_ip()}:{self.get_exposed_port(self.port)}"
 
     def get_client_config(self, user: str | None = None) -> dict[str, str]:
-        """What confluent-kafka needs, with ``security``; as a super user unless one is named.
+        """The confluent-kafka configuration for ``security``. Default user: a super user.
 
         For a listener that `with_env` secures, add the credentials and certificates.
         """
@@ -323,7 +323,7 @@ class KafkaContainer:
         own_port = _port_of(self.cluster.bootstrap_servers)
         found = self._host_ports.get(_port(port))
         if found is None:
-            warnings.warn(f"nothing serves port {port}; returning the port of get_bootstrap_server()", stacklevel=2)
+            warnings.warn(f"nothing listens on port {port}; returning the port of get_bootstrap_server()", stacklevel=2)
         return found or self._host_ports.get(self.port, own_port)
 
     def get_logs(self) -> tuple[bytes, bytes]:

@@ -12,7 +12,7 @@ from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 
 _ACL = "ask for an ACL that allows it, or connect as another user"
-_REPLICAS = "start the brokers that are away, or lower min.insync.replicas; `odradek cluster health` shows them"
+_REPLICAS = "start the offline brokers, or lower min.insync.replicas; `odradek cluster health` shows them"
 _HEALTH = "`odradek cluster health` shows what is wrong"
 
 # Errors that the client, too, gives the name alone of.
@@ -24,40 +24,40 @@ _NAMED = (
 
 CURES = {
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: "`odradek topics list` shows the topics",
-    ErrorCode.TOPIC_ALREADY_EXISTS: "choose another name, or leave it be with --if-not-exists",
-    ErrorCode.INVALID_TOPIC_EXCEPTION: "a name has letters, digits, '.', '_' and '-'",
-    ErrorCode.INVALID_REPLICATION_FACTOR: "start more brokers, or give a smaller --replication-factor",
-    ErrorCode.INVALID_PARTITIONS: "partitions can only be added",
+    ErrorCode.TOPIC_ALREADY_EXISTS: "choose another name, or use --if-not-exists to keep the existing topic",
+    ErrorCode.INVALID_TOPIC_EXCEPTION: "use only letters, digits, '.', '_' and '-'",
+    ErrorCode.INVALID_REPLICATION_FACTOR: "start more brokers, or use a smaller --replication-factor",
+    ErrorCode.INVALID_PARTITIONS: "the number of partitions can only be increased",
     ErrorCode.INVALID_CONFIG: "`odradek configs describe --all` shows the keys and their values",
     ErrorCode.TOPIC_DELETION_DISABLED: "set delete.topic.enable=true on the brokers",
     ErrorCode.NON_EMPTY_GROUP: "stop its members first; `odradek groups describe --members` shows them",
     ErrorCode.GROUP_ID_NOT_FOUND: "`odradek groups list` shows the groups",
-    ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC: "stop the members that read the topic first",
+    ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC: "stop the members that consume the topic first",
     ErrorCode.NOT_ENOUGH_REPLICAS: _REPLICAS,
     ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND: _REPLICAS,
     ErrorCode.MESSAGE_TOO_LARGE: "send smaller records, or raise max.message.bytes of the topic",
     ErrorCode.RECORD_LIST_TOO_LARGE: "send smaller batches, or raise segment.bytes of the topic",
-    ErrorCode.OFFSET_OUT_OF_RANGE: "`odradek get-offsets` shows the last offsets, with --time earliest the first",
+    ErrorCode.OFFSET_OUT_OF_RANGE: "`odradek get-offsets` shows the end offsets, or with --time earliest the start",
     ErrorCode.BROKER_NOT_AVAILABLE: "`odradek brokers list` shows the brokers",
     ErrorCode.LEADER_NOT_AVAILABLE: _HEALTH,
     ErrorCode.COORDINATOR_NOT_AVAILABLE: f"{_HEALTH}; fewer than three brokers need offsets.topic.replication.factor=1 "
     "and transaction.state.log.replication.factor=1",
     ErrorCode.REQUEST_TIMED_OUT: _HEALTH,
     ErrorCode.KAFKA_STORAGE_ERROR: "`odradek log-dirs` shows the directory that has failed",
-    ErrorCode.UNSUPPORTED_VERSION: "`odradek api-versions` shows what the brokers serve",
+    ErrorCode.UNSUPPORTED_VERSION: "`odradek api-versions` shows the versions that the brokers support",
     ErrorCode.REASSIGNMENT_IN_PROGRESS: "`odradek reassign list` shows it; wait, or cancel it",
     ErrorCode.TOPIC_AUTHORIZATION_FAILED: _ACL,
     ErrorCode.GROUP_AUTHORIZATION_FAILED: _ACL,
     ErrorCode.CLUSTER_AUTHORIZATION_FAILED: _ACL,
     ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED: _ACL,
     ErrorCode.SECURITY_DISABLED: "set authorizer.class.name on the brokers",
-    ErrorCode.SASL_AUTHENTICATION_FAILED: "correct user name and password",
+    ErrorCode.SASL_AUTHENTICATION_FAILED: "check the user name and password",
     ErrorCode.RESOURCE_NOT_FOUND: "`odradek users list` shows the users",
 }
 
 _NOT_KAFKA = (
-    "what listens there wants a login or TLS (--command-config), or does not speak Kafka's protocol: is it ZooKeeper's "
-    "port, or a web server's?"
+    "the listener requires SASL or TLS (use --command-config), or the port is not a Kafka listener "
+    "(for example, it is ZooKeeper's or a web server's)"
 )
 
 
@@ -67,30 +67,28 @@ def unreachable(servers: str, error: BaseException) -> str:
     text = f"{servers}: {error}"
     trusted = "CERTIFICATE_VERIFY_FAILED" not in text
     if trusted and any(isinstance(each, AuthenticationFailed) for each in causes):
-        return f"{text}; correct user name and password in the file of --command-config"
+        return f"{text}; check the user name and password in the --command-config file"
     where = next((found for each in causes if (found := re.search(r"cannot connect to (\S+):(\d+)", str(each)))), None)
     if any(isinstance(each, socket.gaierror) for each in causes):
-        cure = "the name is not known: correct it, or the name service"
+        cure = "the host name cannot be resolved: check the name and DNS"
     elif "CERTIFICATE_REQUIRED" in text:
-        cure = (
-            "the broker wants a certificate of yours: name it in ssl.keystore.location in the file of --command-config"
-        )
+        cure = "the broker requires a client certificate: set ssl.keystore.location in the --command-config file"
     elif not trusted:
         cure = (
-            "the broker's certificate is of another name or authority: correct the address, or ssl.truststore.location "
-            "in the file of --command-config"
+            "the broker's certificate is untrusted or is for another host: check the address, and "
+            "ssl.truststore.location in the --command-config file"
         )
     elif any(isinstance(each, ssl.SSLError) for each in causes):
-        cure = "no TLS comes about: correct security.protocol and ssl.* in the file of --command-config, or the port"
+        cure = "the TLS handshake failed: check the port, and security.protocol and ssl.* in the --command-config file"
     elif any(isinstance(each, ConnectionRefusedError) for each in causes):
-        cure = "nothing listens there: start the broker, or correct the address"
+        cure = "nothing is listening at that address: start the broker, or correct the address"
     elif any(isinstance(each, ProtocolError) for each in causes) or "closed by the peer" in text:
         cure = _NOT_KAFKA
     else:
-        cure = "is the broker running, and the way there open?"
+        cure = "check that the broker is running and that no firewall blocks the connection"
     if where is not None and not _is_named(servers, where[1], int(where[2])):
         cure = (
-            f"the brokers say that clients reach them at {where[1]}:{where[2]}, which does not work from here: correct "
+            f"the cluster advertises {where[1]}:{where[2]}, which is not reachable from this machine: correct "
             "advertised.listeners"
         )
     return f"{text}; {cure}"
@@ -104,6 +102,13 @@ def _causes(error: BaseException | None) -> Iterator[BaseException]:
     while error is not None:
         yield error
         error = error.__cause__ or error.__context__
+
+
+def out_of_range(offset: int, start: int, end: int) -> str:
+    """OFFSET_OUT_OF_RANGE for a caller that knows the partition's start and end offsets."""
+    return (
+        f"offset {offset} is out of range ({ErrorCode.OFFSET_OUT_OF_RANGE.name}); use an offset from {start} to {end}"
+    )
 
 
 def describe(code: int, message: str | None) -> str:

@@ -36,7 +36,7 @@ def parse_target(choice: Mapping[str, Any], now_ms: Callable[[], int] = _CLOCK.w
     given = {name: value for name, value in choice.items() if value is not None and value is not False}
     if len(given) != 1:
         options = ", ".join(f"--{name.replace('_', '-')}" for name in choice)
-        raise CommandError(f"give exactly one of {options}", exit_code=2)
+        raise CommandError(f"specify exactly one of {options}", exit_code=2)
     ((name, value),) = given.items()
     if name == "to_datetime":
         return Target(name, _timestamp(value))
@@ -48,7 +48,7 @@ def parse_target(choice: Mapping[str, Any], now_ms: Callable[[], int] = _CLOCK.w
 def _timestamp(text: str) -> int:
     milliseconds = parse_datetime(text)
     if milliseconds is None:
-        raise CommandError(f"--to-datetime {text!r} is not like 2026-01-31T12:00:00.000", exit_code=2)
+        raise CommandError(f"--to-datetime {text!r} is not a time such as 2026-01-31T12:00:00.000", exit_code=2)
     return milliseconds
 
 
@@ -183,7 +183,7 @@ def new_offsets(
     else:
         without = [str(name) for name in partitions if name not in committed]
         if without:
-            raise CommandError(f"no offset to shift from: {', '.join(without)}")
+            raise CommandError(f"no committed offset to shift from: {', '.join(without)}; use --to-offset instead")
         wanted = {name: committed[name] + target.value for name in partitions}
     return {name: min(max(offset, starts[name]), ends[name]) for name, offset in wanted.items()}
 
@@ -191,5 +191,5 @@ def new_offsets(
 def _all(partitions: Iterable[TopicPartition], found: dict[TopicPartition, int]) -> dict[TopicPartition, int]:
     missing = [str(name) for name in partitions if name not in found]
     if missing:
-        raise CommandError(f"no leader to ask about {', '.join(missing)}")
+        raise CommandError(f"no leader is available for {', '.join(missing)}; check `odradek cluster health`")
     return {name: found[name] for name in partitions}

@@ -38,7 +38,7 @@ def duration_ms(text: str, option: str) -> int:
     """`parse_duration` for the value of an option. Raises CommandError."""
     milliseconds = parse_duration(text)
     if milliseconds is None:
-        raise CommandError(f"{option} {text!r} is not like 90s, 1h30m or P1DT2H30M", exit_code=2)
+        raise CommandError(f"{option} {text!r} is not a duration such as 90s, 1h30m or P1DT2H30M", exit_code=2)
     return milliseconds
 
 
@@ -49,6 +49,6 @@ def timestamp_ms(text: str, option: str, now_ms: int | None = None) -> int:
     milliseconds = int(text) if re.fullmatch("[0-9]{1,19}", text) else parse_datetime(text)
     if milliseconds is None or not 0 <= milliseconds <= MAX_MS:
         duration = "" if now_ms is None else "a duration such as 10m, "
-        forms = f"{duration}milliseconds or a time since 1970, such as 2026-01-31T12:00:00"
+        forms = f"{duration}milliseconds since 1970 or a time such as 2026-01-31T12:00:00"
         raise CommandError(f"{option} {text!r} is not {forms}", exit_code=2)
     return milliseconds

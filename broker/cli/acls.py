@@ -12,6 +12,7 @@ from odradek.broker.admin.cures import describe
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.output import line, listing, say
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.broker.security.acls import ALL_OPERATIONS, ALLOW, ANY, DENY, LITERAL, MATCH, PREFIXED
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
@@ -114,7 +115,8 @@ def add(
     resources = _resources(options)
     if not resources:
         raise CommandError(
-            "name a --topic, --group, --transactional-id, --delegation-token, --user-principal or --cluster",
+            "specify a resource: --topic, --group, --transactional-id, --delegation-token, --user-principal or "
+            "--cluster",
             exit_code=2,
         )
     _check_principals(principals)
@@ -134,7 +136,7 @@ def add(
         results = client.call_any(CreateAclsRequest(creations=creations)).results
     _check((result.error_code, result.error_message) for result in results)
     added = [_facts((each.resource_type, each.resource_name, each.resource_pattern_type), each) for each in creations]
-    listing(added, lambda: click.echo(f"Added {_count(len(added))}."))
+    listing(added, lambda: click.echo(f"Added {counted(len(added), 'ACL')}."))
 
 
 def _filter_options(function: F) -> F:
@@ -210,7 +212,7 @@ def remove(bootstrap_server: str, force: bool, **options: Any) -> None:
         try:
             click.confirm("Remove every ACL that `odradek acls list` shows for these options?", abort=True, err=True)
         except click.Abort:
-            raise CommandError("nothing was removed; --force does not ask", exit_code=130) from None
+            raise CommandError("nothing was removed; use --force to skip the confirmation", exit_code=130) from None
     with cluster(bootstrap_server) as client:
         results = client.call_any(DeleteAclsRequest(filters=filters)).filter_results
     _check((result.error_code, result.error_message) for result in results)
@@ -219,7 +221,7 @@ def remove(bootstrap_server: str, force: bool, **options: Any) -> None:
     for acl in removed:
         about = (acl.resource_type, acl.resource_name, acl.pattern_type)
         say(_text(about, acl), **_facts(about, acl))
-    line(f"Removed {_count(len(removed))}.")
+    line(f"Removed {counted(len(removed), 'ACL')}.")
 
 
 def _check_principals(principals: Iterable[str]) -> None:
@@ -247,10 +249,6 @@ def _facts(about: tuple[int, str, int], acl: Any) -> dict[str, object]:
         "operation": _OPERATION_NAMES[acl.operation],
         "host": acl.host,
     }
-
-
-def _count(number: int) -> str:
-    return "1 ACL" if number == 1 else f"{number} ACLs"
 
 
 def _check(errors: Iterable[tuple[int, str | None]]) -> None:

@@ -15,6 +15,7 @@ from odradek.broker.cli.option_types import Milliseconds, Seconds
 from odradek.broker.cli.output import document, line
 from odradek.broker.cli.produce import CODECS
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.network.client.connection_pool import CONNECTIONS_PER_BROKER
 from odradek.timer.clock import SystemClock
 
@@ -117,7 +118,9 @@ def produce(
     missed.
     """
     if throughput == 0 or throughput < -1:
-        raise CommandError("--throughput is a number of records a second, or -1", exit_code=2)
+        raise CommandError(
+            "--throughput must be a positive number of records per second, or -1 for no limit", exit_code=2
+        )
     settings = _producer_settings(producer_props)
     given = dict(zip(settings, (acks, None, compression, linger, in_flight), strict=True))
     settings |= {key: str(value) for key, value in given.items() if value is not None}
@@ -143,22 +146,25 @@ def _producer_settings(props: tuple[str, ...]) -> dict[str, str]:
         settings.update(add_config(text))
     unknown = settings.keys() - _PRODUCER.keys()
     if unknown:
-        raise CommandError(f"--producer-props {min(unknown)} is not known; {', '.join(_PRODUCER)} are", exit_code=2)
+        raise CommandError(
+            f"--producer-props {min(unknown)} is not supported; supported keys: {', '.join(_PRODUCER)}", exit_code=2
+        )
     if settings["acks"] not in _ACKS:
-        raise CommandError(f"acks={settings['acks']} is none of {', '.join(_ACKS)}", exit_code=2)
+        raise CommandError(f"acks={settings['acks']} is not one of {', '.join(_ACKS)}", exit_code=2)
     codec = settings["compression.type"]
     if codec not in CODECS:
-        raise CommandError(f"compression.type={codec} is none of {', '.join(CODECS)}", exit_code=2)
+        raise CommandError(f"compression.type={codec} is not one of {', '.join(CODECS)}", exit_code=2)
     if not settings["batch.size"].isdecimal():
-        raise CommandError(f"batch.size={settings['batch.size']} is no number of bytes", exit_code=2)
+        raise CommandError(f"batch.size={settings['batch.size']} is not a valid number of bytes", exit_code=2)
     if not settings["linger.ms"].isdecimal() or int(settings["linger.ms"]) > _LONGEST_LINGER_MS:
         raise CommandError(
-            f"linger.ms={settings['linger.ms']} is no number of milliseconds up to {_LONGEST_LINGER_MS}", exit_code=2
+            f"linger.ms={settings['linger.ms']} is not a number of milliseconds up to {_LONGEST_LINGER_MS}", exit_code=2
         )
     in_flight = settings["max.in.flight.requests.per.connection"]
     if not in_flight.isdecimal() or not 1 <= int(in_flight) <= _MOST_IN_FLIGHT:
         raise CommandError(
-            f"max.in.flight.requests.per.connection={in_flight} is no number from 1 to {_MOST_IN_FLIGHT}", exit_code=2
+            f"max.in.flight.requests.per.connection={in_flight} is not a number from 1 to {_MOST_IN_FLIGHT}",
+            exit_code=2,
         )
     return settings
 
@@ -216,4 +222,4 @@ def consume(
         load.run(messages, timeout, reporting_interval, max_seconds * 1000, line)
     document(load.facts(), lambda: click.echo(load.text()))
     if load.records < messages:
-        raise CommandError(f"only {load.records} of {messages} records came")
+        raise CommandError(f"received only {load.records} of {counted(messages, 'record')}")

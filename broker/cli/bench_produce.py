@@ -10,6 +10,7 @@ from odradek.broker.admin.cures import describe
 from odradek.broker.cli.latencies import Latencies
 from odradek.broker.cli.pipeline import Pipeline
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.log.records.compression import codec_named
 from odradek.log.records.record import BatchBuilder
 from odradek.network.client.cluster_client import ClusterClient
@@ -127,7 +128,9 @@ class ProduceLoad:
             answer = response.responses[0].partition_responses[0]
             if answer.error_code:
                 text = describe(answer.error_code, answer.error_message)
-                raise CommandError(f"{self._topic}-{batch.partition}: {text}; {self.records} records were sent before")
+                raise CommandError(
+                    f"{self._topic}-{batch.partition}: {text}; {counted(self.records, 'record')} sent before the error"
+                )
         if self._throughput < 0:  # all were due when there was room for them
             took = [((self._ended_ns - batch.begun_ns) // 1000, batch.records)]
         else:

@@ -13,6 +13,7 @@ from odradek.broker.cli.reassignment_files import names, to_json
 from odradek.broker.cli.reassignments import Ongoing, Replicas, ongoing, replicas_of, settled_replicas
 from odradek.broker.cli.replica_sizes import Sizes, all_sizes, largest_sizes
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_balance import Broker, Placement, Plan, PlanError, drain_plan
 from odradek.network.client.cluster_client import ClusterClient
@@ -86,33 +87,35 @@ def decommission(broker_id: int, bootstrap_server: str, throttle: int | None, at
             leaving = [tp for tp, each in running.items() if broker_id in each.removing]
             if not leaving and not any(broker_id in replicas for replicas in after.values()):
                 if broker_id not in metadata.brokers and not moved:
-                    raise CommandError(f"there is no broker {broker_id}, and no partition has a replica there")
+                    raise CommandError(
+                        f"broker {broker_id} is not running and has no replicas; see `odradek brokers list`"
+                    )
                 break
             plan = _drain(client, metadata, after, broker_id)
             if dry_run:
                 click.echo(to_json({TopicPartition(p.topic, p.partition): p.replicas for p in plan.changed}))
                 return
             if leaving:
-                watch(client, {tp: running[tp].adding for tp in leaving}, "started before")
+                watch(client, {tp: running[tp].adding for tp in leaving}, "earlier reassignments")
             for first in range(0, len(plan.changed), at_once):
                 batch = plan.changed[first : first + at_once]
                 _move(client, {TopicPartition(p.topic, p.partition): p.replicas for p in batch}, throttle, broker_id)
             moved.update(p.topic for p in plan.changed)
         else:
-            raise CommandError(f"broker {broker_id} keeps getting new replicas; see which topics are being created")
+            raise CommandError(f"broker {broker_id} keeps getting new replicas; check which topics are being created")
         if throttle is not None and not ongoing(client):
             throttles.clear_brokers(client)
             throttles.clear_topics(client, moved)
         if broker_id not in metadata.brokers:
             say(
-                f"Broker {broker_id} does not run, and no partition has a replica there.",
+                f"Broker {broker_id} is not running and has no replicas.",
                 broker=broker_id,
                 running=False,
                 moved_topics=sorted(moved),
             )
             return
     say(
-        f"Broker {broker_id} holds no replica any more. It is safe to stop; new topics may use it until then.",
+        f"Broker {broker_id} no longer has any replicas. It is safe to stop; new topics may use it until then.",
         broker=broker_id,
         running=True,
         moved_topics=sorted(moved),
@@ -127,16 +130,18 @@ def _drain(client: ClusterClient, metadata: ClusterMetadata, after: Replicas, br
         if partition.leader < 0 and broker_id in after[TopicPartition(name, number)]
     ]
     if leaderless:
-        raise CommandError(f"nothing can be copied of partitions without leader: {names(leaderless)}")
+        raise CommandError(
+            f"cannot move partitions that have no leader: {names(leaderless)}; start their brokers first"
+        )
     if not metadata.brokers.keys() - {broker_id}:
-        raise CommandError(f"broker {broker_id} cannot leave: no other broker runs that could take its replicas")
+        raise CommandError(f"cannot decommission broker {broker_id}: no other broker is running to take its replicas")
     sizes = largest_sizes(client)
     brokers = [Broker(each.id, each.rack) for each in metadata.brokers.values()]
     placements = [Placement(*tp, list(replicas), sizes.get(tp, 0)) for tp, replicas in sorted(after.items())]
     try:
         return drain_plan(brokers, placements, {broker_id})
     except PlanError as error:
-        raise CommandError(f"broker {broker_id} cannot leave: {error}") from None
+        raise CommandError(f"cannot decommission broker {broker_id}: {error}") from None
 
 
 def _move(client: ClusterClient, wanted: Replicas, throttle: int | None, broker_id: int) -> None:
@@ -145,5 +150,9 @@ def _move(client: ClusterClient, wanted: Replicas, throttle: int | None, broker_
     there = {tp: target for tp, target in wanted.items() if tp in current}  # topics may be deleted meanwhile
     start(client, there, {tp: current[tp] for tp in there}, running, throttle)
     moves = throttles.plan_moves(current, running, there)
-    watch(client, {tp: move.destinations for tp, move in moves.items()}, f"broker {broker_id}: {len(there)} partitions")
+    watch(
+        client,
+        {tp: move.destinations for tp, move in moves.items()},
+        f"broker {broker_id}: {counted(len(there), 'partition')}",
+    )
     settled_replicas(client, there, SystemClock())

@@ -125,9 +125,9 @@ def _address(context: click.Context, _: click.Parameter, value: str | None) -> s
     given: dict[str, str] = context.meta[_GIVEN]
     if profile and (value or BOOTSTRAP in given):
         other = "--bootstrap-server" if value else f"-X {BOOTSTRAP}"
-        raise CommandError(f"{other} and --profile exclude each other", exit_code=2)
+        raise CommandError(f"{other} cannot be combined with --profile", exit_code=2)
     if given.get(BOOTSTRAP) == "":
-        raise CommandError(f"-X {BOOTSTRAP} is empty; give HOST:PORT,...", exit_code=2)
+        raise CommandError(f"-X {BOOTSTRAP} is empty; expected HOST:PORT,...", exit_code=2)
     own, said = context.meta[_COMMAND_CONFIG]
     read = functools.cache(functools.partial(_settings, given, own))  # a pipe can be read only once
     named = value or given.get(BOOTSTRAP)
@@ -166,7 +166,7 @@ def cluster(servers: str) -> Iterator[ClusterClient]:
             servers, client_id, SystemClock(), topic_patience_ms=TOPIC_PATIENCE_MS, wrap=wrap, **times
         )
     except ValueError as error:
-        raise CommandError(f"--bootstrap-server: {error}; give HOST:PORT,...", exit_code=2) from None
+        raise CommandError(f"--bootstrap-server: {error}; expected HOST:PORT,...", exit_code=2) from None
     with client:
         try:
             yield client

@@ -17,6 +17,7 @@ from odradek.broker.cli.output import document
 from odradek.broker.cli.table import escaped, print_table
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
@@ -107,7 +108,7 @@ def _print_description(facts: dict[str, object]) -> None:
     click.echo(f"Cluster:     {facts['cluster_id']}")
     click.echo(f"Controller:  {'none' if facts['controller'] is None else facts['controller']}")
     click.echo(f"Topics:      {facts['topics']}, and {facts['internal_topics']} internal")
-    click.echo(f"Partitions:  {facts['partitions']}, with {facts['replicas']} replicas")
+    click.echo(f"Partitions:  {facts['partitions']}, with {counted(facts['replicas'], 'replica')}")
     features, brokers = facts["features"], facts["brokers"]
     assert isinstance(features, dict)
     assert isinstance(brokers, list)
@@ -187,7 +188,7 @@ def health(
 def _settled(bootstrap_server: str, limits: Limits, wait_ms: int) -> Picture:
     """The picture when nothing is wrong any more, or the last one in time. Raises CommandError when
     nobody answered then."""
-    last: Picture | CommandError = CommandError("nobody was asked")
+    last: Picture | CommandError = CommandError("no broker was contacted")
 
     def is_well() -> bool:
         nonlocal last
@@ -253,9 +254,10 @@ def _print_health(picture: Picture, found: list[Finding], worst: Severity) -> No
         ("Under-replicated", str(len(picture.under_replicated))),
         ("Under min ISR", str(len(picture.under_min_isr))),
         ("Reassigning", str(len(picture.reassigning))),
-        ("Leaders", f"{min(leaders.values(), default=0)} to {max(leaders.values(), default=0)} a broker, "
+        ("Leaders", f"{min(leaders.values(), default=0)} to {max(leaders.values(), default=0)} per broker, "
                     f"{len(picture.not_preferred)} not preferred"),
-        ("Largest lag", "-" if lag is None else f"{lag.records} records ({lag.partition} on broker {lag.broker})"),
+        ("Largest lag", "-" if lag is None else
+            f"{counted(lag.records, 'record')} ({lag.partition} on broker {lag.broker})"),
         ("Fullest disk", "-" if fullest is None or fullest.usable_bytes is None else
             f"{fullest.used} %, {decimal(fullest.usable_bytes)} left ({fullest.directory} of broker {fullest.broker})"),
     ]  # fmt: skip

@@ -140,7 +140,7 @@ def _change_quotas(
         try:
             number = 0.0 if value is None else float(value)
         except ValueError:
-            raise CommandError(f"{key}={value}: a quota is a number", exit_code=2) from None
+            raise CommandError(f"{key}={value}: a quota must be a number", exit_code=2) from None
         operations.append(alter_quotas.OpData(key=key, value=number, remove=value is None))
     names = [
         alter_quotas.EntityData(entity_type=part.kind.quota_type, entity_name=part.name or None)
@@ -163,19 +163,19 @@ def _call(client: ClusterClient, resource: int, name: str, request: Request) -> 
 
 def _broker_id(name: str) -> int:
     if not name.isdecimal():
-        raise CommandError(f"the name of a broker is its id, and {name!r} is no number", exit_code=2)
+        raise CommandError(f"a broker is named by its numeric id, not {name!r}", exit_code=2)
     return int(name)
 
 
 def _problem(what: str, code: int, message: str | None) -> str:
     if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-        return f"{what} does not exist (UNKNOWN_TOPIC_OR_PARTITION); `odradek topics list` shows those that do"
+        return f"{what} does not exist (UNKNOWN_TOPIC_OR_PARTITION); `odradek topics list` shows the topics"
     if code == ErrorCode.INVALID_CONFIG and what.startswith("broker-logger "):
         return f"{what}: {message} (INVALID_CONFIG); `odradek configs describe --{what}` shows the loggers"
     if code == ErrorCode.INVALID_REQUEST and what.startswith("group "):
         return f"{what}: groups have configs only with group.coordinator.rebalance.protocols=classic,consumer"
     cure = (
-        "; set it in the broker's file, and restart"
+        "; set it in the broker's properties file and restart the broker"
         if "Cannot update these configs dynamically" in str(message)
         else ""
     )

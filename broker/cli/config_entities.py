@@ -135,11 +135,13 @@ def chosen(choice: dict[str, Any]) -> Entity:
         if choice.get(f"{key}_defaults"):
             parts.append(Part(kind, ""))
     if not parts:
-        raise CommandError(f"give --entity-type, one of {', '.join(KINDS)}, or its short form", exit_code=2)
+        raise CommandError(
+            f"specify --entity-type ({', '.join(KINDS)}) or a short form such as --topic NAME", exit_code=2
+        )
     if len(parts) > 1:
         kinds = sorted(part.kind.name for part in parts)
         if kinds != ["clients", "users"]:
-            raise CommandError("only one user and one client can be given together", exit_code=2)
+            raise CommandError("only a user and a client can be combined; specify any other entity alone", exit_code=2)
         parts.sort(key=lambda part: part.kind.name, reverse=True)
     return Entity(tuple(parts))
 
@@ -147,12 +149,15 @@ def chosen(choice: dict[str, Any]) -> Entity:
 def _long(types: list[str], names: list[str], default: bool) -> list[Part]:
     if default and names:
         raise CommandError(
-            "--entity-default and --entity-name together leave open which is which; use --user, --client, "
-            "--user-defaults and --client-defaults",
+            "--entity-default and --entity-name are ambiguous together; use --user, --client, --user-defaults "
+            "and --client-defaults",
             exit_code=2,
         )
     if names and len(names) != len(types):
-        raise CommandError(f"{len(types)} --entity-type and {len(names)} --entity-name do not pair", exit_code=2)
+        raise CommandError(
+            f"found {len(types)} --entity-type and {len(names)} --entity-name options; specify one name for each type",
+            exit_code=2,
+        )
     for kind in types:
         if default and not KINDS[kind].has_default:
             raise CommandError(f"{kind} have no default entity", exit_code=2)
@@ -162,5 +167,5 @@ def _long(types: list[str], names: list[str], default: bool) -> list[Part]:
 
 def _not_empty(name: str) -> str:
     if not name:
-        raise CommandError("the name of an entity is empty; its default is chosen with --entity-default", exit_code=2)
+        raise CommandError("the entity name is empty; use --entity-default for the default entity", exit_code=2)
     return name

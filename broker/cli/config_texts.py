@@ -35,7 +35,7 @@ def add_config(text: str) -> dict[str, str]:
     while position < len(text):
         match = _ITEM.match(text, position)
         if match is None:
-            raise CommandError(f"--add-config {text!r} is not like key=value,key=[value,value]", exit_code=2)
+            raise CommandError(f"--add-config {text!r} is not in the form key=value,key=[value,value]", exit_code=2)
         found[match[1]] = match["listed"] if match["listed"] is not None else match["plain"].strip()
         position = match.end()
     return found

@@ -80,7 +80,7 @@ def _all_names(client: ClusterClient, entity: Entity) -> list[str]:
         if subscriptions.error_code:
             raise CommandError(f"{entity}: {describe(subscriptions.error_code, None)}")
         return sorted(each.name for each in subscriptions.client_metrics_resources)
-    raise CommandError(f"give the name of the {kind.singular} with --entity-name", exit_code=2)
+    raise CommandError(f"specify the name of the {kind.singular} with --entity-name", exit_code=2)
 
 
 def _facts(entity: str, value: Value) -> dict[str, object]:
@@ -98,15 +98,15 @@ def _facts(entity: str, value: Value) -> dict[str, object]:
 def _print(found: Mapping[str, list[Value]]) -> None:
     for name, values in found.items():
         if not values:
-            click.echo(escaped(f"Nothing is set for {name}."))
+            click.echo(escaped(f"No configs are set for {name}."))
             continue
         click.echo(escaped(f"{name}:"))
         for value in values:
-            below = f", {value.below} without it" if value.own and value.below is not None else ""
+            below = f", overrides {value.below}" if value.own and value.below is not None else ""
             read_only = ", read-only" if value.read_only else ""
             click.echo(escaped(f"  {value.key}={value.shown}  ({value.source}{below}{read_only})"))
     if not found:
-        click.echo("Nothing is set.")
+        click.echo("No configs are set.")
 
 
 @command.command("set")
@@ -142,7 +142,7 @@ def set_(
         wanted.update(add_config(text))
     wanted.update(key_value(text) for text in pairs)
     if not wanted:
-        raise CommandError("nothing to set: give KEY=VALUE, --add-config or --add-config-file", exit_code=2)
+        raise CommandError("nothing to set: specify KEY=VALUE, --add-config or --add-config-file", exit_code=2)
     _change(bootstrap_server, chosen(choice), {key: config_value(key, text) for key, text in wanted.items()}, dry_run)
 
 
@@ -164,13 +164,13 @@ def delete(
     """Delete configs or quotas of one entity, and show the values that apply instead."""
     wanted = [*keys, *(key.strip() for text in deleted for key in text.split(","))]
     if not wanted or not all(wanted):
-        raise CommandError("nothing to delete: give KEY or --delete-config", exit_code=2)
+        raise CommandError("nothing to delete: specify KEY or --delete-config", exit_code=2)
     _change(bootstrap_server, chosen(choice), dict.fromkeys(wanted), dry_run)
 
 
 def _change(bootstrap_server: str, entity: Entity, wanted: dict[str, str | None], dry_run: bool) -> None:
     if not entity.is_one:
-        raise CommandError(f"changes are for one entity, not for {entity}: give --entity-name", exit_code=2)
+        raise CommandError(f"cannot change {entity} at once: specify one entity with --entity-name", exit_code=2)
     with cluster(bootstrap_server) as client:
         before = _before(client, entity)
         # A request that is wrong in one key shall change no other, on brokers of any kind.
@@ -205,7 +205,7 @@ def _show_change(entity: Entity, key: str, before: Value | None, value: str | No
         if new is not None:
             lines.append(f"+ {key}={new}{'' if value is not None else '  (not set here)'}")
         elif own:
-            lines.append(f"+ {key} has its default again")
+            lines.append(f"+ {key} is reset to its default")
     facts = {"entity": str(entity), "key": key, "before": old, "after": new, "applied": not dry_run}
     say("\n".join(lines), **facts)
     return not same

@@ -23,11 +23,12 @@ from odradek.broker.cli.consuming.printer import Printer
 from odradek.broker.cli.consuming.ranges import Range
 from odradek.broker.cli.consuming.session import Session
 from odradek.broker.cli.consuming.subscription import Subscription
-from odradek.broker.cli.option_types import Milliseconds
+from odradek.broker.cli.option_types import Milliseconds, Offset
 from odradek.broker.cli.output import is_for_people, item_format, prefer, warn
 from odradek.broker.cli.schema_options import decoders, decoding_options
 from odradek.broker.cli.signals import Interrupts
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.log.records.record import Record
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.timer.clock import SystemClock
@@ -49,7 +50,7 @@ _EXCLUSIVE = (
 @click.option("--partition", "-p", type=click.IntRange(0), help="Read only this partition.")
 @click.option("--group", "-g", "-G", help="Join this consumer group, start at its offsets, and commit what is printed.")
 @click.option("--from-beginning", is_flag=True, help="Start at the earliest record instead of new ones.")
-@click.option("--offset", "-o", type=click.IntRange(0, 2**63 - 1), help="Start at this offset of --partition.")
+@click.option("--offset", "-o", type=Offset(0, 2**63 - 1), help="Start at this offset of --partition.")
 @click.option(
     "--last", type=click.IntRange(1, 2**63 - 1), metavar="N",
     help="Start with the N newest records of all partitions together.",
@@ -100,7 +101,7 @@ def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> N
         sys.exit(128 + interrupts.number)
     maximum = options["maximum"]
     if maximum is not None and printer.count < maximum and wanted.until is None and not printer.is_closed:
-        raise CommandError(f"only {printer.count} of {maximum} records came")
+        raise CommandError(f"received only {printer.count} of {counted(maximum, 'record')}")
 
 
 def _print(session: Session, printer: Printer, interrupts: Interrupts) -> None:
@@ -114,7 +115,7 @@ def _print(session: Session, printer: Printer, interrupts: Interrupts) -> None:
 def _check(options: dict[str, Any]) -> None:
     given = {name for name, value in options.items() if value is not None and value is not False}
     if "offset" in given and ("partition" not in given or "from_beginning" in given):
-        raise CommandError("--offset is an offset of --partition, without --from-beginning", exit_code=2)
+        raise CommandError("--offset requires --partition and cannot be combined with --from-beginning", exit_code=2)
     for pair in _EXCLUSIVE:
         if given.issuperset(pair):
             raise CommandError("--{} cannot be combined with --{}".format(*pair).replace("_", "-"), exit_code=2)

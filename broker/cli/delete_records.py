@@ -6,7 +6,7 @@ import re
 
 import click
 
-from odradek.broker.admin.cures import describe
+from odradek.broker.admin.cures import describe, out_of_range
 from odradek.broker.admin.group_offsets import EARLIEST, LATEST, list_offsets
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.output import note, rows
@@ -15,6 +15,7 @@ from odradek.broker.cli.reassignments import current_replicas
 from odradek.broker.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
@@ -38,7 +39,7 @@ TO_THE_END = -1
 def command(offsets: tuple[str, ...], bootstrap_server: str, offset_json_file: str | None, dry_run: bool) -> None:
     """Delete the records before an offset in each given partition. The offset -1 deletes all records."""
     if bool(offsets) == (offset_json_file is not None):
-        raise CommandError("give TOPIC:PARTITION:OFFSET or --offset-json-file", exit_code=2)
+        raise CommandError("specify either TOPIC:PARTITION:OFFSET or --offset-json-file", exit_code=2)
     wanted = read_offsets(offset_json_file) if offset_json_file is not None else _parsed(offsets)
     with cluster(bootstrap_server) as client:
         current_replicas(client, wanted)  # names those that do not exist, before anything goes
@@ -62,7 +63,7 @@ def _parsed(items: tuple[str, ...]) -> dict[TopicPartition, int]:
             raise CommandError(f"{text!r} is not TOPIC:PARTITION:OFFSET", exit_code=2)
         tp = TopicPartition(match[1], int(match[2]))
         if tp in found:
-            raise CommandError(f"{tp} is named twice", exit_code=2)
+            raise CommandError(f"{tp} is specified twice", exit_code=2)
         found[tp] = int(match[3])
     return found
 
@@ -72,10 +73,12 @@ def _show(client: ClusterClient, wanted: dict[TopicPartition, int]) -> None:
     found: list[list[object]] = []
     for tp, offset in sorted(wanted.items()):
         if tp not in first or tp not in end:
-            raise CommandError(f"no leader to ask about {tp}")
+            raise CommandError(f"no leader is available for {tp}; check `odradek cluster health`")
         until = end[tp] if offset == TO_THE_END else offset
         if until > end[tp]:
-            raise CommandError(f"{tp} ends at offset {end[tp]}, so there is nothing to delete before {until}")
+            raise CommandError(
+                f"cannot delete before offset {until}: {tp} ends at offset {end[tp]}; use -1 to delete all records"
+            )
         found.append([*tp, first[tp], max(until, first[tp])])
     rows(["TOPIC", "PARTITION", "FIRST-OFFSET", "NEW-FIRST-OFFSET"], found)
     note("Nothing was deleted.")
@@ -90,4 +93,17 @@ def _delete(client: ClusterClient, tp: TopicPartition, offset: int) -> tuple[Top
     (topic,) = client.call_leader(tp.topic, tp.partition, request, TIMEOUT_MS + 5_000).topics
     (result,) = topic.partitions
     error = describe(result.error_code, None) if result.error_code else None
+    if result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+        error = _valid_range(client, tp, offset) or error
     return tp, result.low_watermark, error
+
+
+def _valid_range(client: ClusterClient, tp: TopicPartition, offset: int) -> str | None:
+    """The error with the partition's range; None if the range cannot be read or has grown to include the offset."""
+    try:
+        first, end = (list_offsets(client, [tp], mark) for mark in (EARLIEST, LATEST))
+    except (CommandError, ApiError, OSError):  # the results of the other partitions must still be shown
+        return None
+    if tp not in first or tp not in end or first[tp] <= offset <= end[tp]:
+        return None
+    return out_of_range(offset, first[tp], end[tp])

@@ -26,6 +26,7 @@ from odradek.broker.dev.stop_request import StopRequest
 from odradek.broker.dev.supervisor import DEFAULT, JAVA, PLAINTEXT, PROTOCOLS, SECURE, Plan, Supervisor
 from odradek.broker.dev.topics import InitialTopic
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.timer.clock import SystemClock
 
 TOKEN = "ODRADEK_CONTROL_TOKEN"
@@ -123,11 +124,13 @@ def _start(
     ready_timeout_ms: int,
 ) -> None:
     if zookeeper and java:
-        raise CommandError("--zookeeper and --java exclude each other", exit_code=2)
+        raise CommandError("--zookeeper cannot be combined with --java", exit_code=2)
     if secure and security not in (PLAINTEXT, SECURE):
-        raise CommandError(f"--secure means {SECURE}; leave it out to have {security}", exit_code=2)
+        raise CommandError(f"--secure means {SECURE}; omit it to use {security}", exit_code=2)
     if port + brokers > 65_536:
-        raise CommandError(f"there are no {brokers} ports from {port} on", exit_code=2)
+        raise CommandError(
+            f"--port {port} is too high for {counted(brokers, 'broker')}: the highest port is 65535", exit_code=2
+        )
     settings, topics = _settings(override), [InitialTopic.parse(each, brokers) for each in topic]
     running_clusters()  # what others have left behind is removed
     # `dev stop` returns when the note in `outermost` is gone, so the temporary directory is removed first.
@@ -219,7 +222,7 @@ def _run(plan: Plan, temporary: str, notes: contextlib.ExitStack, detached: Deta
             request.wait(_LOOK_MS)
             supervisor.look()
             if supervisor.is_over:
-                raise CommandError("no broker is left")
+                raise CommandError("all brokers have exited")
     finally:
         supervisor.stop()
 

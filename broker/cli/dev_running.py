@@ -76,12 +76,14 @@ def logs(port: int | None, broker: int | None, lines: int, follow: bool) -> None
 def _log_files(cluster: RunningCluster, broker: int | None) -> dict[str, Path]:
     """By the prefix of their lines."""
     if not cluster.directory:
-        raise CommandError("this cluster was started by an older version and does not say where its logs are")
+        raise CommandError(
+            "this cluster was started by an older version that did not record its log directory; restart the cluster"
+        )
     directory = Path(cluster.directory)
     brokers = [directory / f"broker-{number}" / "broker.log" for number in range(len(cluster.ports))]
     if broker is not None:
         if broker >= len(brokers):
-            raise CommandError(f"there is no broker {broker}: the cluster has 0 to {len(brokers) - 1}", exit_code=2)
+            raise CommandError(f"there is no broker {broker}: the broker ids are 0 to {len(brokers) - 1}", exit_code=2)
         return {"": brokers[broker]}
     files = {"zookeeper | ": Path(cluster.zookeeper_log)} if cluster.zookeeper_log else {}
     files |= {f"{path.parent.name} | ": path for path in brokers}
@@ -113,11 +115,11 @@ def stop(port: int | None, stop_all: bool, timeout_ms: int) -> None:
     if not clusters:
         note(f"{_none_running(port)}.")
         return
-    for cluster in clusters if stop_all else [_only(clusters, "--port, or give --all")]:
+    for cluster in clusters if stop_all else [_only(clusters, "--port, or use --all")]:
         if not stop_cluster(cluster, SystemClock(), timeout_ms):
             raise CommandError(
-                f"the cluster at {cluster.bootstrap} has not stopped within {timeout_ms / 1000:g} s; "
-                f"its process is {cluster.pid}"
+                f"the cluster at {cluster.bootstrap} has not stopped within {timeout_ms / 1000:g} s; its process id "
+                f"is {cluster.pid}"
             )
         say(f"Stopped the cluster at {cluster.bootstrap}.", bootstrap_servers=cluster.bootstrap, stopped=True)
 

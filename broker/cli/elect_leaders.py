@@ -57,7 +57,7 @@ def command(
     partition an out-of-sync replica as its leader, and loses the records that this replica lacks.
     """
     if sum([topic is not None, path_to_json is not None, all_partitions]) != 1:
-        raise CommandError("give one of --topic, --path-to-json and --all", exit_code=2)
+        raise CommandError("specify exactly one of --topic, --path-to-json and --all", exit_code=2)
     if partition is not None and topic is None:
         raise CommandError("--partition needs --topic", exit_code=2)
     wanted: list[TopicPartition] | None = None if path_to_json is None else read_partitions(path_to_json)

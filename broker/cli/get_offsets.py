@@ -62,7 +62,7 @@ def command(
     The exit code is 1 if a topic, partition number or range matches nothing.
     """
     if topic_partitions is not None and (topic is not None or partitions is not None):
-        raise CommandError("--topic-partitions is given in place of --topic and --partitions", exit_code=2)
+        raise CommandError("--topic-partitions cannot be combined with --topic or --partitions", exit_code=2)
     timestamp = _timestamp(moment)
     rules = _rules(topic, partitions, topic_partitions)
     with cluster(bootstrap_server) as client:
@@ -77,7 +77,7 @@ def command(
     problems = [f"no partition matches {', '.join(unmatched)}; {_TOPICS}"] if unmatched else []
     leaderless = [str(tp) for tp in found if tp not in offsets]
     if leaderless:
-        problems.append(f"no leader to ask about {', '.join(leaderless)}")
+        problems.append(f"no leader is available for {', '.join(leaderless)}; check `odradek cluster health`")
     if problems:
         raise CommandError("; ".join(problems))
 
@@ -90,7 +90,7 @@ def _timestamp(text: str) -> int:
     try:
         return timestamp_ms(text, "--time", SystemClock().wall_ms())
     except CommandError as error:
-        raise CommandError(f"{error}, and is none of {', '.join(_NAMED)}", exit_code=2) from None
+        raise CommandError(f"{error}, or one of {', '.join(_NAMED)}", exit_code=2) from None
 
 
 class _Rule:
@@ -128,7 +128,9 @@ def _is_in(tp: TopicPartition, numbers: tuple[int, int | None]) -> bool:
 def _range(text: str) -> tuple[int, int | None]:
     found = _NUMBERS.fullmatch(text)
     if found is None or text == "-":
-        raise CommandError(f"partitions {text!r} are not like 3, 0-5, 2- or -4", exit_code=2)
+        raise CommandError(
+            f"invalid partitions {text!r}; use a number or a range, such as 3, 0-5, 2- or -4", exit_code=2
+        )
     first, end, one = found.groups()
     if one is not None:
         return int(one), int(one) + 1

@@ -20,7 +20,7 @@ from odradek.broker.admin.group_offsets import (
 from odradek.broker.admin.group_view import GroupView, view
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.offset_import import offsets_of_file, within_logs
-from odradek.broker.cli.offsets_csv import Offsets, to_csv
+from odradek.broker.cli.offsets_csv import Offsets, source_name, to_csv
 from odradek.broker.cli.output import is_for_people, note, prefer, rows, say
 from odradek.broker.cli.table import escaped
 from odradek.broker.errors import CommandError
@@ -197,23 +197,24 @@ def reset_offsets(
     GROUP,TOPIC,PARTITION,OFFSET for several or --all-groups. Offsets can be exported while a group has members.
     """
     if (groups and all_groups) or not (groups or all_groups or from_file is not None):
-        raise CommandError("give GROUP or --all-groups", exit_code=2)
+        raise CommandError("specify either GROUP or --all-groups", exit_code=2)
     if (topics and all_topics) or not (topics or all_topics or export or from_file is not None):
-        raise CommandError("give --topic or --all-topics", exit_code=2)
+        raise CommandError("specify either --topic or --all-topics", exit_code=2)
     if execute and dry_run:
-        raise CommandError("--execute and --dry-run exclude each other", exit_code=2)
+        raise CommandError("--execute cannot be combined with --dry-run", exit_code=2)
     if export:
         prefer(click.get_current_context(), "table")
         if not is_for_people():
             raise CommandError("--export prints CSV and cannot be combined with --json or --output", exit_code=2)
     target = _target(choice, from_file, only_export=export and not execute)
     wanted = {} if from_file is None else offsets_of_file(from_file, groups)
+    where = f" for --topic in {source_name(from_file)}" if from_file is not None and wanted else ""
     with cluster(bootstrap_server) as client:
         names = list(wanted or dict.fromkeys(groups)) or [each.group_id for each in _list(client, ())]
         plan: dict[str, Offsets] = {}
         for group in names:
             if (execute or not export) and (state := view(client, group).state) not in ("Empty", "Dead"):
-                raise CommandError(f"group {group} is {state}: its members must be gone before its offsets can be set")
+                raise CommandError(f"group {group} is {state}: stop its consumers before you reset its offsets")
             if target is None:
                 found = within_logs(client, group, wanted[group], topics)
             else:
@@ -221,9 +222,9 @@ def reset_offsets(
             if found:
                 plan[group] = found
             elif groups:
-                raise CommandError(f"group {group} has no offsets" + (f" for --topic in {from_file}" if wanted else ""))
+                raise CommandError(f"group {group} has no offsets{where}")
         if not plan:
-            raise CommandError("no group has offsets" + (f" for --topic in {from_file}" if wanted else ""))
+            raise CommandError(f"no group has offsets{where}")
         if execute:
             _commit_all(client, plan)
     if export:
@@ -233,7 +234,7 @@ def reset_offsets(
     shown = [[group, *partition, offset] for group, found in plan.items() for partition, offset in found.items()]
     rows(["GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"], shown)
     if not execute:
-        note("Nothing was changed: --execute sets these offsets.")
+        note("Nothing was changed. Add --execute to set these offsets.")
 
 
 def _target(choice: dict[str, Any], from_file: str | None, *, only_export: bool) -> Target | None:

@@ -15,6 +15,7 @@ from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.broker.cli.log_dirs import directories_of
 from odradek.broker.cli.reassignments import ongoing
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
@@ -30,7 +31,9 @@ _TIMEOUT_MS = 5_000
 # Topics of one DescribeConfigs, partitions of one ListOffsets: so that no request gets too large.
 _AT_ONCE = 1_000
 _NAMED = 5
-_FORBIDDEN = "no permission for the cluster (CLUSTER_AUTHORIZATION_FAILED); health needs describe on it"
+_FORBIDDEN = (
+    "no permission for the cluster (CLUSTER_AUTHORIZATION_FAILED); the health check requires Describe on the cluster"
+)
 
 
 class Severity(IntEnum):
@@ -198,22 +201,26 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
     if picture.metadata.controller_id not in picture.metadata.brokers:
         tell(Severity.CRITICAL, "no controller")
     if picture.offline:
-        tell(Severity.CRITICAL, f"{_count(picture.offline)} without leader", picture.offline)
+        tell(Severity.CRITICAL, f"{counted(len(picture.offline), 'partition')} without a leader", picture.offline)
     if picture.silent:
-        tell(Severity.CRITICAL, "brokers that do not answer", picture.silent)
+        tell(Severity.CRITICAL, "brokers that do not respond", picture.silent)
     offline = set(picture.offline)
     below = [tp for tp in picture.under_min_isr if tp not in offline]
     if below:
-        tell(Severity.CRITICAL, f"{_count(below)} under min.insync.replicas", below)
+        tell(Severity.CRITICAL, f"{counted(len(below), 'partition')} under min.insync.replicas", below)
     running = len(picture.metadata.brokers)
     if running < limits.brokers:
-        tell(Severity.CRITICAL, f"{running} of {limits.brokers} brokers run")
+        tell(Severity.CRITICAL, f"{running} of {counted(limits.brokers, 'broker')} running")
     if picture.behind:
-        tell(Severity.WARNING, "brokers that do not know all others", picture.behind)
+        tell(Severity.WARNING, "brokers with an incomplete list of brokers", picture.behind)
     if picture.missing:
         tell(Severity.WARNING, "brokers that hold replicas and are not running", picture.missing)
     if picture.under_replicated:
-        tell(Severity.WARNING, f"{_count(picture.under_replicated)} under-replicated", picture.under_replicated)
+        tell(
+            Severity.WARNING,
+            f"{counted(len(picture.under_replicated), 'partition')} under-replicated",
+            picture.under_replicated,
+        )
     for disk in picture.disks:
         where = f"{disk.directory} of broker {disk.broker}"
         if disk.error:
@@ -223,7 +230,7 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
             tell(severity, f"disk of {where} is {disk.used} % full")
     skew = _skew(picture)
     if skew > limits.skew_warning:
-        text = f"{skew} % of the partitions are not led by their preferred replica; `odradek elect-leaders --all`"
+        text = f"{skew} % of the partitions are not led by their preferred replica; run `odradek elect-leaders --all`"
         tell(Severity.WARNING, text)
     return sorted(found, key=lambda finding: -finding.severity)
 
@@ -231,10 +238,6 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
 def _skew(picture: Picture) -> int:
     """Percent of the partitions whose preferred leader could lead and does not."""
     return round(100 * len(picture.not_preferred) / max(1, len(picture.partitions)))
-
-
-def _count(partitions: list[TopicPartition]) -> str:
-    return f"{len(partitions)} partition{'' if len(partitions) == 1 else 's'}"
 
 
 def _min_isr(client: ClusterClient, topics: list[str]) -> dict[str, int]:

@@ -12,6 +12,7 @@ import click
 from odradek.broker.cli.log_decoders import offsets_decoder, transaction_log_decoder
 from odradek.broker.cli.output import is_for_people, item, line, output_option
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.log.errors import LogError
 from odradek.log.tools.dump import DumpOptions, dump_file, format_item
 from odradek.log.tools.verify import Severity, Verifier, is_log_directory, log_bytes
@@ -96,7 +97,7 @@ def verify(directory: Path, shallow: bool, quiet: bool) -> None:
     logs. While a broker is running on the directory, active segments can show false errors.
     """
     if not is_log_directory(directory):
-        raise CommandError(f"{directory} is no log directory and no partition directory", exit_code=2)
+        raise CommandError(f"{directory} is neither a log directory nor a partition directory", exit_code=2)
     counts = dict.fromkeys(Severity, 0)
     try:
         with _Progress(directory, enabled=is_for_people()) as progress:
@@ -115,9 +116,10 @@ def verify(directory: Path, shallow: bool, quiet: bool) -> None:
     totals = verifier.totals
     names = ("partitions", "segments", "batches", "records", "bytes")
     item(
-        f"{totals.partitions} partitions, {totals.segments} segments, {totals.batches} batches, "
-        f"{totals.records} records, {totals.bytes} bytes: {counts[Severity.ERROR]} errors, "
-        f"{counts[Severity.WARNING]} warnings, {counts[Severity.NOTE]} notes",
+        f"{counted(totals.partitions, 'partition')}, {counted(totals.segments, 'segment')}, "
+        f"{counted(totals.batches, 'batch', 'batches')}, {counted(totals.records, 'record')}, "
+        f"{counted(totals.bytes, 'byte')}: {counted(counts[Severity.ERROR], 'error')}, "
+        f"{counted(counts[Severity.WARNING], 'warning')}, {counted(counts[Severity.NOTE], 'note')}",
         {"totals": {name: getattr(totals, name) for name in names}, **{f"{name}s": n for name, n in counts.items()}},
     )
     if counts[Severity.ERROR]:

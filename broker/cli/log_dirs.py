@@ -51,7 +51,7 @@ def command(bootstrap_server: str, broker_list: str | None, topic_list: str | No
             try:
                 facts += [_facts(broker, result) for result in directories_of(client, broker, topics)]
             except ConnectionFailed as error:
-                problems.append(f"broker {broker} does not answer: {error}")
+                problems.append(f"broker {broker} does not respond: {error}")
     listing(facts, lambda: _print_replicas(facts) if replicas else _print_directories(facts))
     if any(fact["error"] for fact in facts):
         problems.append("log directories have failed: " + ", ".join(_failed(facts)))
@@ -78,7 +78,7 @@ def _brokers(client: ClusterClient, text: str | None) -> list[int]:
     if text is None:
         return known
     if not all(part.strip().isdecimal() for part in text.split(",")):
-        raise CommandError(f"--broker-list {text!r} is not like 0,1,2", exit_code=2)
+        raise CommandError(f"--broker-list {text!r} is not a list of broker ids, such as 0,1,2", exit_code=2)
     wanted = sorted({int(part) for part in text.split(",")})
     missing = no_brokers(wanted, known)
     if missing:

@@ -63,11 +63,11 @@ class LazyGroup(click.Group):
 
 
 FIRST_STEPS = """\
-Odradek: a Kafka-compatible message broker. To begin with:
+Odradek: a Kafka-compatible message broker. To get started:
 
-  odradek dev                                 a cluster of three brokers, until Ctrl-C
-  odradek produce TOPIC                       sends it the lines that you type
-  odradek consume TOPIC --from-beginning      shows them
+  odradek dev                                 run three brokers until Ctrl-C
+  odradek produce TOPIC                       send the lines that you type
+  odradek consume TOPIC --from-beginning      print them
 
 odradek --help lists all commands.
 """
@@ -124,7 +124,7 @@ def _show(error: click.ClickException) -> None:
     if context is not None and (unknown := re.match(r"No such command (['\"])(.*?)\1", text)):
         text = unknown[0] + _suggestion(unknown[2], context)
     text = re.sub(r"\. Did you mean ('[^']*')\?$", r" (did you mean \1?)", text)
-    where = f"; `{context.command_path} --help` shows what it takes" if context is not None else ""
+    where = f"; see `{context.command_path} --help`" if context is not None else ""
     click.echo(f"odradek: {text}{where}", err=True)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from odradek.broker.admin.group_offsets import Target, as_partitions, new_offsets
-from odradek.broker.cli.offsets_csv import Offsets, read_csv
+from odradek.broker.cli.offsets_csv import Offsets, read_csv, source_name
 from odradek.broker.cli.output import warn
 from odradek.broker.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
@@ -16,12 +16,15 @@ def offsets_of_file(path: str, groups: Sequence[str]) -> dict[str, Offsets]:
     found = read_csv(path)
     if None in found:
         if len(groups) != 1:
-            raise CommandError(f"{path} has no group column: give exactly one GROUP", exit_code=2)
+            raise CommandError(f"{source_name(path)} has no group column: specify exactly one GROUP", exit_code=2)
         return {groups[0]: found[None]}
     named = {group: offsets for group, offsets in found.items() if group is not None}
     missing = [group for group in groups if group not in named]
     if missing:
-        raise CommandError(f"{path} has no offsets for group {missing[0]}; it has {', '.join(named)}", exit_code=2)
+        raise CommandError(
+            f"{source_name(path)} has no offsets for group {missing[0]}; it has offsets for {', '.join(named)}",
+            exit_code=2,
+        )
     return {group: named[group] for group in groups or named}
 
 

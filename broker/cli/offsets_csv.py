@@ -36,6 +36,11 @@ def _field(name: str) -> str:
     return name if re.fullmatch(r"[A-Za-z0-9._-]+", name) else '"' + name.replace('"', '""') + '"'
 
 
+def source_name(path: str) -> str:
+    """The name of a `--from-file` argument in messages."""
+    return "standard input" if path == "-" else path
+
+
 def read_csv(path: str) -> dict[str | None, Offsets]:
     """Offsets by group; a file of three columns has the one group None. `-` is standard input. Raises CommandError."""
     try:
@@ -72,7 +77,7 @@ def _parse(text: str) -> dict[str | None, Offsets]:
         if found.setdefault(fields.get("group"), {}).setdefault(partition, offset) != offset:
             raise _BadRow(f"line {line} gives {partition} a second, different offset")
     if not found:
-        raise _BadRow(f"the file has no offsets; each line is {_FORMS}")
+        raise _BadRow(f"no offsets found; each line must be {_FORMS}")
     return found
 
 

@@ -21,14 +21,14 @@ def no_brokers(wanted: Collection[int], running: Collection[int]) -> str | None:
     missing = sorted(set(wanted) - set(running))
     if not missing:
         return None
-    return f"there is no broker {_ids(missing)}; those that run: {_ids(sorted(running))}"
+    return f"there is no broker {_ids(missing)}; running brokers: {_ids(sorted(running))}"
 
 
 def check_targets(client: ClusterClient, wanted: Collection[int]) -> None:
     """For brokers that shall hold replicas. Raises CommandError with those that do not run."""
     missing = sorted(set(wanted) - client.brokers().keys())
     if missing:
-        raise CommandError(f"brokers that do not run: {_ids(missing)}; start them, or name others")
+        raise CommandError(f"these brokers are not running: {_ids(missing)}; start them, or choose other brokers")
 
 
 def _ids(brokers: Iterable[int]) -> str:

@@ -32,6 +32,7 @@ from odradek.broker.cli.schema_options import encoders, encoding_options
 from odradek.broker.cli.sender import CREATION_TIMEOUT_MS, MAX_BATCH_BYTES, Sender, murmur2, partitions_of
 from odradek.broker.cli.signals import Interrupts
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.log.records.compression import codec_named
 from odradek.timer.clock import SystemClock
 
@@ -126,7 +127,7 @@ def command(
             raise
         raise feed.stopped(error, topic, sender, is_acknowledged=acks != "0") from None
     if is_for_people():
-        click.echo(f"Produced {sender.sent} records to {topic}.", err=True)
+        click.echo(f"Produced {counted(sender.sent, 'record')} to {topic}.", err=True)
     else:
         say("", topic=topic, records=sender.sent)
 
@@ -198,7 +199,10 @@ class _Feed:
     def stopped(self, error: CommandError, topic: str, sender: Sender, *, is_acknowledged: bool) -> CommandError:
         """The error, with what was stored before it."""
         number = sender.first_unsent or self._number + 1
-        text = f"{error}; {sender.sent} records were {'stored' if is_acknowledged else 'sent'}"
+        text = (
+            f"{error}; {counted(sender.sent, 'record')} {'was' if sender.sent == 1 else 'were'} "
+            f"{'stored' if is_acknowledged else 'sent'}"
+        )
         text += f" and {sender.uncertain} more may have been" if sender.uncertain else ""
         text += f"; stopped at {self._place(number)}"
         text += ", but some later lines were stored too" if sender.last_sent > number else ""

@@ -127,7 +127,7 @@ def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Enco
     except (ValueError, RecursionError) as error:
         raise BadLine(f"is not valid JSON: {error}") from None
     if not isinstance(record, dict) or "value" not in record:
-        raise BadLine('is not an object with a "value"; leave out --input json to send lines as they are')
+        raise BadLine('is not an object with a "value"; omit --input json to send lines as they are')
     if unknown := sorted(record.keys() - _JSON_FIELDS):
         raise BadLine(f"has the unknown field {unknown[0]!r}; the fields are key, value, headers and timestamp")
     timestamp, headers = record.get("timestamp"), record.get("headers") or []

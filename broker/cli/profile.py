@@ -56,7 +56,10 @@ def set_(
 ) -> None:
     """Create the profile NAME, or update the given settings. Comments in the profile file are not kept."""
     if not _NAME.fullmatch(name) or name == DEFAULT:
-        raise CommandError(f"a profile's name has letters, digits, '-' and '_', and is not {DEFAULT!r}", exit_code=2)
+        raise CommandError(
+            f"invalid profile name {name!r}: use only letters, digits, '-' and '_'; {DEFAULT!r} is reserved",
+            exit_code=2,
+        )
     path = profile_file(os.environ)
     content = read(path) if path.exists() else {}
     profile = dict(_profile(content, name))
@@ -66,7 +69,7 @@ def set_(
     try:
         parse_bootstrap(servers)
     except ValueError as error:
-        raise CommandError(f"--bootstrap-server: {error}; give HOST:PORT,...", exit_code=2) from None
+        raise CommandError(f"--bootstrap-server: {error}; expected HOST:PORT,...", exit_code=2) from None
     content[name] = profile
     if default:
         content[DEFAULT] = name
@@ -82,7 +85,7 @@ def delete(name: str) -> None:
     path = profile_file(os.environ)
     content = read(path)
     if name not in names(content):
-        raise CommandError(f"{path} has no profile {name!r}; it has {', '.join(names(content)) or 'none'}")
+        raise CommandError(f"{path} has no profile {name!r}; available profiles: {', '.join(names(content)) or 'none'}")
     del content[name]
     if content.get(DEFAULT) == name:
         del content[DEFAULT]

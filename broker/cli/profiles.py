@@ -91,10 +91,14 @@ def of_the_running_cluster() -> Found:
 
     clusters = running_clusters()
     if not clusters:
-        raise CommandError("no `odradek dev` runs: start one, or name brokers with --bootstrap-server", exit_code=2)
+        raise CommandError(
+            "no cluster is specified and no dev cluster is running: use --bootstrap-server, or start one with "
+            "`odradek dev`",
+            exit_code=2,
+        )
     if len(clusters) > 1:
         raise CommandError(
-            "several `odradek dev` run: choose with --bootstrap-server "
+            "several dev clusters are running: choose one with --bootstrap-server "
             + " or ".join(cluster.bootstrap for cluster in clusters),
             exit_code=2,
         )
@@ -109,7 +113,7 @@ def _of_profile(name: str, said_by: str, environment: Mapping[str, str]) -> Foun
     profile = content.get(name)
     if not isinstance(profile, dict):
         known = ", ".join(names(content)) or "none"
-        raise CommandError(f"{path} has no profile {name!r} ({said_by}); it has {known}", exit_code=2)
+        raise CommandError(f"{path} has no profile {name!r} ({said_by}); available profiles: {known}", exit_code=2)
     found = checked(path, name, profile)
     click.echo(f"odradek: using profile {name} at {found.servers}", err=True)
     return found
@@ -125,16 +129,16 @@ def checked(path: Path, name: str, profile: Mapping[str, object]) -> Found:
     unknown = sorted(profile.keys() - set(_KEYS))
     if unknown:
         raise CommandError(
-            f"{path}: profile {name!r} has {unknown[0]!r}, which is not known; a profile has {', '.join(_KEYS)}",
+            f"{path}: profile {name!r} has the unknown key {unknown[0]!r}; valid keys: {', '.join(_KEYS)}",
             exit_code=2,
         )
     servers, config, output = (profile.get(key) for key in _KEYS)
     if not isinstance(servers, str) or not servers:
         raise CommandError(f'{path}: profile {name!r} needs bootstrap-server = "host:port,..."', exit_code=2)
     if config is not None and not isinstance(config, str):
-        raise CommandError(f"{path}: command-config of profile {name!r} is no path in quotes", exit_code=2)
+        raise CommandError(f"{path}: command-config of profile {name!r} must be a quoted path", exit_code=2)
     if output is not None and output not in FORMS:
-        raise CommandError(f"{path}: output of profile {name!r} is none of {', '.join(FORMS)}", exit_code=2)
+        raise CommandError(f"{path}: output of profile {name!r} must be one of {', '.join(FORMS)}", exit_code=2)
     file = None if config is None else path.parent / Path(config).expanduser()
     return Found(servers, file, name, str(output) if output is not None else None)
 
@@ -144,6 +148,8 @@ def read(path: Path) -> dict[str, object]:
     try:
         return tomllib.loads(read_text(path))
     except OSError as error:
-        raise CommandError(f"profile file {path}: {error.strerror}; {FILE} names another", exit_code=2) from None
+        raise CommandError(
+            f"profile file {path}: {error.strerror}; set {FILE} to use another file", exit_code=2
+        ) from None
     except (tomllib.TOMLDecodeError, TextError) as error:
-        raise CommandError(f"profile file {path} is not TOML: {error}", exit_code=2) from None
+        raise CommandError(f"profile file {path} is not valid TOML: {error}", exit_code=2) from None

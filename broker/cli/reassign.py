@@ -33,6 +33,7 @@ from odradek.broker.cli.reassignments import (
 from odradek.broker.cli.replica_sizes import largest_sizes
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_balance import Broker, Placement, PlanError, make_plan
 from odradek.network.client.cluster_client import ClusterClient
@@ -89,7 +90,7 @@ def generate(
     contains only partitions that change.
     """
     if sum([topics_file is not None, bool(topics), all_topics]) != 1:
-        raise CommandError("give one of --topics-to-move-json-file, --topic and --all", exit_code=2)
+        raise CommandError("specify exactly one of --topics-to-move-json-file, --topic and --all", exit_code=2)
     wanted = list(topics) if topics_file is None else read_topics(topics_file)
     allowed = None if broker_list is None else _broker_ids(broker_list)
     with cluster(bootstrap_server) as client:
@@ -99,7 +100,7 @@ def generate(
         sizes = largest_sizes(client)
     missing = (allowed or set()) - metadata.brokers.keys()
     if missing:
-        raise CommandError(f"--broker-list names brokers that do not run: {', '.join(map(str, sorted(missing)))}")
+        raise CommandError(f"--broker-list names brokers that are not running: {', '.join(map(str, sorted(missing)))}")
     brokers = [
         Broker(each.id, None if disable_rack_aware else each.rack)
         for each in metadata.brokers.values()
@@ -123,9 +124,9 @@ def generate(
     click.echo("\nProposed partition reassignment configuration")
     click.echo(to_json(proposed))
     if proposed:
-        note(f"{len(proposed)} partitions change; {decimal(plan.bytes_moved)} travel.")
+        note(f"The plan changes {counted(len(proposed), 'partition')} and copies {decimal(plan.bytes_moved)}.")
     else:
-        note("Nothing has to move: replicas and leaders are balanced already.")
+        note("Nothing to move: replicas and leaders are already balanced.")
     if output in FORMS:
         note(f"Wrote the plan to a file named {output!r}: in this command, --output is a file, not a format.")
     elif output is not None:
@@ -168,21 +169,27 @@ def execute(
         running = ongoing(client)
         if running and not additional:
             raise CommandError(
-                f"reassignments go on, of {names(running)}; --additional starts these beside them, or instead of them"
+                f"reassignments are in progress for {names(running)}; wait, or use --additional to add to them or "
+                "replace their targets"
             )
         current = current_replicas(client, wanted)
         check_targets(client, _brokers(wanted))
         before = to_json({tp: running[tp].target if tp in running else current[tp] for tp in wanted})
-        say(f"Current partition replica assignment, to go back to:\n\n{before}\n", before=json.loads(before))
+        say(f"Current partition replica assignment (save it to roll back):\n\n{before}\n", before=json.loads(before))
         if log_dirs_throttle is not None:
             if not chosen:
-                raise CommandError(f"{file} moves nothing between log directories", exit_code=2)
+                raise CommandError(
+                    f"{file} has no moves between log directories; omit --replica-alter-log-dirs-throttle", exit_code=2
+                )
             throttles.limit_log_dirs(client, {replica.broker for replica in chosen}, log_dirs_throttle)
         directories.move(client, chosen, [replica for replica in chosen if replica.broker in current[replica.tp]])
         start(client, wanted, current, running, throttle)
         say(f"Started the reassignment of {names(wanted)}.", started=list(map(str, wanted)))
         if throttle is not None and not wait_for_end:
-            line(f"Copying is limited to {throttle} B/s on each broker until verify finds it done.")
+            line(
+                f"Replication is throttled to {throttle} B/s on each broker. Run `odradek reassign verify` after "
+                "the reassignment to remove the throttle."
+            )
         if wait_for_end:
             moves = throttles.plan_moves(current, running, wanted)
             watch(client, {tp: move.destinations for tp, move in moves.items()}, "reassign")
@@ -246,7 +253,7 @@ def cancel(file: str, bootstrap_server: str, preserve_throttles: bool) -> None:
             moves = list(map(str, kept))
             say(f"Cancelled the moves between log directories of {', '.join(moves)}.", cancelled_moves=moves)
         if not stopped and not kept:
-            line("None of these reassignments goes on.")
+            line("None of these reassignments is in progress.")
         if not preserve_throttles:
             _clear_limits(client, wanted, brokers_too=not running.keys() - wanted.keys())
         current_replicas(client, wanted)  # names those that do not exist
@@ -259,7 +266,7 @@ def list_(bootstrap_server: str) -> None:
     with cluster(bootstrap_server) as client:
         running = ongoing(client)
     if not running:
-        line("No reassignment goes on.")
+        line("No reassignment is in progress.")
     for tp, each in sorted(running.items()):
         adding, removing = (",".join(map(str, ids)) or "-" for ids in (each.adding, each.removing))
         say(
@@ -302,7 +309,7 @@ def watch(client: ClusterClient, added: dict[TopicPartition, list[int]], what: s
         with ByteProgress(what, watching.total) as bar:
             wait_until_done(client, watching, SystemClock(), bar.show, stalled_ms=STALLED_MS)
     except KeyboardInterrupt:
-        click.echo("The copying that has started goes on; reassign list shows it.", err=True)
+        click.echo("Reassignments that have started continue; `odradek reassign list` shows them.", err=True)
         raise
 
 
@@ -312,16 +319,20 @@ def _clear_limits(
     brokers = throttles.clear_brokers(client) if brokers_too else []
     topics = throttles.clear_topics(client, {tp.topic for tp in wanted})
     if brokers:
-        say(f"Took the limits from brokers {', '.join(map(str, brokers))}.", unlimited_brokers=brokers)
+        say(f"Removed the throttle from brokers {', '.join(map(str, brokers))}.", unlimited_brokers=brokers)
     if topics:
-        say(f"Took the throttled replicas from topics {', '.join(topics)}.", unlimited_topics=topics)
+        say(f"Removed the throttled replicas from topics {', '.join(topics)}.", unlimited_topics=topics)
 
 
 def _status(target: list[int], replicas: list[int] | None, running: Ongoing | None) -> str:
     if running is not None:
-        return "is still in progress" if running.target == target else f"goes on, but to {running.target}"
+        return (
+            "is still in progress"
+            if running.target == target
+            else f"is in progress with a different target: {running.target}"
+        )
     if replicas is None:
-        return "cannot be: there is no such partition"
+        return "is not possible: the partition does not exist"
     if replicas == target:
         return "is completed"
     return f"is not active, but its replicas are {replicas} and not {target}"
@@ -336,7 +347,9 @@ def _wait_for_directories(client: ClusterClient, chosen: directories.Directories
 
     if chosen and not wait_until(lambda: not waiting(), SystemClock(), DIRECTORIES_MS, 500):
         left = ", ".join(map(str, waiting()))
-        raise CommandError(f"replicas still move between log directories, verify tells when they are there: {left}")
+        raise CommandError(
+            f"replicas are still moving between log directories: {left}; check them with `odradek reassign verify`"
+        )
 
 
 def _brokers(wanted: dict[TopicPartition, list[int]]) -> set[int]:
@@ -360,5 +373,5 @@ def _check_presence(client: ClusterClient, wanted: dict[TopicPartition, list[int
 def _broker_ids(text: str) -> set[int]:
     parts = [part.strip() for part in text.split(",")]
     if not all(part.isdecimal() for part in parts):
-        raise CommandError(f"--broker-list {text!r} is not like 0,1,2", exit_code=2)
+        raise CommandError(f"--broker-list {text!r} is not a list of broker ids, such as 0,1,2", exit_code=2)
     return set(map(int, parts))

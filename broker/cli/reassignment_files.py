@@ -54,7 +54,7 @@ def read_offsets(path: str | Path) -> dict[TopicPartition, int]:
     entries = file.entries("partitions")
     _each_once(file, [file.partition(entry) for entry in entries])
     if not entries:
-        file.fail("names no partition")
+        file.fail("lists no partitions")
     return {file.partition(entry): file.offset(entry) for entry in entries}
 
 
@@ -96,11 +96,11 @@ class _File:
         except OSError as error:
             raise CommandError(f"{path}: {error.strerror}", exit_code=2) from None
         except ValueError as error:
-            self.fail(f"is not JSON: {error}")
+            self.fail(f"is not valid JSON: {error}")
         if not isinstance(self._value, dict):
             self.fail("is not a JSON object")
         if self._value.get("version", VERSION) != VERSION:
-            self.fail(f"has version {self._value['version']!r}; only {VERSION} is known")
+            self.fail(f"has version {self._value['version']!r}; only {VERSION} is supported")
 
     def fail(self, reason: str) -> NoReturn:
         raise CommandError(f"{self._path} {reason}", exit_code=2)
@@ -120,13 +120,13 @@ class _File:
     def offset(self, entry: dict[str, Any]) -> int:
         number = entry.get("offset")
         if not _is_number(number) and number != -1:
-            self.fail(f'has an entry without a number "offset": {entry}')
+            self.fail(f'has an entry without a numeric "offset": {entry}')
         return int(number)
 
     def partition(self, entry: dict[str, Any]) -> TopicPartition:
         number = entry.get("partition")
         if not _is_number(number):
-            self.fail(f'has an entry without a number "partition": {entry}')
+            self.fail(f'has an entry without a numeric "partition": {entry}')
         return TopicPartition(self.text(entry, "topic"), number)
 
 
@@ -138,7 +138,7 @@ def _is_number(value: object) -> TypeGuard[int]:
 def _each_once(file: _File, partitions: list[TopicPartition]) -> list[TopicPartition]:
     twice = [tp for tp, count in Counter(partitions).items() if count > 1]
     if twice:
-        file.fail(f"names partitions twice: {names(twice)}")
+        file.fail(f"lists partitions twice: {names(twice)}")
     return partitions
 
 
@@ -148,10 +148,10 @@ def _wanted(file: _File, entry: dict[str, Any]) -> WantedReplicas:
     if not isinstance(replicas, list) or not replicas or not all(map(_is_number, replicas)):
         file.fail(f'has no list of broker ids "replicas" for {tp}')
     if len(set(replicas)) < len(replicas):
-        file.fail(f"names a broker twice for {tp}: {replicas}")
+        file.fail(f"lists a broker twice for {tp}: {replicas}")
     directories = entry.get("log_dirs", [ANY_DIRECTORY] * len(replicas))
     if not isinstance(directories, list) or not all(isinstance(each, str) for each in directories):
-        file.fail(f'has "log_dirs" of {tp} that are no list of texts')
+        file.fail(f'has "log_dirs" for {tp} that is not a list of strings')
     if len(directories) != len(replicas):
         file.fail(f'has {len(replicas)} "replicas" and {len(directories)} "log_dirs" for {tp}')
     return WantedReplicas(tuple(replicas), tuple(directories))

@@ -106,7 +106,10 @@ def _limit_brokers(client: ClusterClient, brokers: Iterable[int], rates: Mapping
         return not waiting
 
     if not wait_until(applied, SystemClock(), _APPLY_MS):
-        raise CommandError(f"brokers that do not take their limit in time: {', '.join(map(str, waiting))}")
+        raise CommandError(
+            f"these brokers did not apply the throttle in time: {', '.join(map(str, waiting))}; check `odradek "
+            "cluster health` and try again"
+        )
 
 
 def clear_topics(client: ClusterClient, topics: Iterable[str]) -> list[str]:
@@ -123,7 +126,7 @@ def clear_brokers(client: ClusterClient) -> list[int]:
             if _clear(client, BROKER_RESOURCE, str(broker), [*_RATES, LOG_DIR_RATE]):
                 cleared.append(broker)
         except (ApiError, ConnectionFailed) as error:
-            click.echo(f"broker {broker} does not say whether it has a limit: {error}", err=True)
+            click.echo(f"cannot read the throttle of broker {broker}: {error}", err=True)
     return cleared
 
 

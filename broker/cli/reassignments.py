@@ -10,6 +10,7 @@ from odradek.broker.cli.reassignment_files import by_topic, names
 from odradek.broker.cli.replica_sizes import Sizes, sizes_on
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
@@ -181,8 +182,8 @@ def wait_until_done(
             show(done)
         if clock.monotonic_ms() - since > stalled_ms:
             raise CommandError(
-                f"{watch.waiting} partitions still move, but nothing was copied for {stalled_ms // 1000} s; the "
-                "reassignment goes on. Is a broker down?"
+                f"nothing was copied for {stalled_ms // 1000} s, with {counted(watch.waiting, 'partition')} still "
+                "to move; the reassignment continues. Check `odradek cluster health` for offline brokers"
             )
         return watch.waiting == 0
 

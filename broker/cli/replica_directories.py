@@ -94,7 +94,11 @@ def status(directory: str, place: Place) -> str:
     if place.current == directory:
         return "is completed"
     if place.future is not None:
-        return "is still in progress" if place.future == directory else f"goes on, but to {place.future}"
+        return (
+            "is still in progress"
+            if place.future == directory
+            else f"is in progress with a different target: {place.future}"
+        )
     return "is not active: there is no replica" if place.current is None else f"is not active: it is in {place.current}"
 
 

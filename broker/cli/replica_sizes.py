@@ -46,7 +46,7 @@ def all_sizes(client: ClusterClient) -> dict[int, Sizes | None]:
         try:
             found[broker_id] = sizes_on(client, broker_id)
         except (ApiError, ConnectionFailed) as error:
-            click.echo(f"broker {broker_id} does not say how large its replicas are: {error}", err=True)
+            click.echo(f"cannot read the replica sizes of broker {broker_id}: {error}", err=True)
             found[broker_id] = None
     return found
 

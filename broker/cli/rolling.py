@@ -14,6 +14,7 @@ import click
 
 from odradek.broker.cli.client import cluster, servers_option
 from odradek.broker.cli.option_types import Milliseconds
+from odradek.broker.plurals import counted
 
 GRACE_S = "60"
 """For a controlled shutdown; the same as `stop_grace_period` of the compose files."""
@@ -47,7 +48,7 @@ def main(bootstrap_server: str, only: tuple[int, ...], own_data: bool, wait_ms: 
     chosen = only or tuple(seen.brokers)
     for number in sorted(chosen, key=lambda broker: (broker == seen.controller_id, broker)):
         service = f"broker-{number}"
-        click.echo(f"{service} is replaced", err=True)
+        click.echo(f"replacing {service}", err=True)
         # Not by `up` alone: docker-compose 1.29 cannot recreate a container of today's engines.
         _run([*compose, "stop", "-t", GRACE_S, service])
         _run([*compose, "rm", "-f", "-v", service])
@@ -57,7 +58,7 @@ def main(bootstrap_server: str, only: tuple[int, ...], own_data: bool, wait_ms: 
         _await(bootstrap_server, brokers, wait_ms)
     _run([sys.executable, "-m", "odradek", "elect-leaders", "--all", "-b", bootstrap_server])
     _await(bootstrap_server, brokers, wait_ms)
-    click.echo(f"replaced: {len(chosen)} brokers, one by one", err=True)
+    click.echo(f"replaced: {counted(len(chosen), 'broker')}, one by one", err=True)
 
 
 def _await(bootstrap_server: str, brokers: int, wait_ms: int) -> None:
@@ -71,7 +72,7 @@ def _run(command: Sequence[str]) -> None:
     done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     if done.returncode:
         shown = f"{done.stdout}{done.stderr}".strip()
-        sys.exit(f"odradek: {' '.join(command)} ended with {done.returncode}:\n{shown}")
+        sys.exit(f"odradek: {' '.join(command)} exited with code {done.returncode}:\n{shown}")
 
 
 if __name__ == "__main__":

@@ -29,6 +29,7 @@ PASSWORD_VARIABLE = "ODRADEK_REGISTRY_PASSWORD"
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 _META = "odradek.schema_options"
 _CLIENT_OPTIONS = ("schema_registry", "registry_user", "registry_ca", "registry_context")
+_UNDECODED = "omit --decode and --schema-registry to print the raw bytes"
 _PARTS = ("key", "value")
 _URL_WITH_LOGIN = re.compile(r"https?://[^/,]*@")
 
@@ -103,7 +104,7 @@ def decoders() -> tuple[Decode | None, Decode | None]:
             try:
                 return decoder.decode(data).value
             except SchemaError as error:
-                raise CommandError(f"cannot decode the {part}: {error}") from None
+                raise CommandError(f"cannot decode the {part}: {error}; {_UNDECODED}") from None
 
         return decode if wanted in (part, "both") else None
 
@@ -138,7 +139,8 @@ def _encoder(topic: str, part: str) -> Encode | None:
         try:
             return encoder.encode(value)
         except RecordError as error:
-            raise BadLine(f"has a key that {error}" if part == "key" else str(error)) from None
+            reason = f"{error}; correct the input, or choose another schema with {option}"
+            raise BadLine(f"has a key that {reason}" if part == "key" else reason) from None
 
     return encode
 

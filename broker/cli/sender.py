@@ -15,6 +15,7 @@ from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
 from odradek.broker.java_hash import murmur2 as murmur2
 from odradek.broker.java_hash import partition_of_key
+from odradek.broker.plurals import counted
 from odradek.log.records.batch import HEADER_SIZE, NO_SEQUENCE, increment_sequence
 from odradek.log.records.record import BatchBuilder, encode_record
 from odradek.log.records.varint import encode_varint, encode_varlong
@@ -55,7 +56,7 @@ class Sender:
         self._clock = SystemClock()
         count = partitions_of(client, topic)
         if partition is not None and partition >= count:
-            raise CommandError(f"{topic} has no partition {partition}; it has {count}")
+            raise CommandError(f"topic {topic} has no partition {partition}; it has {counted(count, 'partition')}")
         self._fixed = partition
         self._count = count
         self._sticky = SystemChance().randrange(count) if partition is None else partition

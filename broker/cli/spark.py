@@ -10,6 +10,7 @@ import click
 
 from odradek.broker.cli.profiles import find
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.spark_jobs.jobs import JOBS, RUNNING_CLUSTER, require_spark
 
 
@@ -26,7 +27,9 @@ class JobGroup(click.Group):
             module = importlib.import_module(f"odradek.spark_jobs.jobs.{cmd_name.replace('-', '_')}")
         except ImportError as error:
             require_spark()
-            raise CommandError(f"{error}: in the checkout, run pip install '.[spark]'") from None
+            raise CommandError(
+                f"{error}: install the `spark` extra: pip install '.[spark]' in a clone of Odradek"
+            ) from None
         found: click.Command = module.main
         return found
 
@@ -61,7 +64,7 @@ def package(target: Path) -> None:
         count = build_zip(target)
     except OSError as error:
         raise CommandError(f"{target} cannot be written: {error.strerror}") from None
-    click.echo(f"{target}: {count} files. Use it as: spark-submit --py-files {target} job.py")
+    click.echo(f"{target}: {counted(count, 'file')}. Use it as: spark-submit --py-files {target} job.py")
 
 
 @command.command("python")

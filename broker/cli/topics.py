@@ -72,7 +72,9 @@ def create(
     """Create TOPIC."""
     assignments = _assignments(replica_assignment)
     if assignments and (partitions is not None or replication_factor is not None):
-        raise CommandError("--replica-assignment says partitions and replication factor already", exit_code=2)
+        raise CommandError(
+            "--replica-assignment cannot be combined with --partitions or --replication-factor", exit_code=2
+        )
     wanted = CreatableTopic(
         name=topic,
         num_partitions=-1 if partitions is None else partitions,
@@ -184,7 +186,7 @@ def alter(
 ) -> None:
     """Add partitions to TOPIC or change its configuration."""
     if partitions is None and not configs and not deleted:
-        raise CommandError("nothing to change: give --partitions, --config or --delete-config", exit_code=2)
+        raise CommandError("nothing to change: specify --partitions, --config or --delete-config", exit_code=2)
     changes = [AlterableConfig(name=k, config_operation=SET, value=v) for k, v in _pairs(configs)]
     changes += [AlterableConfig(name=key, config_operation=DELETE, value=None) for key in deleted]
     with cluster(bootstrap_server) as client:
@@ -255,7 +257,10 @@ def _assignments(text: str | None) -> list[CreatableReplicaAssignment]:
     if text is None:
         return []
     if not re.fullmatch(r"\d+(:\d+)*(,\d+(:\d+)*)*", text):
-        raise CommandError(f"--replica-assignment {text!r} is not like 0:1,1:2", exit_code=2)
+        raise CommandError(
+            f"--replica-assignment {text!r} is not a list of broker ids for each partition, such as 0:1,1:2",
+            exit_code=2,
+        )
     return [
         CreatableReplicaAssignment(partition_index=index, broker_ids=[int(b) for b in replicas.split(":")])
         for index, replicas in enumerate(text.split(","))

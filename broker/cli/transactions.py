@@ -49,7 +49,9 @@ def list_(bootstrap_server: str, states: tuple[str, ...], running_longer_than_ms
             response = client.call_broker(broker_id, request)
             _check(response.error_code, None)
             for name in response.unknown_state_filters:
-                raise CommandError(f"there is no transaction state {name!r}", exit_code=2)
+                raise CommandError(
+                    f"unknown transaction state {name!r}; see `odradek transactions list --help`", exit_code=2
+                )
             for state in response.transaction_states:
                 found.append([state.transactional_id, broker_id, state.producer_id, state.transaction_state])
     rows(["TransactionalId", "Coordinator", "ProducerId", "TransactionState"], found)
@@ -66,8 +68,8 @@ def describe_(transactional_id: str, bootstrap_server: str) -> None:
         (state,) = client.call_coordinator(transactional_id, TRANSACTION_COORDINATOR, request).transaction_states
     if state.error_code == ErrorCode.TRANSACTIONAL_ID_NOT_FOUND:
         raise CommandError(
-            f"there is no transactional id {transactional_id} (TRANSACTIONAL_ID_NOT_FOUND); "
-            "`odradek transactions list` shows those that there are"
+            f"there is no transactional id {transactional_id} (TRANSACTIONAL_ID_NOT_FOUND); `odradek "
+            "transactions list` shows the existing ids"
         )
     _check(state.error_code, None)
     started = None if state.transaction_start_time_ms < 0 else state.transaction_start_time_ms

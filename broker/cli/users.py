@@ -80,7 +80,7 @@ def set_(user: str, bootstrap_server: str, mechanism: str, iterations: int, pass
         raise CommandError("the password is empty", exit_code=2)
     change = new_password(user, mechanism, password, iterations)
     _alter(bootstrap_server, AlterUserScramCredentialsRequest(upsertions=[change]))
-    say(f"User {user} may log in by {mechanism}.", user=user, mechanism=mechanism, set=True)
+    say(f"Set the {mechanism} credential of user {user}.", user=user, mechanism=mechanism, set=True)
 
 
 @command.command("delete")
@@ -91,7 +91,7 @@ def delete(user: str, bootstrap_server: str, mechanism: str) -> None:
     """Delete the credential of USER for one mechanism."""
     change = ScramCredentialDeletion(name=user, mechanism=MECHANISMS[mechanism].code)
     _alter(bootstrap_server, AlterUserScramCredentialsRequest(deletions=[change]))
-    say(f"User {user} may not log in by {mechanism} any more.", user=user, mechanism=mechanism, deleted=True)
+    say(f"Deleted the {mechanism} credential of user {user}.", user=user, mechanism=mechanism, deleted=True)
 
 
 def _first_line(file: BinaryIO) -> str:

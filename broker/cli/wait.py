@@ -21,7 +21,7 @@ from odradek.timer.clock import SystemClock
 def main(bootstrap_server: str, brokers: int, timeout_ms: int) -> None:
     """Wait for a cluster; exit code 1 when it does not come up in time."""
     clock = SystemClock()
-    reason = "no broker answers"
+    reason = "no broker responds"
     wrap = command_security()
 
     def ready() -> bool:

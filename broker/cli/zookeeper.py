@@ -29,7 +29,7 @@ def command(host: str, port: int, data_dir: Path | None, in_memory: bool, java: 
     pyspark or of the directory in ODRADEK_ZOOKEEPER_LIBS; its data is temporary unless --data-dir is given.
     """
     if in_memory and data_dir is not None:
-        raise CommandError("--in-memory keeps nothing: leave out --data-dir")
+        raise CommandError("--in-memory cannot be combined with --data-dir")
     if java:
         _become_java(host, port, data_dir)
     from odradek.controller.zk.embedded.__main__ import run
@@ -44,5 +44,5 @@ def _become_java(host: str, port: int, data_dir: Path | None) -> None:
     from odradek.broker.dev.zookeeper import become_java
 
     if port and is_listening(host, port):
-        raise CommandError(f"port {port} of {host} is taken; choose another with --port")
+        raise CommandError(f"port {port} of {host} is in use; choose another with --port")
     become_java(data_dir, port or free_ports(1, host)[0], host)

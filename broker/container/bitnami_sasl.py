@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from odradek.broker.container import java_options, listeners, settings
 from odradek.broker.container.bitnami_tls import zookeeper_protocol
 from odradek.broker.container.plan import Image, Plan, RefusedError, has_placeholder, items, read_file
+from odradek.broker.plurals import counted
 from odradek.network import config_providers
 from odradek.network.sasl.clients import LOGIN_MODULES
 from odradek.network.sasl.jaas import JaasError
@@ -78,8 +79,8 @@ def _clients(plan: Plan) -> dict[str, str]:
     passwords = _words(_password(plan, "KAFKA_BROKER_PASSWORD", "KAFKA_CLIENT_PASSWORDS"))
     if len(users) != len(passwords):
         raise RefusedError(
-            f"KAFKA_CLIENT_USERS has {len(users)} entries and KAFKA_CLIENT_PASSWORDS has {len(passwords)}; "
-            "commas, semicolons and spaces separate entries"
+            f"KAFKA_CLIENT_USERS has {counted(len(users), 'entry', 'entries')} and KAFKA_CLIENT_PASSWORDS has "
+            f"{len(passwords)}; commas, semicolons and spaces separate entries"
         )
     return dict(zip(users, passwords, strict=True))
 

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from odradek.broker.container import mounted
 from odradek.broker.container.plan import Plan, RefusedError, has_placeholder, items
+from odradek.broker.plurals import counted
 from odradek.log.files.meta_properties import META_PROPERTIES
 from odradek.log.management.log_dir import EMBEDDED_ZOOKEEPER
 
@@ -115,10 +116,11 @@ def log_directory(volume: Path) -> Path:
         return volume
     if outer := _partitions(volume):
         raise RefusedError(
-            f"the volume has two log directories: {volume} ({len(outer)} partitions) and {nested} "
-            f"({len(_partitions(nested))} partitions). Nothing was changed. If a move was interrupted, finish it: move "
-            f"all files of {nested}, hidden ones too, into {volume} and remove {nested}. Otherwise move the one that "
-            "you do not need out of the volume. For a shell: docker compose run --rm --entrypoint sh broker-ID"
+            f"the volume has two log directories: {volume} ({counted(len(outer), 'partition')}) and {nested} "
+            f"({counted(len(_partitions(nested)), 'partition')}). Nothing was changed. If a move was "
+            f"interrupted, finish it: move all files of {nested}, hidden ones too, into {volume} and remove "
+            f"{nested}. Otherwise move the one that you do not need out of the volume. For a shell: docker "
+            "compose run --rm --entrypoint sh broker-ID"
         )
     return nested
 

@@ -15,8 +15,8 @@ def client_texts(security: DevSecurity, bootstrap: str) -> str:
     lines = [f"{security.protocol}; files for clients are in {security.directory}"]
     if security.has_users:
         lines += [
-            f"users: {ADMIN} may do everything, alice writes to and creates topics, bob reads, others need ACLs",
-            f"`odradek` commands are {ADMIN}; what follows is for {name}",
+            f"users: {ADMIN} is a super user, alice can create and write to topics, bob can read, others need ACLs",
+            f"`odradek` commands run as {ADMIN}; the settings below are for {name}",
         ]
     lines += ["", f"confluent-kafka ({files.librdkafka.name}):"]
     lines += [f'    "{key}": "{value}",' for key, value in access.librdkafka().items()]

@@ -94,7 +94,7 @@ class DevBroker:
     def pause(self) -> None:
         """SIGSTOP; on Linux every thread stands still when this returns."""
         if self.process is None or not self.process.is_running:
-            raise CommandError(f"broker {self.broker_id} does not run")
+            raise CommandError(f"broker {self.broker_id} is not running")
         self.process.signal(signal.SIGSTOP)
         self.is_paused = True
 
@@ -135,8 +135,8 @@ class DevBroker:
         if self.process is None or self.process.is_running:
             return None
         return (
-            f"broker {self.broker_id} ended with exit code {self.process.poll()}; the end of its log:\n"
-            f"{self.process.log_tail()}"
+            f"broker {self.broker_id} exited with code {self.process.poll()}; the end of its "
+            f"log:\n{self.process.log_tail()}"
         )
 
 
@@ -201,7 +201,7 @@ class DevCluster:
         ]
         for broker in self.brokers:
             if is_listening(HOST, broker.port):
-                raise CommandError(f"port {broker.port} is taken; choose others with --port")
+                raise CommandError(f"port {broker.port} is in use; choose another first port with --port")
 
     @property
     def bootstrap(self) -> str:
@@ -218,7 +218,7 @@ class DevCluster:
     def broker(self, broker_id: int) -> DevBroker:
         """Raises CommandError for an id that no broker has."""
         if not 0 <= broker_id < len(self.brokers):
-            raise CommandError(f"there is no broker {broker_id}: the cluster has 0 to {len(self.brokers) - 1}")
+            raise CommandError(f"there is no broker {broker_id}: the broker ids are 0 to {len(self.brokers) - 1}")
         return self.brokers[broker_id]
 
     def start(self) -> None:
@@ -233,7 +233,7 @@ class DevCluster:
             return self.serves()
 
         if not wait_until(ready, self._clock, READY_TIMEOUT_MS):
-            raise CommandError(f"the cluster did not come up within {READY_TIMEOUT_MS // 1000} s: {self.bootstrap}")
+            raise CommandError(f"the cluster did not start within {READY_TIMEOUT_MS // 1000} s: {self.bootstrap}")
 
     def launch(self) -> None:
         """Start all processes."""

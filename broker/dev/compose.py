@@ -66,8 +66,8 @@ def users(root: Path) -> None:
         with ClusterClient(_INSIDE, "odradek-compose", clock, request_timeout_ms=_TIMEOUT_MS, wrap=wrap) as client:
             made = make_missing(client, security)
     except (CommandError, OSError, ApiError) as error:
-        sys.exit(f"odradek: the users cannot be made: {error}")
-    click.echo(f"made: {', '.join(made) or 'none was missing'}")
+        sys.exit(f"odradek: cannot create the users: {error}")
+    click.echo(f"created users: {', '.join(made) or 'none was missing'}")
 
 
 def _prepare(root: Path) -> DevSecurity:

@@ -45,7 +45,7 @@ def run(directory: Path) -> None:
         cluster = DevCluster(ports[:-1], directory, server.connect, clock)
         cluster.start()
         taken = clock.monotonic_ms() - started
-        click.echo(f"ZooKeeper and {BROKERS} brokers serve on {cluster.bootstrap} after {taken} ms")
+        click.echo(f"ZooKeeper and {BROKERS} brokers are ready on {cluster.bootstrap} after {taken} ms")
         try:
             use(confluent_kafka, cluster.bootstrap)
         except confluent_kafka.KafkaException as error:
@@ -55,7 +55,7 @@ def run(directory: Path) -> None:
         if cluster is not None:
             cluster.stop()
         server.stop()
-    click.echo(f"everything stopped after {clock.monotonic_ms() - started} ms; nothing is left behind")
+    click.echo(f"everything stopped after {clock.monotonic_ms() - started} ms; the temporary data was removed")
 
 
 def use(confluent_kafka: Any, bootstrap: str) -> None:
@@ -92,7 +92,7 @@ def use(confluent_kafka: Any, bootstrap: str) -> None:
     finally:
         consumer.close()
     if found != wanted:
-        raise CommandError(f"{len(found)} of {LINES} records came back")
+        raise CommandError(f"consumed only {len(found)} of {LINES} records")
     click.echo(f"consumed all {LINES} records in a consumer group, each once")
 
 

@@ -21,7 +21,7 @@ def main(host: str, port: str, log: str, temporary: str = "") -> None:
     try:
         while not _is_serving(host, int(port)):
             if select.select([0], [], [], _LOOK_S)[0]:
-                print(f"odradek: ZooKeeper ended at start:\n{_tail(log)}", file=sys.stderr)
+                print(f"odradek: ZooKeeper exited during startup:\n{_tail(log)}", file=sys.stderr)
                 return
         print(f"ready: zookeeper.connect={host}:{port}", flush=True)
         os.read(0, 1)

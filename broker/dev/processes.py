@@ -13,6 +13,7 @@ from pathlib import Path
 
 from odradek.broker.dev.parent import tie
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.timer.chance import SystemChance
 
 # The command line as a program of its own: by file name, so that a child runs this copy of Odradek.
@@ -127,7 +128,7 @@ def free_ports(count: int, host: str = "127.0.0.1", *, consecutive: bool = False
         if _given.isdisjoint(ports) and all(_is_free(host, port) for port in ports):
             _given.update(ports)
             return ports
-    raise CommandError(f"no {count} free ports on {host}")
+    raise CommandError(f"cannot find {counted(count, 'free port')} on {host}")
 
 
 def _is_free(host: str, port: int) -> bool:

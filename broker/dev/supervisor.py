@@ -16,6 +16,7 @@ from odradek.broker.dev.restarts import Restarts
 from odradek.broker.dev.topics import InitialTopic, ensure_topic
 from odradek.broker.dev.zookeeper import DevZooKeeper, EmbeddedZooKeeper, ZooKeeperServer
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.timer.clock import Clock
 
 if TYPE_CHECKING:
@@ -141,7 +142,7 @@ class Supervisor:
 
         if not wait_until(ready, self._clock, max(0, deadline_ms - self._clock.monotonic_ms()), _LOOK_MS):
             limit_s = self._plan.ready_timeout_ms / 1000
-            raise CommandError(f"the cluster did not come up within {limit_s:g} s: {self.cluster.bootstrap}")
+            raise CommandError(f"the cluster did not start within {limit_s:g} s: {self.cluster.bootstrap}")
 
     def _prepare_security(self) -> DevSecurity | None:
         plan = self._plan
@@ -170,7 +171,7 @@ class Supervisor:
         if server is None or not waits:
             return self.zookeeper_connect
         if not wait_until(lambda: not goes_on() or server.is_ready(), self._clock, plan.ready_timeout_ms, _LOOK_MS):
-            raise CommandError(f"ZooKeeper did not answer on {server.connect}:\n{server.process.log_tail()}")
+            raise CommandError(f"ZooKeeper did not respond on {server.connect}:\n{server.process.log_tail()}")
         return server.connect
 
     def _free_port(self) -> int:
@@ -199,12 +200,12 @@ class Supervisor:
         """
         zookeeper = self._zookeeper
         if zookeeper is not None and not zookeeper.process.is_running:
-            raise CommandError(f"ZooKeeper ended by itself:\n{zookeeper.process.log_tail()}")
+            raise CommandError(f"ZooKeeper exited unexpectedly:\n{zookeeper.process.log_tail()}")
         now = self._clock.monotonic_ms()
         for broker in self.cluster.brokers:
             restarts = self._restarts[broker.broker_id]
             if restarts.is_due(now):
-                self._tell(f"broker {broker.broker_id} is started again")
+                self._tell(f"restarting broker {broker.broker_id}")
                 self._start(broker)
             elif not restarts.is_waiting and broker.broker_id not in self._down:
                 self._look_at(broker, restarts, now)
@@ -216,11 +217,14 @@ class Supervisor:
         self._tell(failure)
         if self._plan.restarts:
             delay = restarts.on_end(now_ms)
-            self._tell(f"broker {broker.broker_id} will be started again " + (f"in {delay} ms" if delay else "at once"))
+            self._tell(f"broker {broker.broker_id} will be restarted " + (f"in {delay} ms" if delay else "immediately"))
         else:
             self._down.add(broker.broker_id)
             left = sum(each.is_running for each in self.cluster.brokers)
-            self._tell(f"{left} of {len(self.cluster.brokers)} brokers go on without it; --restart starts it again")
+            self._tell(
+                f"{left} of {counted(len(self.cluster.brokers), 'broker')} still running; use --restart to restart "
+                "brokers that exit"
+            )
 
     @property
     def is_over(self) -> bool:
@@ -269,4 +273,4 @@ class Supervisor:
             raise CommandError(failure)
 
         if not wait_until(ready, self._clock, RESTART_TIMEOUT_MS, _LOOK_MS):
-            raise CommandError(f"broker {broker_id} does not serve {RESTART_TIMEOUT_MS // 1000} s after its start")
+            raise CommandError(f"broker {broker_id} is not ready {RESTART_TIMEOUT_MS // 1000} s after it was started")

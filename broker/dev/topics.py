@@ -103,7 +103,7 @@ def _check(name: str, result: object) -> None:
 def _client(cluster: DevCluster) -> ClusterClient:
     active = [broker for broker in cluster.brokers if broker.is_active]
     if not active:
-        raise CommandError("no broker runs")
+        raise CommandError("no broker is running")
     return cluster.client(active, _TIMEOUT_MS)
 
 
@@ -127,4 +127,4 @@ def _wait(cluster: DevCluster, clock: Clock, name: str, *, known: bool) -> None:
         return True
 
     if not wait_until(agreed, clock, _TIMEOUT_MS, _LOOK_MS):
-        raise CommandError(f"not every broker has heard of topic {name} within {_TIMEOUT_MS // 1000} s")
+        raise CommandError(f"topic {name} did not appear in every broker's metadata within {_TIMEOUT_MS // 1000} s")

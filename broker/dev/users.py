@@ -47,7 +47,7 @@ def make_users(cluster: DevCluster, security: DevSecurity, clock: Clock) -> Call
         with cluster.client(cluster.brokers, _TIMEOUT_MS) as client:
             missing = make_missing(client, security)
     except (OSError, ApiError) as error:
-        raise CommandError(f"the users cannot be made: {error}") from error
+        raise CommandError(f"cannot create the users: {error}") from error
     # What is known to stay so is not asked again.
     waiting = [(broker, user) for broker in cluster.brokers for user in missing]
 
@@ -96,7 +96,7 @@ def _make(client: ClusterClient, users: list[str], security: DevSecurity) -> Non
 def _check(outcomes: Iterable[tuple[int, str | None]]) -> None:
     for code, message in outcomes:
         if code:
-            raise CommandError(f"the users cannot be made: {describe(code, message)}")
+            raise CommandError(f"cannot create the users: {describe(code, message)}")
 
 
 def _is_known(cluster: DevCluster, security: DevSecurity, clock: Clock, broker: DevBroker, user: str) -> bool:

@@ -113,7 +113,7 @@ def java_command(data_dir: Path, port: int, host: str) -> list[str]:
     folder = library_folder()
     data_dir.mkdir(parents=True, exist_ok=True)
     if not os.access(data_dir, os.W_OK):
-        raise CommandError(f"the data directory {data_dir} can't be written")
+        raise CommandError(f"the data directory {data_dir} is not writable")
     config = data_dir / "zoo.cfg"
     config.write_text(_ZOO_CFG.format(data_dir=data_dir / "data", port=port, host=host))
     logging = data_dir / "log4j2.properties"
@@ -144,13 +144,13 @@ class _ServerProcess:
 
     def is_ready(self) -> bool:
         if not self.process.is_running:
-            raise CommandError(f"ZooKeeper ended at start:\n{self.process.log_tail()}")
+            raise CommandError(f"ZooKeeper exited during startup:\n{self.process.log_tail()}")
         return is_serving(self.host, self.port)
 
     def wait_until_ready(self, clock: Clock, timeout_ms: int = 20_000) -> None:
         """Until it serves requests. Raises CommandError with the end of its log when it does not."""
         if not wait_until(self.is_ready, clock, timeout_ms):
-            raise CommandError(f"ZooKeeper did not answer on {self.connect}:\n{self.process.log_tail()}")
+            raise CommandError(f"ZooKeeper did not respond on {self.connect}:\n{self.process.log_tail()}")
 
     def stop(self) -> None:
         """A clean stop."""

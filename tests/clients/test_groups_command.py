@@ -107,4 +107,4 @@ def test_a_reset_of_a_new_group_makes_it(
 def test_wrong_options_end_with_2(odradek: Callable[..., tuple[int, list[list[str]], str]]) -> None:
     for arguments in (["--to-earliest"], ["--topic", "t"], ["--topic", "t", "--to-earliest", "--to-latest"]):
         code, _, error = odradek("reset-offsets", "g", *arguments)
-        assert (code, bool(re.search("give ", error))) == (2, True)
+        assert (code, bool(re.search("specify ", error))) == (2, True)

@@ -290,25 +290,25 @@ KRAFT = "version=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAAA\nnode.id=5\n"
 BIG = b"x" * 2_000_000
 
 MISTAKES: dict[str, Callable[[Place], tuple[int | None, str]]] = {
-    "the configuration file is not there": lambda at: at.program("server", "--config", str(at.directory / "none")),
+    "the configuration file is missing": lambda at: at.program("server", "--config", str(at.directory / "none")),
     "a value is wrong": lambda at: at.daemon(num_io_threads="many"),
-    "a key is not known": unknown_key,
-    "an override is no pair": lambda at: at.program("server", "--config", os.devnull, "--override", "nonsense"),
-    "the properties are of KRaft mode": lambda at: at.daemon(process_roles="broker"),
-    "ZooKeeper is not named": lambda at: at.daemon(zookeeper_connect=""),
-    "the port of ZooKeeper is no number": lambda at: at.daemon(zookeeper_connect="localhost:port"),
+    "a key is unknown": unknown_key,
+    "an override is not key=value": lambda at: at.program("server", "--config", os.devnull, "--override", "nonsense"),
+    "the properties are for KRaft mode": lambda at: at.daemon(process_roles="broker"),
+    "zookeeper.connect is not set": lambda at: at.daemon(zookeeper_connect=""),
+    "the ZooKeeper port is not a number": lambda at: at.daemon(zookeeper_connect="localhost:port"),
     "a broker's id is below -1": lambda at: at.daemon(broker_id="-5"),
     "a listener has no name": lambda at: at.daemon(listeners="127.0.0.1:9092"),
     "0.0.0.0 is advertised": lambda at: at.daemon(advertised_listeners="PLAINTEXT://0.0.0.0:9092"),
     "ZooKeeper is not up": lambda at: at.daemon(zookeeper_connect="127.0.0.1:1"),
     "the name of the ZooKeeper server is wrong": lambda at: at.daemon(zookeeper_connect=f"{NOBODY}:2181"),
-    "the chroot is wrong, or the data of another cluster": another_cluster,
+    "the chroot is wrong, or the data is another cluster's": another_cluster,
     "the port is taken": lambda at: held_port(at, lambda port: at.daemon(listeners=f"PLAINTEXT://{HOST}:{port}")),
-    "the address is of another machine": lambda at: at.daemon(listeners=f"PLAINTEXT://203.0.113.7:{at.port}"),
+    "the address is not local": lambda at: at.daemon(listeners=f"PLAINTEXT://203.0.113.7:{at.port}"),
     "another broker has the listener": lambda at: at.daemon(
         advertised_listeners=f"PLAINTEXT://{at.cluster.brokers[0].address}"
     ),
-    "the key store of a listener is not there": lambda at: at.daemon(
+    "a keystore is missing": lambda at: at.daemon(
         listeners=f"TLS://{HOST}:{at.port}",
         listener_security_protocol_map="TLS:SSL",
         inter_broker_listener_name="TLS",
@@ -317,23 +317,23 @@ MISTAKES: dict[str, Callable[[Place], tuple[int | None, str]]] = {
     ),
     "another broker has the id": lambda at: at.daemon(broker_id="0", log_dirs=at.folder("id")),
     "another broker uses the log directory": lambda at: at.daemon(log_dirs=str(at.cluster.brokers[0].data)),
-    "the log directory is of another broker": lambda at: at.daemon(
+    "the log directory is another broker's": lambda at: at.daemon(
         log_dirs=at.folder("seven", "version=0\nbroker.id=7\n")
     ),
-    "the log directory is of KRaft mode": lambda at: at.daemon(log_dirs=at.folder("kraft", KRAFT)),
+    "the log directory is in KRaft format": lambda at: at.daemon(log_dirs=at.folder("kraft", KRAFT)),
     "the log directory is a file": file_as_directory,
-    "the log directory has something else in it": foreign_directory,
+    "the log directory has foreign content": foreign_directory,
     "the disk is read-only": read_only_disk,
     "the disk is full": full_disk,
     "no broker is running": lambda at: at.command("topics", "list", servers="127.0.0.1:1"),
     "the name of the broker is wrong": lambda at: at.command("topics", "list", servers=f"{NOBODY}:9092"),
     "the port is not Kafka's": lambda at: at.command("topics", "list", servers=at.zookeeper.partition("/")[0]),
-    "the listener wants TLS": lambda at: at.command("topics", "list", servers=at.with_tls),
+    "the listener requires TLS": lambda at: at.command("topics", "list", servers=at.with_tls),
     "the listener has no TLS": lambda at: at.configured(
         "topics", "list", servers=at.cluster.brokers[0].address, security_protocol="SSL"
     ),
-    "the certificate is of another authority": other_authority,
-    "the listener wants a login": lambda at: at.command("topics", "list", servers=at.with_login),
+    "the certificate is untrusted": other_authority,
+    "the listener requires SASL": lambda at: at.command("topics", "list", servers=at.with_login),
     "the password is wrong": wrong_password,
     "the user may not write to the topic": lambda at: at.by_alice("produce", "there", stdin=b"x\n"),
     "the user may not see the topic": lambda at: at.by_alice("topics", "describe", "there"),
@@ -346,40 +346,40 @@ MISTAKES: dict[str, Callable[[Place], tuple[int | None, str]]] = {
         "get-offsets", "--topic", "there", servers=at.badly_advertised
     ),
     "the address has no port": lambda at: at.command("topics", "list", servers="localhost"),
-    "no cluster is named, and none runs": nobody_runs,
-    "the profile is not there": lambda at: here("topics", "list", "--profile", "x", ODRADEK_PROFILES="/none"),
-    "the command is not known": lambda at: here("topics", "frobnicate"),
+    "no cluster is specified or running": nobody_runs,
+    "the profile file is missing": lambda at: here("topics", "list", "--profile", "x", ODRADEK_PROFILES="/none"),
+    "the command is unknown": lambda at: here("topics", "frobnicate"),
     "the command is mistyped": lambda at: here("topic", "list"),
     "a client setting is mistyped": lambda at: at.command("topics", "list", "-X", "client.idd=a"),
     "a file of offsets has a bad line": lambda at: at.command(
         "groups", "reset-offsets", "g", "--from-file", "-", stdin=b"there,0\n"
     ),
     "an argument is missing": lambda at: at.command("topics", "create"),
-    "the topic is not there": lambda at: at.command("topics", "describe", "nothing-here"),
-    "the topic is there already": lambda at: at.command("topics", "create", "there"),
+    "the topic does not exist": lambda at: at.command("topics", "describe", "nothing-here"),
+    "the topic already exists": lambda at: at.command("topics", "create", "there"),
     "the name of the topic is not legal": lambda at: at.command("topics", "create", "not legal"),
     "there are fewer brokers than replicas": lambda at: at.command(
         "topics", "create", "many", "--replication-factor", "3"
     ),
-    "a topic shall have fewer partitions": lambda at: at.command("topics", "alter", "there", "--partitions", "1"),
+    "the partition count is not increased": lambda at: at.command("topics", "alter", "there", "--partitions", "1"),
     "a topic has no such config": lambda at: at.command("configs", "set", "--topic", "there", "no.such=1"),
-    "a config takes other values": lambda at: at.command("configs", "set", "--topic", "there", "segment.bytes=-7"),
-    "a broker is not there": lambda at: at.command("configs", "set", "--broker", "9", "num.io.threads=9"),
-    "a partition is not there": lambda at: at.command("produce", "there", "--partition", "7", stdin=b"x\n"),
+    "a config value is invalid": lambda at: at.command("configs", "set", "--topic", "there", "segment.bytes=-7"),
+    "a broker does not exist": lambda at: at.command("configs", "set", "--broker", "9", "num.io.threads=9"),
+    "a partition does not exist": lambda at: at.command("produce", "there", "--partition", "7", stdin=b"x\n"),
     "a record is too large": lambda at: at.command("produce", "there", stdin=BIG),
     "too few replicas are in sync": lambda at: at.command("produce", "two", stdin=b"x\n"),
     "an offset is out of range": lambda at: at.command("delete-records", "there:0:1000"),
     "a consumer begins out of range": lambda at: at.command("consume", "there", "--partition", "0", "--offset", "1000"),
-    "a group is not there": lambda at: at.command("groups", "delete", "nobody"),
+    "a group does not exist": lambda at: at.command("groups", "delete", "nobody"),
     "a group has members": group_with_members,
     "a plan is not JSON": lambda at: plan(at, "{"),
-    "a plan names a broker that does not run": lambda at: plan(at, PLAN),
+    "a plan names an offline broker": lambda at: plan(at, PLAN),
     "the port of ZooKeeper is taken": lambda at: held_port(at, lambda port: at.program("zookeeper", f"--port={port}")),
     "the port of a cluster is taken": lambda at: held_port(
         at, lambda port: at.program("dev", f"--port={port}", "--brokers=1")
     ),
     "the data of a cluster needs more brokers": too_few_brokers,
-    "Java is not there": without_java,
+    "Java is missing": without_java,
     "a client is too old": old_consumer,
     "a client is too new": newer_client,
 }

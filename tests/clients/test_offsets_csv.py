@@ -42,7 +42,7 @@ def test_offsets_are_copied_from_an_active_group(cluster: Cluster, members: Memb
     assert exported == (0, f"{topic},0,10\n{topic},1,10\n", "")
     assert "Nothing was changed" in reset(cluster, copy, text=exported.out).err
     refused = reset(cluster, "--execute", text=f"{copy},{topic},0,1\n{group},{topic},0,1\n")
-    assert (refused.code, "members must be gone" in refused.err) == (1, True)
+    assert (refused.code, "stop its consumers before you reset its offsets" in refused.err) == (1, True)
     assert committed_offsets(cluster, copy) == {}
     assert reset(cluster, copy, "--topic", f"{topic}:1", "--execute", text=exported.out).code == 0
     assert committed_offsets(cluster, copy) == {(topic, 1): 10}
@@ -59,13 +59,13 @@ def test_an_offset_outside_the_log_moves_to_its_end(cluster: Cluster, topic: str
 @pytest.mark.parametrize(
     ("text", "code", "message"),
     [
-        ("", 2, "the file has no offsets"),
+        ("", 2, "no offsets found"),
         ("{t},0\n", 2, "line 1 is not TOPIC,PARTITION,OFFSET"),
         ("{t},0,1\n\ng,{t},1,1\n", 2, "line 3 has 4 columns, but the first row has 3"),
         ("{t},0,1\n{t},1,-1\n", 2, "line 2: the offset '-1' is not"),
         ("{t},0,1\n{t},0,2\n", 2, "line 2 gives {t}-0 a second, different offset"),
         ('{t},0,1\n"{t},1,1\n', 2, "line 2 is not CSV"),
-        ("other,{t},0,1\n", 2, "has no offsets for group untouched; it has other"),
+        ("other,{t},0,1\n", 2, "has no offsets for group untouched; it has offsets for other"),
         ("{t},0,1\n{t},2,1\n", 1, "has no partition 2"),
     ],
 )

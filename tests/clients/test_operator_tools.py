@@ -165,7 +165,7 @@ def test_a_broker_that_hangs_is_listed_all_the_same(cluster: Cluster) -> None:
     finally:
         cluster.brokers[1].resume()
     assert result.exit_code == 0
-    assert "broker 1 does not say how large its replicas are" in result.stderr
+    assert "cannot read the replica sizes of broker 1" in result.stderr
     assert [line.split()[0] for line in result.stdout.splitlines()[1:]] == ["0", "1", "2", "3"]
     cluster.wait_ready()
 
@@ -323,7 +323,7 @@ def test_generate_execute_verify(cluster: Cluster, tmp_path: Path) -> None:
     found = replicas(cluster, "moved")
     assert all({RACKS[broker] for broker in ids} == {"left", "right"} for ids in found.values())
     assert read_back(cluster, "moved", 400) == before
-    assert output(cluster, "reassign", "list") == "No reassignment goes on.\n"
+    assert output(cluster, "reassign", "list") == "No reassignment is in progress.\n"
 
     output(cluster, "reassign", "generate", "--topic", "moved", "--output", plan)
     assert json.loads(plan.read_text())["partitions"] == []
@@ -334,7 +334,7 @@ def test_generate_execute_verify(cluster: Cluster, tmp_path: Path) -> None:
 def test_what_execute_refuses(cluster: Cluster, tmp_path: Path) -> None:
     create(cluster, "refused", [[0]])
     for wanted, reason in (
-        ({0: [9]}, "brokers that do not run: 9"),
+        ({0: [9]}, "these brokers are not running: 9"),
         ({1: [1]}, "there is no partition refused-1"),
     ):
         with pytest.raises(CommandError, match=reason):
@@ -343,7 +343,7 @@ def test_what_execute_refuses(cluster: Cluster, tmp_path: Path) -> None:
     (tmp_path / "plan.json").write_text(text)
     with pytest.raises(CommandError, match=r"refused: /data for refused-0 on broker 1: .*LOG_DIR_NOT_FOUND"):
         run(cluster, "reassign", "execute", tmp_path / "plan.json")
-    with pytest.raises(CommandError, match="brokers that do not run: 17"):
+    with pytest.raises(CommandError, match="these brokers are not running: 17"):
         run(cluster, "reassign", "generate", "--topic", "refused", "--broker-list", "0,17")
     create(cluster, "wide", [[0, 1, 2]])
     with pytest.raises(CommandError, match="cannot be placed on 2 brokers"):
@@ -437,11 +437,11 @@ def test_a_reassignment_is_cancelled_half_way(cluster: Cluster, tmp_path: Path) 
     with pytest.raises(CommandError, match="cancelled-0, cancelled-1; --additional"):
         run(cluster, "reassign", "execute", other)
     output(cluster, "reassign", "execute", other, "--additional", "--throttle", 2)
-    assert "cancelled-1 goes on, but to [2, 0]" in output(cluster, "reassign", "verify", plan)
+    assert "cancelled-1 is in progress with a different target: [2, 0]" in output(cluster, "reassign", "verify", plan)
     assert "Cancelled the reassignment of cancelled-0, cancelled-1." in output(cluster, "reassign", "cancel", plan)
     wait_for(cluster, "cancelled", lambda found: all(set(p.replicas) == {0, 1} for p in found.values()))
-    assert output(cluster, "reassign", "list") == "No reassignment goes on.\n"
-    assert output(cluster, "reassign", "cancel", plan) == "None of these reassignments goes on.\n"
+    assert output(cluster, "reassign", "list") == "No reassignment is in progress.\n"
+    assert output(cluster, "reassign", "cancel", plan) == "None of these reassignments is in progress.\n"
     in_sync(cluster, "cancelled")
     assert len(read_back(cluster, "cancelled", 160)) == 160
 
@@ -544,7 +544,7 @@ def test_a_broker_is_drained_and_safe_to_stop(cluster: Cluster, tmp_path: Path) 
     assert all(2 not in p["replicas"] for p in json.loads(plan.read_text())["partitions"])
     result = run(cluster, "brokers", "decommission", 2, "--at-once", 2, "--throttle", 100_000_000)
     assert result.exit_code == 0, result.output
-    assert "Broker 2 holds no replica any more. It is safe to stop" in result.stdout
+    assert "Broker 2 no longer has any replicas. It is safe to stop" in result.stdout
     assert "broker 2: 2 partitions: " in result.stderr
     for topic in all_topics(cluster):
         wait_replicas(cluster, topic, lambda found: not any(2 in ids for ids in found.values()))
@@ -555,12 +555,12 @@ def test_a_broker_is_drained_and_safe_to_stop(cluster: Cluster, tmp_path: Path) 
         in_sync(cluster, "drained")
         assert len(read_back(cluster, "drained", 90)) == 90
         create(cluster, "everywhere", [[0, 1, 3]])
-        with pytest.raises(CommandError, match=r"cannot leave: .* cannot be placed on \d+ brokers"):
+        with pytest.raises(CommandError, match=r"cannot decommission broker \d+: .* cannot be placed on \d+ brokers"):
             run(cluster, "brokers", "decommission", 3)
     finally:
         cluster.brokers[2].start()
         cluster.wait_ready()
-    with pytest.raises(CommandError, match="there is no broker 17"):
+    with pytest.raises(CommandError, match="broker 17 is not running and has no replicas"):
         run(cluster, "brokers", "decommission", 17)
 
 
@@ -573,12 +573,12 @@ def test_a_broker_that_is_down_is_drained_if_others_have_its_records(cluster: Cl
     cluster.brokers[2].stop()
     try:
         wait_for(cluster, "alone", lambda found: found[0].leader == -1)
-        with pytest.raises(CommandError, match=r"without leader: alone-0$"):
+        with pytest.raises(CommandError, match=r"have no leader: alone-0; start their brokers first$"):
             run(cluster, "brokers", "decommission", 2)
         output(cluster, "topics", "delete", "alone")
         wait_gone(cluster, "alone")
         text = output(cluster, "brokers", "decommission", 2)
-        assert text == "Broker 2 does not run, and no partition has a replica there.\n"
+        assert text == "Broker 2 is not running and has no replicas.\n"
         wait_replicas(cluster, "orphan", lambda found: 2 not in found[0])
         in_sync(cluster, "orphan")
         assert len(read_back(cluster, "orphan", 50)) == 50

@@ -101,16 +101,16 @@ def test_a_broker_that_dies_is_reported_and_the_others_go_on(tmp_path: Path, com
     (log,) = tmp_path.rglob("broker-1/broker.log")
     assert wait_until(lambda: "broker 1 is running" in log.read_text(), CLOCK, TIMEOUT_MS)
     os.kill(pid_of(tmp_path, "broker-1"), signal.SIGKILL)
-    assert wait_until(lambda: "--restart starts it again" in command.errors.read_text(), CLOCK, TIMEOUT_MS)
+    assert wait_until(lambda: "use --restart to restart brokers" in command.errors.read_text(), CLOCK, TIMEOUT_MS)
     told = command.errors.read_text()
-    assert told.startswith("odradek: broker 1 ended with exit code -9; the end of its log:\n")
+    assert told.startswith("odradek: broker 1 exited with code -9; the end of its log:\n")
     assert "broker 1 is running" in told
-    assert told.endswith("odradek: 1 of 2 brokers go on without it; --restart starts it again\n")
+    assert told.endswith("odradek: 1 of 2 brokers still running; use --restart to restart brokers that exit\n")
     with ClusterClient(f"{HOST}:{ports[0]}", "test", CLOCK) as client:
         assert client.metadata([]).brokers
     os.kill(pid_of(tmp_path, "broker-0"), signal.SIGKILL)
     assert command.process.wait(60) == 1
-    assert command.errors.read_text().endswith("odradek: no broker is left\n")
+    assert command.errors.read_text().endswith("odradek: all brokers have exited\n")
     assert processes_below(tmp_path) == {}
 
 
@@ -125,7 +125,7 @@ def test_a_broker_that_dies_is_started_again(tmp_path: Path, commands: list[Comm
     assert wait_until(lambda: log.read_text().count("broker 1 is running") == 2, CLOCK, TIMEOUT_MS), log.read_text()
     assert wait_until(lambda: is_served(ports[1]), CLOCK, TIMEOUT_MS)
     assert pid_of(tmp_path, "broker-1") != first
-    assert "odradek: broker 1 will be started again at once\n" in commands[0].errors.read_text()
+    assert "odradek: broker 1 will be restarted immediately\n" in commands[0].errors.read_text()
 
 
 @pytest.mark.parametrize("method", ["kernel", "pipe"])
@@ -165,7 +165,7 @@ def test_a_broker_that_cannot_start_is_reported(tmp_path: Path, commands: list[C
     )
     assert commands[0].process.wait(60) == 1
     told = commands[0].errors.read_text()
-    assert told.startswith("odradek: broker 0 ended with exit code ")
+    assert told.startswith("odradek: broker 0 exited with code ")
     assert "num.io.threads" in told
     assert processes_below(tmp_path) == {}
 
@@ -174,10 +174,10 @@ def test_a_taken_port_is_named(tmp_path: Path, commands: list[Command], zookeepe
     port = zookeeper.rpartition(":")[2]
     commands.append(Command(tmp_path, "dev", "--brokers", "1", "--port", port, "--zookeeper", zookeeper))
     assert commands[0].process.wait(60) == 1
-    assert commands[0].errors.read_text() == f"odradek: port {port} is taken; choose others with --port\n"
+    assert commands[0].errors.read_text() == f"odradek: port {port} is in use; choose another first port with --port\n"
     commands.append(Command(tmp_path, *JAVA_ZOOKEEPER, "--port", port))
     assert commands[1].process.wait(60) == 1
-    assert f"port {port} of 127.0.0.1 is taken" in commands[1].errors.read_text()
+    assert f"port {port} of 127.0.0.1 is in use" in commands[1].errors.read_text()
 
 
 def test_zookeeper_alone(tmp_path: Path, commands: list[Command]) -> None:
@@ -225,7 +225,7 @@ def test_a_command_without_an_address_talks_to_the_running_cluster(tmp_path: Pat
             env={**os.environ, **state},
         )
 
-    assert "no `odradek dev` runs" in topics().stderr
+    assert "no dev cluster is running" in topics().stderr
     commands.append(Command(tmp_path, "dev", "--brokers", "1", "--port", "0"))
     bootstrap = commands[0].wait_ready()[1]
     found = topics()
@@ -233,7 +233,7 @@ def test_a_command_without_an_address_talks_to_the_running_cluster(tmp_path: Pat
     assert found.stderr == f"odradek: using the cluster of `odradek dev` at {bootstrap}\n"
     commands[0].process.kill()
     commands[0].process.wait(60)
-    assert "no `odradek dev` runs" in topics().stderr
+    assert "no dev cluster is running" in topics().stderr
     assert not list(tmp_path.glob("odradek-dev-*")), "what the killed cluster left has been removed"
 
 

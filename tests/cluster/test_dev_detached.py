@@ -108,7 +108,7 @@ def test_stop_ends_only_the_chosen_cluster(tmp_path: Path) -> None:
     os.kill(broker, signal.SIGKILL)
     eventually(lambda: not running_clusters())
     log = Path(run("dev", "status").err.rpartition("failed, see ")[2].strip())
-    eventually(lambda: "no broker is left" in log.read_text())
+    eventually(lambda: "all brokers have exited" in log.read_text())
 
 
 def test_the_commands_of_the_page() -> None:

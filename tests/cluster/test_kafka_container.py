@@ -66,7 +66,7 @@ def test_a_bound_port_and_the_waits():
 def test_a_port_that_is_taken_stops_the_start():
     with socket.create_server((HOST, 0)) as taken:
         port = taken.getsockname()[1]
-        with pytest.raises(ClusterError, match=f"port {port} is taken"):
+        with pytest.raises(ClusterError, match=f"port {port} is in use"):
             KafkaContainer().with_bind_ports(9093, port).start()
 
 

@@ -249,7 +249,7 @@ def test_container():
         with pytest.raises(confluent_kafka.KafkaException):
             AdminClient({"bootstrap.servers": kafka.get_bootstrap_server()}).list_topics(timeout=0.5)
     container = KafkaContainer()
-    with pytest.raises(ClusterError, match="did not come up within 0.001 s"):
+    with pytest.raises(ClusterError, match="did not start within 0.001 s"):
         container.start(timeout=0.001)
     container.stop()
 """

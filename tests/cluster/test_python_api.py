@@ -182,7 +182,7 @@ def test_brokers_are_killed_paused_and_started_again() -> None:
             cluster.create_topic("t")
         with pytest.raises(ClusterError, match="there is no broker 3"):
             cluster.kill(3)
-    with pytest.raises(ClusterError, match="does not run"):
+    with pytest.raises(ClusterError, match="is not running"):
         cluster.create_topic("t")
 
 

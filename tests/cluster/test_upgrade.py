@@ -119,7 +119,7 @@ def test_the_log_directory_of_a_volume(tmp_path):
     assert container_log_dirs(volume, KAFKA_LOG_DIRS=f"{volume}/") == str(volume / "data")
     (volume / "data" / "orders-0").rename(volume / "orders-0")
     assert container_log_dirs(volume, KAFKA_LOG_DIRS="/custom") == "/custom"
-    with pytest.raises(SystemExit, match=r"two log directories.*\(1 partitions\).*\(11 partitions\)"):
+    with pytest.raises(SystemExit, match=r"two log directories.*\(1 partition\).*\(11 partitions\)"):
         container_log_dirs(volume)
 
 

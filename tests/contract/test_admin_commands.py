@@ -39,7 +39,7 @@ def test_api_versions(cluster: Cluster) -> None:
     table = odradek(cluster, "api-versions", "--broker", "0").out.splitlines()
     assert table[0].split() == ["KEY", "API", "BROKERS", "MIN", "MAX", "USABLE"]
     assert len(table) == len(rows) + 1
-    assert "there is no broker 7; those that run: 0" in odradek(cluster, "api-versions", "--broker", "7", code=1).err
+    assert "there is no broker 7; running brokers: 0" in odradek(cluster, "api-versions", "--broker", "7", code=1).err
 
 
 def test_get_offsets(cluster: Cluster, topic: str) -> None:
@@ -85,7 +85,9 @@ def test_log_dirs(cluster: Cluster, topic: str) -> None:
     ]
     table = odradek(cluster, "log-dirs", "--topic-list", topic, "--replicas").out.splitlines()
     assert [line.split()[2] for line in table] == ["PARTITION", f"{topic}-0", f"{topic}-1"]
-    assert "there is no broker 7; those that run: 0" in odradek(cluster, "log-dirs", "--broker-list", "0,7", code=1).err
+    assert (
+        "there is no broker 7; running brokers: 0" in odradek(cluster, "log-dirs", "--broker-list", "0,7", code=1).err
+    )
 
 
 def test_configs_of_a_topic(cluster: Cluster, topic: str) -> None:
@@ -148,14 +150,14 @@ def test_configs_of_brokers_and_loggers(cluster: Cluster) -> None:
 
 def test_entities_that_leave_something_open(cluster: Cluster) -> None:
     for arguments, text in (
-        (["describe"], "give --entity-type"),
-        (["set", "--entity-type", "topics", "a=b"], "changes are for one entity, not for all topics"),
+        (["describe"], "specify --entity-type"),
+        (["set", "--entity-type", "topics", "a=b"], "cannot change all topics at once"),
         (["set", "--topic", "t"], "nothing to set"),
         (["set", "--topic", "t", "a"], "is not KEY=VALUE"),
-        (["describe", "--topic", "t", "--broker", "0"], "only one user and one client"),
+        (["describe", "--topic", "t", "--broker", "0"], "only a user and a client can be combined"),
         (["describe", "--entity-type", "topics", "--entity-default"], "topics have no default entity"),
-        (["describe", "--broker", "x"], "'x' is no number"),
-        (["set", "--user", "u", "producer_byte_rate=much"], "a quota is a number"),
+        (["describe", "--broker", "x"], "numeric id, not 'x'"),
+        (["set", "--user", "u", "producer_byte_rate=much"], "a quota must be a number"),
         (["set", "--user", "u", "SCRAM-SHA-256=[password=secret]"], "credentials are set with `odradek users set`"),
     ):
         done = odradek(cluster, "configs", *arguments, code=2)
@@ -265,7 +267,7 @@ def test_a_load_and_what_it_left(cluster: Cluster) -> None:
     received = odradek(cluster, "bench", "consume", "--topic", topic, "--messages", "540", "--json").json
     assert received["records"] == 540
     few = odradek(cluster, "bench", "consume", "--topic", topic, "--messages", "541", "--timeout", "600", code=1)
-    assert few.err == "odradek: only 540 of 541 records came\n"
+    assert few.err == "odradek: received only 540 of 541 records\n"
 
 
 LOADS = {
@@ -303,10 +305,10 @@ def test_a_batch_waits_for_records(cluster: Cluster) -> None:
 @pytest.mark.parametrize(
     ("wrong", "text"),
     {
-        "acks=7": "acks=7 is none of",
-        "linger.ms=-1": "linger.ms=-1 is no number of milliseconds",
-        "max.in.flight.requests.per.connection=0": "per.connection=0 is no number from 1 to 100",
-        "retries=3": "--producer-props retries is not known",
+        "acks=7": "acks=7 is not one of",
+        "linger.ms=-1": "linger.ms=-1 is not a number of milliseconds",
+        "max.in.flight.requests.per.connection=0": "per.connection=0 is not a number from 1 to 100",
+        "retries=3": "--producer-props retries is not supported",
     }.items(),
 )
 def test_loads_that_cannot_be(cluster: Cluster, wrong: str, text: str) -> None:
@@ -378,7 +380,7 @@ def test_partitions_that_are_not_there(cluster: Cluster, topic: str) -> None:
 
 def test_brokers_that_are_not_there(cluster: Cluster, topic: str, tmp_path: Path) -> None:
     created = refused(cluster, "topics", "create", "none-3", "--replica-assignment", "0,9,8")
-    assert created.err == "odradek: brokers that do not run: 8, 9; start them, or name others\n"
+    assert created.err == "odradek: these brokers are not running: 8, 9; start them, or choose other brokers\n"
     assert "none-3" not in odradek(cluster, "topics", "list").out
     file = tmp_path / "plan.json"
 
@@ -391,7 +393,7 @@ def test_brokers_that_are_not_there(cluster: Cluster, topic: str, tmp_path: Path
         done = refused(cluster, "reassign", verb, plan((topic, 0, 0), (topic, 4, 0), ("none-1", 0, 0)))
         assert done.err == f"odradek: there is no partition none-1-0, {topic}-4\n"
     verified = refused(cluster, "reassign", "verify", plan((topic, 0, 9)))
-    assert verified.err == "odradek: there is no broker 9; those that run: 0\n"
+    assert verified.err == "odradek: there is no broker 9; running brokers: 0\n"
     assert f"Reassignment of partition {topic}-0 is not active, but its replicas are [0] and not [9]." in verified.out
     assert "is completed" in odradek(cluster, "reassign", "verify", plan((topic, 0, 0))).out
 
@@ -405,7 +407,7 @@ def test_others_that_are_not_there(cluster: Cluster, topic: str) -> None:
         "`odradek users list` shows the users\n"
     )
     assert "nobody" in refused(cluster, "users", "list", "nobody").err
-    assert "there is no broker 9; those that run: 0" in refused(cluster, "api-versions", "--broker", "9").err
+    assert "there is no broker 9; running brokers: 0" in refused(cluster, "api-versions", "--broker", "9").err
     assert "there is no broker 9 " in refused(cluster, "configs", "describe", "--broker-logger", "9").err
     assert "no such group: nobody" in refused(cluster, "groups", "describe", "nobody").err
     hanging = refused(cluster, "transactions", "find-hanging", "--topic", "none-1")

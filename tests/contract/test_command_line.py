@@ -98,12 +98,12 @@ def test_lines_go_in_and_come_out(cluster: Cluster) -> None:
     assert found.encode() == (lines + b"\n") * 5
     assert odradek(
         cluster, "consume", name, "--from-beginning", "--max", "26", "--timeout-ms", "1500", code=1
-    ).endswith("odradek: only 25 of 26 records came\n")
+    ).endswith("odradek: received only 25 of 26 records\n")
 
 
 def test_producing_makes_a_missing_topic(cluster: Cluster) -> None:
     name = wire.fresh_name("auto")
-    assert odradek(cluster, "produce", name, stdin=b"hello\n") == f"Produced 1 records to {name}.\n"
+    assert odradek(cluster, "produce", name, stdin=b"hello\n") == f"Produced 1 record to {name}.\n"
     assert odradek(cluster, "consume", name, "--from-beginning", "--max", "1") == "hello\n"
     assert "INVALID_TOPIC_EXCEPTION" in odradek(cluster, "produce", "not legal", stdin=b"hello\n", code=1)
 

@@ -102,7 +102,7 @@ class TestRanges:
         assert printed(cluster, minutes[0], "-p", "2", "-o", "20", "-e") == []
         beyond = consume(cluster, minutes[0], "-p", "2", "-o", "21", "-e")
         assert beyond.code == 1
-        assert "OFFSET_OUT_OF_RANGE" in beyond.err
+        assert "(OFFSET_OUT_OF_RANGE); use an offset from " in beyond.err
 
     def test_a_short_timeout_does_not_cut_off_existing_records(self, cluster, minutes):
         assert len(printed(cluster, minutes[0], "--from-beginning", "--timeout-ms", "1")) == 60
@@ -268,7 +268,7 @@ class TestGroups:
         with cluster.client() as client:
             commit_offsets(client, group, {(topic, 0): (9, "")})
         done = consume(cluster, topic, "-g", group, "-e")
-        assert done == (0, "one\n", f"odradek: warning: {topic}-0 has no offset 9 any more; continuing at offset 0\n")
+        assert done == (0, "one\n", f"odradek: warning: {topic}-0 no longer has offset 9; continuing at offset 0\n")
 
     @pytest.mark.parametrize(("ending", "code"), [(signal.SIGINT, 0), (signal.SIGTERM, 143)])
     def test_a_signal_commits_and_leaves(self, cluster, minutes, ending, code):

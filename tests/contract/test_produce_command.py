@@ -187,7 +187,7 @@ def test_a_bad_json_line_is_named(cluster, line):
     done = produce(cluster, wire.create_topic(cluster), "--input", "json", stdin=f'{{"value": "v"}}\n{line}\n'.encode())
     assert done.code == 1
     assert done.err.startswith("odradek: line 2 ")
-    assert done.err.endswith("; 1 records were stored; stopped at line 2\n")
+    assert done.err.endswith("; 1 record was stored; stopped at line 2\n")
 
 
 @pytest.mark.parametrize(

@@ -240,10 +240,10 @@ def test_users_of_the_command(broker: Broker, run: Callable[..., str]) -> None:
     where = ("-b", broker.address)
     user = "o'd,d ü"
     said = run("users", "set", user, "--iterations", "5000", "--password-file", "-", *where, stdin="p=a,ß\n")
-    assert said == f"User {user} may log in by SCRAM-SHA-512.\n"
+    assert said == f"Set the SCRAM-SHA-512 credential of user {user}.\n"
     assert re.search(rf"{user}\s+SCRAM-SHA-512\s+5000", run("users", "list", *where))
     said = run("users", "delete", user, *where)
-    assert said == f"User {user} may not log in by SCRAM-SHA-512 any more.\n"
+    assert said == f"Deleted the SCRAM-SHA-512 credential of user {user}.\n"
     assert "does not exist" in run("users", "list", user, *where, code=1)
     assert "does not exist" in run("users", "delete", user, *where, code=1)
 

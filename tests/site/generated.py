@@ -89,7 +89,7 @@ def python_page() -> str:
     return f"""# The Python API
 
 Written by `python -m tests.site.generated`; do not edit.
-[Five minutes in Python](start/python.md) is a better beginning.
+[Five minutes in Python](start/python.md) is the tutorial.
 
 ## `odradek.Cluster`
 
@@ -127,7 +127,7 @@ def _class(of: type) -> str:
         elif inspect.isfunction(member):
             parts.append(f"**`{name}{_signature(member)}`**: {_text(member)}")
     if without_effect:
-        parts.append(f"There and without effect: {', '.join(without_effect)}.")
+        parts.append(f"Accepted and ignored: {', '.join(without_effect)}.")
     return "\n\n".join(part for part in parts if part)
 
 

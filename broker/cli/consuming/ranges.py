@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from operator import itemgetter
 
-from odradek.broker.admin.cures import describe
+from odradek.broker.admin.cures import describe, out_of_range
 from odradek.broker.admin.group_offsets import EARLIEST, LATEST, list_offsets
 from odradek.broker.cli.consuming.batches import MAX_FETCH_VERSION, fetch_request, fetched
 from odradek.broker.dev.polling import wait_until
@@ -58,7 +58,8 @@ class OffsetFinder:
         firsts, ends = self.at(partitions, EARLIEST), self._list(partitions, LATEST, 0)
         for partition in partitions:
             if not firsts[partition] <= self._wanted.offset <= ends[partition]:
-                raise CommandError(f"{partition}: {describe(ErrorCode.OFFSET_OUT_OF_RANGE, None)}")
+                reason = out_of_range(self._wanted.offset, firsts[partition], ends[partition])
+                raise CommandError(f"{partition}: {reason}")
         return dict.fromkeys(partitions, self._wanted.offset)
 
     def at(self, partitions: Collection[TopicPartition], timestamp: int) -> Offsets:

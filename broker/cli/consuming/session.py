@@ -99,7 +99,7 @@ class Session:
         interval_ms = _POLL_MS if self._fetcher.needs_leaders else METADATA_INTERVAL_MS
         if now - self._refreshed_ms >= interval_ms or self._fetcher.out_of_range:
             self._follow_metadata()
-        self._restart({each: f"has no offset {at} any more" for each, at in self._fetcher.out_of_range.items()})
+        self._restart({each: f"no longer has offset {at}" for each, at in self._fetcher.out_of_range.items()})
         if member is not None and (member.must_rejoin or now - self._committed_ms >= COMMIT_INTERVAL_MS):
             is_committed = self._commit(member)
             if not is_committed:

@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 
 from odradek.broker.errors import CommandError
+from odradek.broker.plurals import counted
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 
@@ -45,7 +46,8 @@ class Subscription:
             for topic in topics:
                 if self._partition is not None and self._partition not in topic.partitions:
                     raise CommandError(
-                        f"{topic.name} has no partition {self._partition}; it has {len(topic.partitions)}"
+                        f"topic {topic.name} has no partition {self._partition}; it has "
+                        f"{counted(len(topic.partitions), 'partition')}"
                     )
         self.topic_ids.update((topic.name, topic.topic_id) for topic in topics)
         return {

@@ -67,7 +67,7 @@ def test_verify(tmp_path: Path) -> None:
     shutil.copytree(PARTITION, target)
     result = _run("verify", str(tmp_path))
     assert result.exit_code == 0
-    assert "1 partitions, 3 segments" in result.stdout
+    assert "1 partition, 3 segments" in result.stdout
     path = target / "00000000000000000079.log"
     data = bytearray(path.read_bytes())
     data[100] ^= 1
@@ -85,7 +85,7 @@ def test_verify(tmp_path: Path) -> None:
 def test_verify_of_a_directory_that_is_none(tmp_path: Path) -> None:
     wrong = _run("verify", str(tmp_path)).exception
     assert isinstance(wrong, CommandError)
-    assert str(wrong) == f"{tmp_path} is no log directory and no partition directory"
+    assert str(wrong) == f"{tmp_path} is neither a log directory nor a partition directory"
     assert wrong.exit_code == 2
     (tmp_path / "meta.properties").write_text("version=0\nbroker.id=5\n")
     result = _run("verify", str(tmp_path))

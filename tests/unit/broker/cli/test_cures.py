@@ -29,7 +29,7 @@ def test_names_of_topics() -> None:
     assert collides.endswith("'.' and '_' count as the same: choose another name")
     too_many = describe(ErrorCode.INVALID_PARTITIONS, "The assignment of 150000 partitions is too large.")
     assert too_many.endswith("too large. (INVALID_PARTITIONS)")
-    assert describe(ErrorCode.INVALID_TOPIC_EXCEPTION, None).endswith("a name has letters, digits, '.', '_' and '-'")
+    assert describe(ErrorCode.INVALID_TOPIC_EXCEPTION, None).endswith("use only letters, digits, '.', '_' and '-'")
 
 
 def test_a_topic_that_a_command_names() -> None:

@@ -47,7 +47,7 @@ def test_the_worst_comes_first() -> None:
     )
     assert found == [
         Finding(Severity.CRITICAL, "no controller"),
-        Finding(Severity.CRITICAL, "1 partition without leader: t-0"),
+        Finding(Severity.CRITICAL, "1 partition without a leader: t-0"),
         Finding(Severity.CRITICAL, "1 partition under min.insync.replicas: t-1"),
         Finding(Severity.WARNING, "brokers that hold replicas and are not running: 2"),
         Finding(Severity.WARNING, "3 partitions under-replicated: t-0, t-1, t-2"),
@@ -61,13 +61,13 @@ def test_a_topic_with_few_replicas_asks_for_no_more() -> None:
 def test_brokers_that_are_awaited() -> None:
     seen = picture(partition(0, 0, [0, 1, 2], [0, 1, 2]))
     wanted = Limits(disk_warning=85, disk_critical=95, skew_warning=10, brokers=4)
-    assert findings(seen, wanted) == [Finding(Severity.CRITICAL, "3 of 4 brokers run")]
+    assert findings(seen, wanted) == [Finding(Severity.CRITICAL, "3 of 4 brokers running")]
 
 
 def test_a_broker_that_does_not_know_all_others_yet() -> None:
     seen = picture(partition(0, 0, [0, 1, 2], [0, 1, 2]))
     seen.seen = {0: frozenset({0, 1, 2}), 1: frozenset({0, 1, 2}), 2: frozenset({2})}
-    expected = [Finding(Severity.WARNING, "brokers that do not know all others: 2")]
+    expected = [Finding(Severity.WARNING, "brokers with an incomplete list of brokers: 2")]
     assert findings(seen, LIMITS) == expected
     seen.seen = dict.fromkeys(range(3), frozenset({0, 1, 2}))
     assert findings(seen, LIMITS) == []
@@ -121,7 +121,7 @@ def test_who_may_not_ask_is_told_so(monkeypatch: pytest.MonkeyPatch) -> None:
 
     monkeypatch.setattr(health, "ongoing", forbidden)
     monkeypatch.setattr(health, "_min_isr", lambda *_: {})
-    with pytest.raises(CommandError, match="needs describe"):
+    with pytest.raises(CommandError, match="requires Describe"):
         health.look(cast(ClusterClient, Client()))
 
 

@@ -60,15 +60,18 @@ def test_the_running_cluster_says_how_to_log_in(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
-        (TEXT, "has no profile 'three' (--profile); it has one, two"),
+        (TEXT, "has no profile 'three' (--profile); available profiles: one, two"),
         ("[three]\n", "profile 'three' needs bootstrap-server = \"host:port,...\""),
-        ('[three]\nbootstrap-servers = "a:1"\n', "has 'bootstrap-servers', which is not known"),
+        ('[three]\nbootstrap-servers = "a:1"\n', "has the unknown key 'bootstrap-servers'"),
         (
             '[three]\nbootstrap-server = "a:1"\noutput = "xml"\n',
-            "output of profile 'three' is none of table, json, yaml",
+            "output of profile 'three' must be one of table, json, yaml",
         ),
-        ('[three]\nbootstrap-server = "a:1"\ncommand-config = 1\n', "command-config of profile 'three' is no path"),
-        ("three", "is not TOML"),
+        (
+            '[three]\nbootstrap-server = "a:1"\ncommand-config = 1\n',
+            "command-config of profile 'three' must be a quoted path",
+        ),
+        ("three", "is not valid TOML"),
         (None, "No such file or directory"),
     ],
 )
@@ -84,7 +87,7 @@ def test_what_is_wrong_with_a_profile(tmp_path: Path, text: str | None, problem:
 
 def test_a_profile_and_an_address() -> None:
     done = run("topics", "list", "--profile", "one", "-b", "a:1")
-    assert (done.code, done.err) == (2, "odradek: --bootstrap-server and --profile exclude each other\n")
+    assert (done.code, done.err) == (2, "odradek: --bootstrap-server cannot be combined with --profile\n")
 
 
 def test_a_profile_is_kept_changed_and_deleted(tmp_path: Path) -> None:
@@ -112,10 +115,10 @@ def test_a_profile_is_kept_changed_and_deleted(tmp_path: Path) -> None:
     }  # fmt: skip
     assert "needs bootstrap-server" in profile("set", "three", "--output", "json", code=2).err
     assert "'two' is not host:port" in profile("set", "two", "-b", "two", code=2).err
-    assert "a profile's name has letters" in profile("set", "default", "-b", "a:1", code=2).err
+    assert "invalid profile name 'default'" in profile("set", "default", "-b", "a:1", code=2).err
     assert profile("delete", "one").out == f"Deleted profile one from {file}.\n"
     assert "default" not in file.read_text()
-    assert "has no profile 'one'; it has two" in profile("delete", "one", code=1).err
+    assert "has no profile 'one'; available profiles: two" in profile("delete", "one", code=1).err
 
 
 @pytest.mark.parametrize(

@@ -76,7 +76,7 @@ def test_refused_partitions(file: Path, partition: dict[str, object], reason: st
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
-        ("{", "is not JSON"),
+        ("{", "is not valid JSON"),
         ("[]", "is not a JSON object"),
         ("{}", 'no list of objects "partitions"'),
         ('{"partitions": [1]}', 'no list of objects "partitions"'),

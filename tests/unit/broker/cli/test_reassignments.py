@@ -122,7 +122,7 @@ def test_brokers_that_do_not_take_their_limit(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(reassignment_throttles, "_APPLY_MS", 0)
     brokers = SlowBrokers(100)
     brokers.left[4] = 1
-    with pytest.raises(CommandError, match=r"do not take their limit in time: 1$"):
+    with pytest.raises(CommandError, match=r"did not apply the throttle in time: 1; "):
         limit(brokers, {ZERO: Move([1], [4])}, 1000)  # type: ignore[arg-type]
 
 
@@ -219,5 +219,5 @@ def test_a_controller_that_is_away_for_a_while_is_waited_for(cluster: Cluster, w
 
 
 def test_what_does_not_move_at_all_ends_the_wait(cluster: Cluster, watch: Watch) -> None:
-    with pytest.raises(CommandError, match="2 partitions still move, but nothing was copied for 10 s"):
+    with pytest.raises(CommandError, match="nothing was copied for 10 s, with 2 partitions still to move"):
         wait_until_done(cluster, watch, Steps(lambda count: None), [].append, stalled_ms=10_000)  # type: ignore[arg-type]

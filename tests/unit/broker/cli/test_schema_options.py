@@ -63,7 +63,9 @@ def test_ways_to_name_a_schema(name, number):
 def test_keys_messages_and_bad_records():
     key, value = produce("--schema-registry . --key-schema topic --value-schema 4 --value-message B")
     assert (key("k"), value({"n": 1})) == (framed(3, b"\2k"), framed(4, b"\2\2\x08\1"))
-    with pytest.raises(BadLine, match=r"^has a key that does not match schema 3: expected string, got 1$"):
+    with pytest.raises(
+        BadLine, match=r"^has a key that does not match schema 3: expected string, got 1; .* --key-schema$"
+    ):
         key(1)
     with pytest.raises(BadLine, match=r"^does not match schema 4: [^\n]*$"):
         value({"m": 1})

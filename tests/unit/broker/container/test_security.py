@@ -167,7 +167,7 @@ def test_an_unneeded_secret_file_may_be_missing(container):
         (TLS, r"needs kafka\.keystore\.jks"),
         (TLS | {"KAFKA_TLS_TYPE": "PKCS12"}, "KAFKA_TLS_TYPE must be one of"),
         (TLS | {"KAFKA_TLS_CLIENT_AUTH": "yes"}, "KAFKA_TLS_CLIENT_AUTH must be one of"),
-        (SASL | ANN | {"KAFKA_CLIENT_PASSWORDS": "s3cret s3cret"}, "has 1 entries and .* has 2"),
+        (SASL | ANN | {"KAFKA_CLIENT_PASSWORDS": "s3cret s3cret"}, "has 1 entry and .* has 2"),
         (BITNAMI | {"KAFKA_ZOOKEEPER_PROTOCOL": "TLS"}, "KAFKA_ZOOKEEPER_PROTOCOL must be one of"),
         (BITNAMI | {"KAFKA_ZOOKEEPER_PROTOCOL": "SSL"}, r"needs zookeeper\.truststore\.jks"),
         (BITNAMI | {"KAFKA_ZOOKEEPER_PROTOCOL": "SASL", "KAFKA_ZOOKEEPER_PASSWORD": "s3cret"}, "KAFKA_ZOOKEEPER_USER"),

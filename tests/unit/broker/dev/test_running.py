@@ -37,7 +37,7 @@ def test_a_note_holds_while_its_cluster_runs(capsys: pytest.CaptureFixture[str])
 
 
 def test_without_a_cluster_nothing_is_guessed() -> None:
-    with pytest.raises(CommandError, match="no `odradek dev` runs"):
+    with pytest.raises(CommandError, match="no dev cluster is running"):
         of_the_running_cluster()
 
 
