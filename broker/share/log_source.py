@@ -85,7 +85,7 @@ class LogSource:
         wanted = FetchPartitionData(self._partition.topic_id, first, -1, max_bytes, NO_EPOCH)
         found = partition_reads.read_records(self._partition, _PARAMS[committed], wanted, max_bytes, is_first, 0, False)
         try:
-            return _span(found.records, first, last, found.aborted_transactions or ()) if found.size else None
+            return span_of(found.records, first, last, found.aborted_transactions or ()) if found.size else None
         finally:
             found.release()
 
@@ -109,8 +109,8 @@ class _Header(NamedTuple):
     producer_id: int
 
 
-def _span(records: LogFileRange, first: int, last: int, aborted: Sequence[AbortedTxn]) -> Span | None:
-    """Goes beyond `last` only while it has found nothing to deliver."""
+def span_of(records: LogFileRange, first: int, last: int, aborted: Sequence[AbortedTxn]) -> Span | None:
+    """The batches of the range that hold the offsets. Goes beyond `last` only while it has found nothing to deliver."""
     skipped: list[tuple[int, int]] = []
     following, size = first, 0
     for batch in _headers(records, first):

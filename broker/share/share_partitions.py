@@ -51,6 +51,10 @@ class SharePartitions:
         )
         services.scheduler.schedule("share-partition-sweep", self.sweep, SWEEP_MS, SWEEP_MS)
 
+    def loaded(self) -> list[SharePartition]:
+        with self._lock:
+            return list(self._loaded.values())
+
     def fetch(self, fetch: ShareFetch, keys: Iterable[ShareKey], callback: Callable[[Results], None]) -> None:
         """Acquire records of the partitions, in their order, or wait for some. An error ends the wait."""
         partitions: list[SharePartition] = []
@@ -92,7 +96,7 @@ class SharePartitions:
 
     def release(self, session: ShareSession) -> None:
         """Release the records of a session that has ended."""
-        for partition in self._all():
+        for partition in self.loaded():
             if partition.key.group_id == session.group_id:
                 partition.release(session)
 
@@ -104,7 +108,7 @@ class SharePartitions:
     def sweep(self) -> None:
         """Unload the partitions that this broker no longer leads, and those that no session uses."""
         used = {key for session in self.sessions.all() for key in session.partitions}
-        for partition in self._all():
+        for partition in self.loaded():
             self._close_on_error(partition, partition.has_records)
             with self._lock:
                 if partition.key not in used:
@@ -124,10 +128,6 @@ class SharePartitions:
                 partition = self._loaded[key] = SharePartition(key, topic_partition, source, self._services)
                 self._gauges.add(partition, *_tags(partition))
             return partition
-
-    def _all(self) -> list[SharePartition]:
-        with self._lock:
-            return list(self._loaded.values())
 
     @staticmethod
     def _close_on_error(partition: SharePartition, action: Callable[[], object]) -> None:
