@@ -26,6 +26,7 @@ from odradek.broker.assembly.inline_apis import inline_rule
 from odradek.broker.assembly.reconfiguration import Reconfiguration
 from odradek.broker.assembly.replication import make_replica_manager
 from odradek.broker.assembly.sasl import make_sasl
+from odradek.broker.assembly.share_state import ShareState
 from odradek.broker.assembly.telemetry import listen_for_subscriptions, make_telemetry
 from odradek.broker.assembly.tokens import expire_tokens_on_election, listen_for_tokens, make_tokens
 from odradek.broker.assembly.topics import make_topic_admin, make_zk_admin
@@ -49,7 +50,7 @@ from odradek.broker.fetching.fetch_contexts import FetchManager
 from odradek.broker.fetching.fetch_session import FetchSessionCache
 from odradek.broker.http.group_lag import GroupLag
 from odradek.broker.http.health import Health
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
+from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 from odradek.broker.logging.request_log import request_log
 from odradek.broker.metrics import TICK_MS, MetricsRegistry
 from odradek.broker.quotas.quotas import Quotas
@@ -482,7 +483,9 @@ class BrokerServer:
         context.zk_admin = make_zk_admin(context)
         topics = context.topic_admin = make_topic_admin(context)
         self._parts.add("topic administration", topics.shutdown)
-        context.auto_topic_creation = AutoTopicCreation(config, topics, self.clock, lambda: context.is_controller)
+        context.auto_topic_creation = AutoTopicCreation(
+            config, topics, self.clock, lambda: context.is_controller, lambda: context.features.has_kafka4
+        )
         trial = ListenerTrial(self.listener_security)
         context.config_admin = ConfigAdmin(config, self.passwords, self.zk, context.zk_admin, trial)
         own = f"brokers/{config.broker_id}"
@@ -498,6 +501,10 @@ class BrokerServer:
     def _start_coordinators(self) -> None:
         """The authorizer comes last."""
         context = self.context
+        share_state = ShareState(context, self.scheduler)
+        self._parts.add("share coordinator", share_state.shutdown)
+        context.share_coordinator = context.coordinator_hooks[SHARE_TOPIC] = share_state.coordinator
+        context.share_persister = share_state.persister
         groups = context.group_coordinator = make_group_coordinator(context)
         self._parts.add("group coordinator", groups.shutdown)
         context.coordinator_hooks[OFFSETS_TOPIC] = groups

@@ -1,18 +1,19 @@
-"""FindCoordinator (key 10, versions 0-6): which broker coordinates a group or a transactional id.
+"""FindCoordinator (key 10, versions 0-6): the coordinator of a group, a transactional id or a share partition.
 
 The internal topic is created when it is missing.
 
 Versions: 1 key type, error message and throttle time; 2 a throttled client waits by itself (KIP-219); 3 flexible;
-4 many keys, each with its own answer (KIP-699); 5 TRANSACTION_ABORTABLE (KIP-890); 6 share groups, which ZooKeeper mode
-does not have.
+4 many keys, each with its own answer (KIP-699); 5 TRANSACTION_ABORTABLE (KIP-890); 6 share partitions, with the
+`kafka4` feature (KIP-932).
 """
 
 from __future__ import annotations
 
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC, partition_for
+from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC, partition_for
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.broker.share.state.keys import coordinator_key, parse_coordinator_key
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.find_coordinator import (
@@ -22,6 +23,7 @@ from odradek.network.protocol.messages.find_coordinator import (
 )
 
 _GROUP, _TRANSACTION, _SHARE = 0, 1, 2
+_MAX_MESSAGE = 200
 _TYPES = {
     _GROUP: (OFFSETS_TOPIC, ResourceType.GROUP, ErrorCode.GROUP_AUTHORIZATION_FAILED),
     _TRANSACTION: (
@@ -43,7 +45,9 @@ def handle(call: Call[FindCoordinatorRequest]) -> FindCoordinatorResponse:
     if request.key_type == _SHARE and version >= 6:
         if not may(call, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME):
             raise ApiError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
-        raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "")
+        if not call.broker.features.has_kafka4:
+            raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "")
+        return _response(call, [_find_share_coordinator(call, key) for key in request.coordinator_keys])
     if request.key_type == _SHARE and version >= 4:
         raise ApiError(ErrorCode.INVALID_REQUEST, "")
     if request.key_type not in _TYPES:
@@ -56,11 +60,23 @@ def _find(call: Call[FindCoordinatorRequest], key_type: int, key: str) -> Coordi
     topic, resource, denied = _TYPES[key_type]
     if not may(call, Operation.DESCRIBE, resource, key):
         return _failed(key, denied)
+    return _locate(call, key_type, topic, key, key)
+
+
+def _find_share_coordinator(call: Call[FindCoordinatorRequest], key: str) -> Coordinator:
+    try:
+        canonical = coordinator_key(parse_coordinator_key(key))
+    except ValueError as error:
+        return _failed(key, ErrorCode.INVALID_REQUEST, f"Invalid share coordinator key: {error}"[:_MAX_MESSAGE])
+    return _locate(call, _SHARE, SHARE_TOPIC, key, canonical)
+
+
+def _locate(call: Call[FindCoordinatorRequest], key_type: int, topic: str, key: str, hashed_key: str) -> Coordinator:
     cache = call.broker.metadata_cache
     if not cache.contains_topic(topic):
         call.broker.auto_topic_creation.create([topic])
         return _failed(key, ErrorCode.COORDINATOR_NOT_AVAILABLE)
-    state = cache.partition_state(topic, _partition(call, key_type, topic, key))
+    state = cache.partition_state(topic, _partition(call, key_type, topic, hashed_key))
     node = None
     if state is not None and state.leader >= 0:
         node = cache.broker_node(state.leader, call.connection.listener_name)

@@ -8,7 +8,7 @@
 | NETWORK_EXCEPTION (of the verification) | itself | COORDINATOR_LOAD_IN_PROGRESS | COORDINATOR_LOAD_IN_PROGRESS | itself |
 | too large | UNKNOWN_SERVER_ERROR | INVALID_COMMIT_OFFSET_SIZE | UNKNOWN_SERVER_ERROR | UNKNOWN_SERVER_ERROR |
 
-All others are told as they are.
+All others are told as they are. The share coordinator answers as for a consumer group.
 """  # noqa: E501
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ class Caller(Enum):
     OFFSET_COMMIT = "offset commit"
     CONSUMER_GROUP = "consumer group"
     TRANSACTION = "transaction"
+    SHARE_STATE = "share state"
 
 
 _COMMON = {
@@ -56,6 +57,7 @@ _DIFFERENCES = {
         E.RECORD_LIST_TOO_LARGE: E.UNKNOWN_SERVER_ERROR,
     },
 }
+_DIFFERENCES[Caller.SHARE_STATE] = _DIFFERENCES[Caller.CONSUMER_GROUP]
 _TABLE = {caller: {**_COMMON, **differences} for caller, differences in _DIFFERENCES.items()}
 
 

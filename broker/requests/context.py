@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from odradek.broker.security.peers import PeerSecurity
     from odradek.broker.security.tokens.manager import TokenManager
     from odradek.broker.share.persister import Persister
+    from odradek.broker.share.state.coordinator import ShareCoordinator
     from odradek.broker.telemetry.telemetry import ClientTelemetry
     from odradek.broker.topics.auto_topic_creation import AutoTopicCreation
     from odradek.broker.topics.topic_admin import TopicAdmin
@@ -86,6 +87,7 @@ class BrokerContext:
     producer_ids: ProducerIdManager
     controller: Controller
     group_coordinator: GroupCoordinator
+    share_coordinator: ShareCoordinator
     share_settings: ShareGroupSettings
     share_persister: Persister
     tokens: TokenManager | None

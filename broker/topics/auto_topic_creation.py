@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Iterable
 
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
+from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
 from odradek.broker.topics.topic_admin import Charge, TopicAdmin, free
 from odradek.controller.topic_names import topic_name_fault
 from odradek.network.protocol.errors import ErrorCode, error_of
@@ -27,10 +27,18 @@ _OF_THE_MOMENT = (ErrorCode.INVALID_REPLICATION_FACTOR, ErrorCode.UNKNOWN_SERVER
 class AutoTopicCreation:
     """Thread-safe. `create` may wait for ZooKeeper."""
 
-    def __init__(self, config: KafkaConfig, admin: TopicAdmin, clock: Clock, is_controller: Callable[[], bool]) -> None:
+    def __init__(
+        self,
+        config: KafkaConfig,
+        admin: TopicAdmin,
+        clock: Clock,
+        is_controller: Callable[[], bool],
+        has_kafka4: Callable[[], bool] = lambda: False,
+    ) -> None:
         self._config = config
         self._admin = admin
         self._is_controller = is_controller
+        self._has_kafka4 = has_kafka4
         self._lock = threading.Lock()
         self._in_flight: set[str] = set()
         self._failures = News(clock)
@@ -98,6 +106,18 @@ class AutoTopicCreation:
                     "cleanup.policy": "compact",
                     "min.insync.replicas": str(config["transaction.state.log.min.isr"]),
                     "segment.bytes": str(config["transaction.state.log.segment.bytes"]),
+                },
+            )
+        if name == SHARE_TOPIC and self._has_kafka4():
+            return (
+                config.get_int("share.coordinator.state.topic.num.partitions"),
+                config.get_int("share.coordinator.state.topic.replication.factor"),
+                {
+                    "cleanup.policy": "delete",
+                    "compression.type": "producer",
+                    "min.insync.replicas": str(config["share.coordinator.state.topic.min.isr"]),
+                    "retention.ms": "-1",
+                    "segment.bytes": str(config["share.coordinator.state.topic.segment.bytes"]),
                 },
             )
         return -1, -1, {}

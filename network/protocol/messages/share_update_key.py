@@ -7,6 +7,6 @@ from odradek.network.protocol.message import StoredPayload
 
 
 class ShareUpdateKey(StoredPayload, versions=(1, 1)):
-    group_id: str = string("0")
-    topic_id: bytes = uuid("0")
-    partition: int = int32("0")
+    group_id: str = string()
+    topic_id: bytes = uuid()
+    partition: int = int32()

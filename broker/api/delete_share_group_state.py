@@ -1,0 +1,14 @@
+"""DeleteShareGroupState (key 86, version 0): a group coordinator deletes the state of share partitions."""
+
+from __future__ import annotations
+
+from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.share_state import error_form, serve
+from odradek.broker.share.state.wire import DELETE
+from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.messages.delete_share_group_state import DeleteShareGroupStateRequest
+
+
+@api(ApiKey.DELETE_SHARE_GROUP_STATE, versions=(0, 0), error_form=error_form(DELETE), kafka4_from=0)
+def handle(call: Call[DeleteShareGroupStateRequest]) -> None:
+    serve(DELETE, call)

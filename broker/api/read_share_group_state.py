@@ -1,0 +1,14 @@
+"""ReadShareGroupState (key 84, version 0): a partition leader loads its state and fences earlier leaders."""
+
+from __future__ import annotations
+
+from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.share_state import error_form, serve
+from odradek.broker.share.state.wire import READ
+from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.messages.read_share_group_state import ReadShareGroupStateRequest
+
+
+@api(ApiKey.READ_SHARE_GROUP_STATE, versions=(0, 0), error_form=error_form(READ), kafka4_from=0)
+def handle(call: Call[ReadShareGroupStateRequest]) -> None:
+    serve(READ, call)

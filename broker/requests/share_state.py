@@ -1,0 +1,65 @@
+"""What the handlers of the five share state APIs have in common. Only brokers may send them."""
+
+from __future__ import annotations
+
+import threading
+from functools import partial
+from typing import Any
+
+from odradek.broker.requests.cluster_action import require_broker
+from odradek.broker.requests.registry import Call, ErrorForm
+from odradek.broker.share.persister import ShareKey
+from odradek.broker.share.state.wire import StateApi
+from odradek.network.protocol.errors import ApiError, ErrorCode
+
+
+def error_form(api: StateApi) -> ErrorForm:
+    """The same error for every partition."""
+
+    def form(call: Call[Any], code: ErrorCode, message: str | None) -> Any:
+        return _response(api, dict.fromkeys(_partitions(call.request), ApiError(code, message)))
+
+    return form
+
+
+def serve(api: StateApi, call: Call[Any]) -> None:
+    """Pass each partition to the share coordinator, and respond when all have an outcome."""
+    require_broker(call)
+    request = call.request
+    if not (request.group_id and request.topics and all(topic.partitions for topic in request.topics)):
+        call.respond(api.response())  # as in Kafka
+        return
+    partitions = _partitions(request)
+    outcomes: dict[ShareKey, object] = {}
+    lock = threading.Lock()
+
+    def finish(key: ShareKey, outcome: object) -> None:
+        with lock:
+            outcomes[key] = outcome
+            is_complete = len(outcomes) == len(partitions)
+        if is_complete:
+            call.respond(_response(api, {each: outcomes[each] for each in partitions}))
+
+    operation = getattr(call.broker.share_coordinator, api.method)
+    for key, data in partitions.items():
+        operation(key, *api.decode_arguments(data), partial(finish, key))
+
+
+def _partitions(request: Any) -> dict[ShareKey, Any]:
+    """Of a partition that is listed twice, the last entry counts."""
+    return {
+        ShareKey(request.group_id, topic.topic_id, data.partition): data
+        for topic in request.topics
+        for data in topic.partitions
+    }
+
+
+def _response(api: StateApi, outcomes: dict[ShareKey, object]) -> Any:
+    by_topic: dict[bytes, list[Any]] = {}
+    for key, outcome in outcomes.items():
+        if isinstance(outcome, ApiError):
+            fields = {"error_code": outcome.code, "error_message": str(outcome)}
+        else:
+            fields = api.encode_result(outcome)
+        by_topic.setdefault(key.topic_id, []).append(api.response_partition(partition=key.partition, **fields))
+    return api.response(results=[api.response_topic(topic_id=id_, partitions=found) for id_, found in by_topic.items()])

@@ -1,0 +1,32 @@
+"""The coordinator key of a share partition, `group:topic id:partition`, which determines its state partition."""
+
+from __future__ import annotations
+
+import re
+
+from odradek.broker.internal_topic_names import partition_for
+from odradek.broker.share.persister import ShareKey
+from odradek.network.protocol import uuids
+
+_PARTITION = re.compile(r"[+-]?[0-9]{1,10}")
+
+
+def coordinator_key(key: ShareKey) -> str:
+    """The key as FindCoordinator takes it."""
+    return f"{key.group_id}:{uuids.to_text(key.topic_id)}:{key.partition}"
+
+
+def parse_coordinator_key(text: str) -> ShareKey:
+    """The reverse of `coordinator_key`; the group id may contain colons. Raises ValueError."""
+    parts = text.rsplit(":", 2)
+    if len(parts) != 3 or not parts[0].strip() or not _PARTITION.fullmatch(parts[2]):
+        raise ValueError(f"expected group:topic id:partition, found {text!r}")
+    partition = int(parts[2])
+    if not -(2**31) <= partition < 2**31:
+        raise ValueError(f"partition {partition} is out of range")
+    return ShareKey(parts[0], uuids.from_text(parts[1]), partition)
+
+
+def state_partition(key: ShareKey, partitions: int) -> int:
+    """The partition of `__share_group_state` that stores the key."""
+    return partition_for(coordinator_key(key), partitions)
