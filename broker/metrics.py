@@ -280,4 +280,6 @@ class MetricsRegistry:
 
 
 def _name(group: str, type_: str, name: str, tags: dict[str, str]) -> MetricName:
-    return MetricName(group, type_, name, tuple((key.replace("_", "-"), value) for key, value in tags.items()))
+    """A tag that has the name of a parameter is passed with a trailing underscore: `group_`."""
+    shown = tuple((key.removesuffix("_").replace("_", "-"), value) for key, value in tags.items())
+    return MetricName(group, type_, name, shown)

@@ -504,7 +504,7 @@ class BrokerServer:
         share_state = ShareState(context, self.scheduler)
         self._parts.add("share coordinator", share_state.shutdown)
         context.share_coordinator = context.coordinator_hooks[SHARE_TOPIC] = share_state.coordinator
-        context.share_persister = share_state.persister
+        context.share_persister, context.dead_letters = share_state.persister, share_state.dead_letters
         groups = context.group_coordinator = make_group_coordinator(context)
         self._parts.add("group coordinator", groups.shutdown)
         context.coordinator_hooks[OFFSETS_TOPIC] = groups

@@ -1,9 +1,10 @@
-"""Builds the share coordinator and the persister. They start no thread or task before a share group is used."""
+"""Builds the share coordinator, the persister and the dead-letter writer. None starts a thread before it is used."""
 
 from __future__ import annotations
 
 from functools import partial
 
+from odradek.broker.assembly.dead_letters import make_dead_letter_writer
 from odradek.broker.assembly.transactions import MetadataLeaders, PeerConnections
 from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.broker.requests.context import BrokerContext
@@ -56,7 +57,7 @@ class BrokerCluster:
 
 
 class ShareState:
-    """The parts of a broker that store the state of share groups."""
+    """The parts of a broker that store the state and the dead letters of share groups."""
 
     def __init__(self, broker: BrokerContext, scheduler: Scheduler) -> None:
         cluster = BrokerCluster(broker)
@@ -78,11 +79,17 @@ class ShareState:
             scheduler,
             broker.clock,
         )
+        self._producers = PeerConnections(broker, f"broker-{broker.broker_id}-dead-letters")
+        self.dead_letters = make_dead_letter_writer(
+            broker, self._producers.call, _senders(broker, "share-dead-letters"), scheduler
+        )
 
     def shutdown(self) -> None:
         """Close the connections and stop the threads."""
         self._connections.close()
+        self._producers.close()
         self.persister.shutdown()
+        self.dead_letters.shutdown()
 
 
 def _senders(broker: BrokerContext, name: str) -> MakeSenders:

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from odradek.broker.security.authorization import Authorizer
     from odradek.broker.security.peers import PeerSecurity
     from odradek.broker.security.tokens.manager import TokenManager
+    from odradek.broker.share.dead_letters import DeadLetterQueue
     from odradek.broker.share.persister import Persister
     from odradek.broker.share.state.coordinator import ShareCoordinator
     from odradek.broker.telemetry.telemetry import ClientTelemetry
@@ -87,6 +88,7 @@ class BrokerContext:
     producer_ids: ProducerIdManager
     controller: Controller
     group_coordinator: GroupCoordinator
+    dead_letters: DeadLetterQueue
     share_coordinator: ShareCoordinator
     share_settings: ShareGroupSettings
     share_persister: Persister

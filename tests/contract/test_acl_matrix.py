@@ -20,6 +20,8 @@ NOT_OFFERED = {
     ApiKey.PUSH_TELEMETRY,
     ApiKey.LIST_CLIENT_METRICS_RESOURCES,
 }
+# Only with the kafka4 feature; tests/unit/broker/share/state/test_handlers.py checks their ACL.
+NOT_OFFERED |= {key for key in ApiKey if "SHARE_GROUP_STATE" in key.name}
 
 
 def test_every_api_is_asked(secured: World) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from functools import cached_property, partial
+from functools import partial
 from typing import Any, TypeVar
 
 from odradek.broker.coordinator.append_errors import Caller, told
@@ -53,11 +53,8 @@ class ShareCoordinator:
         self._clock = clock
         self._registry = metrics
         self._ownership: Ownership[Shard] = Ownership(reloads=True)
+        self._metrics = ShareCoordinatorMetrics(NULL_METRICS, lambda: 0)
         self._was_elected = False
-
-    @cached_property
-    def _metrics(self) -> ShareCoordinatorMetrics:
-        return ShareCoordinatorMetrics(self._registry, lambda: len(self._ownership.all()))
 
     # --- operations ---
 
@@ -72,9 +69,8 @@ class ShareCoordinator:
         started_ms = self._clock.monotonic_ms()
 
         def written(error: ApiError | None) -> None:
-            if self._was_elected:
-                self._metrics.writes.mark()
-                self._metrics.write_latency.update(self._clock.monotonic_ms() - started_ms)
+            self._metrics.writes.mark()
+            self._metrics.write_latency.update(self._clock.monotonic_ms() - started_ms)
             on_done(error)
 
         fault = _negative("leader epoch", change.leader_epoch) or _negative("state epoch", change.state_epoch)
@@ -160,6 +156,7 @@ class ShareCoordinator:
         if previous is not None:
             self._close(partition, previous.loaded)
         if is_first:
+            self._metrics = ShareCoordinatorMetrics(self._registry, lambda: len(self._ownership.all()))
             prune_ms, cold_ms = self._config.prune_interval_ms, self._config.cold_snapshot_interval_ms
             self._scheduler.schedule("share-state-prune", self.prune, prune_ms, prune_ms)
             self._scheduler.schedule("share-state-cold-snapshots", self.snapshot_cold_partitions, cold_ms, cold_ms)

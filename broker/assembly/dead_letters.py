@@ -1,0 +1,54 @@
+"""Builds the writer of dead letters. It starts no thread before the first letter."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.share.dead_letter_topics import DeadLetterTopics
+from odradek.broker.share.dead_letter_writer import DeadLetterWriter
+from odradek.broker.share.outbox import MakeSenders, Transport
+from odradek.log.records.validation import AppendOrigin
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from odradek.timer.scheduler import Scheduler
+
+PRODUCE_VERSION = 9
+
+
+def make_dead_letter_writer(
+    broker: BrokerContext, transport: Transport, make_senders: MakeSenders, scheduler: Scheduler
+) -> DeadLetterWriter:
+    """The caller shuts it down."""
+
+    def produce(leader: int, tp: TopicPartition, batch: bytearray, on_done: Callable[[ErrorCode], None]) -> None:
+        timeout_ms = broker.config.get_int("request.timeout.ms") // 2  # the leader answers before the call times out
+        if leader == broker.broker_id:
+            broker.replica_manager.append_records(
+                timeout_ms, ALL_REPLICAS, {tp: batch}, AppendOrigin.CLIENT, lambda results: on_done(results[tp].error)
+            )
+            return
+        data = TopicProduceData(name=tp.topic, partition_data=[PartitionProduceData(index=tp.partition, records=batch)])
+        request = ProduceRequest(acks=ALL_REPLICAS, timeout_ms=timeout_ms, topic_data=[data])
+        response = transport(leader, request, PRODUCE_VERSION)
+        on_done(ErrorCode.of(response.responses[0].partition_responses[0].error_code))
+
+    topics = DeadLetterTopics(
+        broker.config,
+        broker.metadata_cache,
+        broker.zk.topic_config,
+        lambda name, configs: broker.topic_admin.create_topic(name, configs=configs),
+    )
+    return DeadLetterWriter(
+        broker.broker_id,
+        broker.share_settings.of,
+        topics,
+        broker.replica_manager.partitions.get_log,
+        produce,
+        make_senders,
+        scheduler,
+        broker.clock,
+        broker.metrics,
+    )

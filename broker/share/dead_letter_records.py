@@ -1,0 +1,109 @@
+"""Builds the record batches of dead letters (KIP-1191)."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from odradek.broker.share.dead_letters import DeadLetters
+from odradek.log.errors import LogError, StorageError
+from odradek.log.records.old_formats import iter_entries
+from odradek.log.records.record import BatchBuilder, Header, Record, encode_record, iter_records
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer.news import News
+
+if TYPE_CHECKING:
+    from odradek.log.partition_log import PartitionLog
+
+logger = logging.getLogger("broker.share.dead_letters")
+
+GetLog = Callable[[TopicPartition], "PartitionLog | None"]
+
+
+class Originals:
+    """Reads records from local logs. Keeps the last batch, as consecutive letters tend to share it. Not thread-safe."""
+
+    def __init__(self, get_log: GetLog, warnings: News) -> None:
+        self._get_log = get_log
+        self._warnings = warnings
+        self._partition: TopicPartition | None = None
+        self._offsets = range(0)
+        self._records: dict[int, Record] = {}
+
+    def get(self, partition: TopicPartition, offset: int) -> Record | None:
+        """None if the record is deleted or damaged. Raises StorageError, or ApiError if the log has moved away."""
+        if partition != self._partition or offset not in self._offsets:
+            log = self._get_log(partition)
+            if log is None:
+                raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"{partition} is no longer on this broker.")
+            self._partition, self._offsets, self._records = partition, range(offset, offset + 1), {}
+            try:
+                self._read(log, offset)
+            except StorageError:
+                self._partition = None
+                raise
+            except LogError as error:
+                self.warn(partition, offset, f"it cannot be read ({error})", type(error))
+        return self._records.get(offset)
+
+    def warn(self, partition: TopicPartition, offset: int, reason: str, kind: object) -> None:
+        """Log that a record is not copied, unless that was logged recently for the partition and kind of reason."""
+        if self._warnings.is_new((partition, kind)):
+            logger.warning(
+                "the dead letter for offset %d of %s has no copy of the record: %s", offset, partition, reason
+            )
+
+    def _read(self, log: PartitionLog, offset: int) -> None:
+        found = log.read(offset, 1, min_one_message=True)
+        try:
+            data = found.records.read()
+        finally:
+            found.records.release()
+        batch = next(iter(iter_entries(data)), None)
+        if batch is not None:
+            self._offsets = range(offset, batch.last_offset + 1)
+            if not batch.is_control:
+                self._records = {record.offset: record for record in iter_records(batch)}
+
+
+class DeadLetterBatch:
+    """One uncompressed batch within a size limit. Only a single record without a copy can exceed the limit."""
+
+    def __init__(self, max_bytes: int, timestamp: int, originals: Originals) -> None:
+        self._builder = BatchBuilder()
+        self._max_bytes = max_bytes
+        self._timestamp = timestamp
+        self._originals = originals
+
+    def add(self, letters: DeadLetters, offset: int, *, copies: bool) -> bool:
+        """Add the dead letter of one offset; False if the batch is full. Raises as `Originals.get`."""
+        headers = _headers(letters, offset)
+        original = self._originals.get(letters.partition, offset) if copies else None
+        key, value = (None, None) if original is None else (original.key, original.value)
+        size = len(encode_record(self._builder.count, 0, key, value, headers))
+        if self._builder.uncompressed_size + size > self._max_bytes:
+            if self._builder.count:
+                return False
+            if original is not None:
+                reason = f"it exceeds the dead-letter topic's max.message.bytes of {self._max_bytes}"
+                self._originals.warn(letters.partition, offset, reason, "too large")
+                key = value = None
+        self._builder.append(self._timestamp, key, value, headers)
+        return True
+
+    def build(self) -> bytearray:
+        return self._builder.build()
+
+
+def _headers(letters: DeadLetters, offset: int) -> list[Header]:
+    values = {
+        "topic": letters.partition.topic,
+        "partition": letters.partition.partition,
+        "offset": offset,
+        "group": letters.group_id,
+        "delivery.count": letters.delivery_count,
+        "message": letters.cause.value,
+    }
+    return [(f"__dlq.errors.{name}", str(value).encode()) for name, value in values.items()]
