@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from odradek.broker.security.authorization import Authorizer
     from odradek.broker.security.peers import PeerSecurity
     from odradek.broker.security.tokens.manager import TokenManager
+    from odradek.broker.share.dead_letters import DeadLetterQueue
     from odradek.broker.share.persister import Persister
     from odradek.broker.share.share_partitions import SharePartitions
     from odradek.broker.share.state.coordinator import ShareCoordinator
@@ -89,6 +90,7 @@ class BrokerContext:
     controller: Controller
     group_coordinator: GroupCoordinator
     share_partitions: Callable[[], SharePartitions]
+    dead_letters: DeadLetterQueue
     share_coordinator: ShareCoordinator
     share_settings: ShareGroupSettings
     share_persister: Persister
