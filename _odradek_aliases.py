@@ -30,6 +30,7 @@ MOVED = {
     "broker.dev.rolling": "broker.cli.rolling",
     "broker.dev.wait": "broker.cli.wait",
     "broker.fetching.replica_selector": "broker.replication.replica_selector",
+    "broker.groups.consumer.timers": "broker.groups.timers",
     "broker.groups.wiring": "broker.assembly.groups",
     "broker.http.console": "broker.console",
     "broker.http.wiring": "broker.assembly.http",

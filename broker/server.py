@@ -16,7 +16,7 @@ from enum import IntEnum
 from functools import partial
 
 from odradek.broker.admin.configs import ConfigAdmin
-from odradek.broker.assembly.configs import listen_for_configs, listen_for_group_configs
+from odradek.broker.assembly.configs import GroupConfigListener, listen_for_configs
 from odradek.broker.assembly.features import finalize_initial_features
 from odradek.broker.assembly.group_lag import GroupLagSampler
 from odradek.broker.assembly.groups import make_group_coordinator
@@ -26,6 +26,7 @@ from odradek.broker.assembly.inline_apis import inline_rule
 from odradek.broker.assembly.reconfiguration import Reconfiguration
 from odradek.broker.assembly.replication import make_replica_manager
 from odradek.broker.assembly.sasl import make_sasl
+from odradek.broker.assembly.share_groups import BrokerShareServices
 from odradek.broker.assembly.telemetry import listen_for_subscriptions, make_telemetry
 from odradek.broker.assembly.tokens import expire_tokens_on_election, listen_for_tokens, make_tokens
 from odradek.broker.assembly.topics import make_topic_admin, make_zk_admin
@@ -39,7 +40,7 @@ from odradek.broker.config.change_listener import DynamicBrokerConfig
 from odradek.broker.config.honoured import warnings
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
-from odradek.broker.config.share_settings import ShareGroupSettings
+from odradek.broker.config.share_settings import ShareGroupSettings, share_warnings
 from odradek.broker.config.stored_passwords import PasswordRotation, StoredPasswords
 from odradek.broker.config.view import ConfigView
 from odradek.broker.console.internals.requests import RequestWatch
@@ -302,7 +303,7 @@ class BrokerServer:
 
     def _warn(self) -> None:
         """Of what an operator may take for granted and does not have."""
-        for line in warnings(self.config.originals):
+        for line in (*warnings(self.config.originals), *share_warnings(self.config)):
             logger.warning("%s", line)
         for endpoint in self.config.listeners:
             if endpoint.warning is not None:
@@ -367,6 +368,8 @@ class BrokerServer:
         def publish(features: Features) -> None:
             self.dispatcher.serve(handlers_for(self.config, has_kafka4=features.has_kafka4))
             self.context.features = features
+            for listener in self.context.feature_listeners:
+                listener()
 
         self.dispatcher = Dispatcher(self.context, {})
         publish(Features())
@@ -484,12 +487,12 @@ class BrokerServer:
         self._parts.add("topic administration", topics.shutdown)
         context.auto_topic_creation = AutoTopicCreation(config, topics, self.clock, lambda: context.is_controller)
         trial = ListenerTrial(self.listener_security)
-        context.config_admin = ConfigAdmin(config, self.passwords, self.zk, context.zk_admin, trial)
+        context.config_admin = ConfigAdmin(config, self.passwords, self.zk, context.zk_admin, trial, context.has_kafka4)
         own = f"brokers/{config.broker_id}"
         PasswordRotation(
             self.passwords, partial(self.zk.config, own), partial(context.zk_admin.change_configs, own), self.scheduler
         ).start()
-        context.config_view = ConfigView(config)
+        context.config_view = ConfigView(config, context.has_kafka4)
         source = make_producer_id_source(
             config, self.controller_channel, self.zk, self.scheduler, lambda: context.broker_epoch
         )
@@ -498,7 +501,9 @@ class BrokerServer:
     def _start_coordinators(self) -> None:
         """The authorizer comes last."""
         context = self.context
-        groups = context.group_coordinator = make_group_coordinator(context)
+        share_services = BrokerShareServices(context)
+        self._parts.add("share group look-ups", share_services.shutdown)
+        groups = context.group_coordinator = make_group_coordinator(context, share_services)
         self._parts.add("group coordinator", groups.shutdown)
         context.coordinator_hooks[OFFSETS_TOPIC] = groups
         context.partition_deletion_listeners.append(groups.on_partitions_deleted)
@@ -539,9 +544,7 @@ class BrokerServer:
         if context.telemetry is not None:
             subscriptions = listen_for_subscriptions(context, context.telemetry, self.scheduler)
             self._parts.add("client metrics listener", subscriptions.close)
-        groups = listen_for_group_configs(context, reconfiguration)
-        if groups is not None:
-            self._parts.add("group config listener", groups.close)
+        self._parts.add("group config listener", GroupConfigListener(context, reconfiguration).close)
 
     def client_endpoints(self) -> Sequence[EndPoint]:
         """Where clients reach this broker; nothing before it serves them."""

@@ -5,12 +5,15 @@ A resource's overrides are always replaced as a whole; an incremental change rea
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import logging
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.dynamic_checks import CheckListener, validate_default, validate_own
 from odradek.broker.config.group_keys import validate_group_overrides
+from odradek.broker.config.honoured import group_warnings
+from odradek.broker.config.kafka4 import NEEDS_KAFKA4, never
 from odradek.broker.config.keys import ConfigError, ConfigType, ForbiddenConfigError
 from odradek.broker.config.topic_config import validate_topic_overrides
 from odradek.broker.config.topic_keys import TOPIC_KEYS
@@ -26,10 +29,13 @@ if TYPE_CHECKING:
     from odradek.controller.zk.admin import AdminZkClient
     from odradek.controller.zk.client import ZkClient
 
+logger = logging.getLogger("broker.config.admin")
+
 SET, DELETE, APPEND, SUBTRACT = 0, 1, 2, 3
 TOPIC_RESOURCE, BROKER_RESOURCE, LOGGER_RESOURCE, CLIENT_METRICS_RESOURCE = 2, 4, 8, 16
 GROUP_RESOURCE = 32
 DEFAULT_BROKER = "<default>"
+NO_GROUP_CONFIGS = f"Group configs need {NEEDS_KAFKA4}"
 
 
 class Operation(NamedTuple):
@@ -48,7 +54,9 @@ class ConfigAdmin:
         zk: ZkClient,
         admin: AdminZkClient,
         check_listener: CheckListener,
+        has_kafka4: Callable[[], bool] = never,
     ) -> None:
+        self._has_kafka4 = has_kafka4
         self._config = config
         self._check_listener = check_listener
         self._passwords = passwords
@@ -123,7 +131,7 @@ class ConfigAdmin:
     @property
     def serves_groups(self) -> bool:
         """Whether groups have configs: in ZooKeeper mode Kafka does not know them."""
-        return is_enabled(self._config)
+        return is_enabled(self._config) or self._has_kafka4()
 
     @property
     def serves_client_metrics(self) -> bool:
@@ -149,11 +157,13 @@ class ConfigAdmin:
         """The group need not exist."""
         _check_name(GROUP_RESOURCE, group)
         try:
-            validate_group_overrides(overrides, self._config)
+            validate_group_overrides(overrides, self._config, has_kafka4=self._has_kafka4())
         except ConfigError as error:
             raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from None
         if not validate_only:
             self._admin.change_configs(paths.group_config(group), overrides)
+            for line in group_warnings(overrides):
+                logger.warning("group %r: %s", group, line)
 
     def write_client_metrics(self, name: str, overrides: Mapping[str, str], *, validate_only: bool) -> None:
         """Without overrides there is no such subscription any more."""
@@ -173,7 +183,7 @@ class ConfigAdmin:
         if not paths.can_hold(topic) or not self._zk.topic_exists(topic):
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{topic}' does not exist.")
         try:
-            validate_topic_overrides(overrides, self._config)
+            validate_topic_overrides(overrides, self._config, has_kafka4=self._has_kafka4())
         except ForbiddenConfigError as error:
             raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from None
         except ConfigError as error:

@@ -16,6 +16,9 @@ from odradek.network.protocol.messages.describe_groups import DescribedGroup, De
 
 NOT_THERE = "Dead"
 
+_DESCRIBED = (ErrorCode.NONE, ErrorCode.GROUP_ID_NOT_FOUND)
+"""DescribeGroups shows a missing group as Dead: with the error from version 6, and without it before."""
+
 
 @dataclass(frozen=True, slots=True)
 class MemberView:
@@ -46,7 +49,7 @@ class GroupView:
 def view(client: ClusterClient, group_id: str) -> GroupView:
     """The group, in state Dead if there is none. Raises CommandError."""
     (found,) = client.call_coordinator(group_id, GROUP_COORDINATOR, DescribeGroupsRequest(groups=[group_id])).groups
-    if found.error_code:
+    if found.error_code not in _DESCRIBED:
         raise CommandError(f"{group_id}: {describe(found.error_code, None)}")
     if found.group_state == NOT_THERE:
         # So is a group of the consumer protocol described by this request.
@@ -61,7 +64,7 @@ def views_at(client: ClusterClient, coordinator: int, types: dict[str, str], tim
     found: list[GroupView] = []
     if classic:
         response = client.call_broker(coordinator, DescribeGroupsRequest(groups=classic), timeout_ms)
-        found += [_classic_view(group) for group in response.groups if not group.error_code]
+        found += [_classic_view(group) for group in response.groups if group.error_code in _DESCRIBED]
     if others:
         response = client.call_broker(coordinator, consumer.ConsumerGroupDescribeRequest(group_ids=others), timeout_ms)
         found += [_described_view(group) for group in response.groups if not group.error_code]

@@ -2,8 +2,8 @@
 
 A classic group is answered GROUP_ID_NOT_FOUND, as one that does not exist; clients then ask with DescribeGroups.
 
-Without `consumer` among `group.coordinator.rebalance.protocols`, version 0 only is offered and every group answered
-UNSUPPORTED_VERSION, as Kafka does in ZooKeeper mode.
+While the protocol is disabled, every group is answered UNSUPPORTED_VERSION. That is not logged, because admin clients
+try this request first for any group.
 
 Versions: 1 which protocol each member speaks.
 """
@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from odradek.broker.config.kafka4 import consumer_protocol_switch
 from odradek.broker.groups.consumer.assignors.spec import Partitions
-from odradek.broker.groups.consumer.config import max_version
 from odradek.broker.groups.consumer.describe import ConsumerMemberDescription
 from odradek.broker.groups.consumer.model import by_topic
 from odradek.broker.requests.group_checks import may
@@ -44,10 +44,11 @@ def _error_form(
     )
 
 
-@api(ApiKey.CONSUMER_GROUP_DESCRIBE, versions=(0, 1), error_form=_error_form, limit=max_version)
+@api(ApiKey.CONSUMER_GROUP_DESCRIBE, versions=(0, 1), error_form=_error_form)
 def handle(call: Call[ConsumerGroupDescribeRequest]) -> ConsumerGroupDescribeResponse:
     if not call.broker.group_coordinator.serves_consumer_protocol:
-        raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
+        switch = consumer_protocol_switch(call.broker.config)
+        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, f"group.protocol=consumer needs {switch}")
     return ConsumerGroupDescribeResponse(groups=[_describe(call, group_id) for group_id in call.request.group_ids])
 
 

@@ -2,18 +2,18 @@
 
 One request joins, changes the subscription, keeps the session, takes partitions and gives them up, and leaves.
 
-Without `consumer` among `group.coordinator.rebalance.protocols`, version 0 only is offered and every request answered
-UNSUPPORTED_VERSION, as Kafka does in ZooKeeper mode; clients then use the classic protocol.
+While the protocol is disabled, every request is refused with UNSUPPORTED_VERSION and a message that names the switch.
 
 Versions: 1 subscriptions by regular expression, and member ids that the client makes.
 """
 
 from __future__ import annotations
 
-from odradek.broker.groups.consumer.config import max_version
+from odradek.broker.config.kafka4 import consumer_protocol_switch
 from odradek.broker.groups.consumer.model import by_topic, from_topics
 from odradek.broker.groups.consumer.requests import HeartbeatRequest, HeartbeatResult
 from odradek.broker.requests.group_checks import java_address, may, require_group
+from odradek.broker.requests.kafka4 import refuse_disabled
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
@@ -26,11 +26,11 @@ from odradek.network.protocol.messages.consumer_group_heartbeat import (
 )
 
 
-@api(ApiKey.CONSUMER_GROUP_HEARTBEAT, versions=(0, 1), limit=max_version)
+@api(ApiKey.CONSUMER_GROUP_HEARTBEAT, versions=(0, 1))
 def handle(call: Call[ConsumerGroupHeartbeatRequest]) -> None:
     coordinator = call.broker.group_coordinator
     if not coordinator.serves_consumer_protocol:
-        raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
+        refuse_disabled(call, f"group.protocol=consumer needs {consumer_protocol_switch(call.broker.config)}")
     request = call.request
     require_group(call, Operation.READ, request.group_id)
     for topic in request.subscribed_topic_names or ():

@@ -1,15 +1,17 @@
-"""DeleteGroups (key 42, versions 0-2): forget groups without members, and their offsets.
+"""DeleteGroups (key 42, versions 0-3): forget groups without members, and their offsets or share partition state.
 
-Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible.
+Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible; 3 error messages.
 """
 
 from __future__ import annotations
+
+from collections.abc import Mapping
 
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.delete_groups import (
     DeletableGroupResult,
     DeleteGroupsRequest,
@@ -18,20 +20,23 @@ from odradek.network.protocol.messages.delete_groups import (
 
 
 def _error_form(call: Call[DeleteGroupsRequest], code: ErrorCode, message: str | None) -> DeleteGroupsResponse:
-    return _response(dict.fromkeys(call.request.groups_names, code))
+    return _response(dict.fromkeys(call.request.groups_names, ApiError(code, message)))
 
 
-@api(ApiKey.DELETE_GROUPS, versions=(0, 2), error_form=_error_form)
-def handle(call: Call[DeleteGroupsRequest]) -> DeleteGroupsResponse:
+@api(ApiKey.DELETE_GROUPS, versions=(0, 3), error_form=_error_form, kafka4_from=3)
+def handle(call: Call[DeleteGroupsRequest]) -> None:
     names = call.request.groups_names
     allowed = [name for name in names if may(call, Operation.DELETE, ResourceType.GROUP, name)]
-    results = dict.fromkeys(names, ErrorCode.GROUP_AUTHORIZATION_FAILED)
-    if allowed:
-        results.update(call.broker.group_coordinator.admin.delete_groups(allowed))
-    return _response(results)
+    denied = dict.fromkeys(names, ApiError(ErrorCode.GROUP_AUTHORIZATION_FAILED))
+    call.broker.group_coordinator.delete_groups(allowed, lambda results: call.respond(_response(denied | results)))
 
 
-def _response(results: dict[str, ErrorCode]) -> DeleteGroupsResponse:
+def _response(results: Mapping[str, ApiError | None]) -> DeleteGroupsResponse:
     return DeleteGroupsResponse(
-        results=[DeletableGroupResult(group_id=name, error_code=error) for name, error in results.items()]
+        results=[
+            DeletableGroupResult(group_id=name)
+            if error is None
+            else DeletableGroupResult(group_id=name, error_code=error.code, error_message=error.message)
+            for name, error in results.items()
+        ]
     )

@@ -18,7 +18,7 @@ from odradek.broker.admin.configs import (
     TOPIC_RESOURCE,
 )
 from odradek.broker.config.view import ConfigEntry, Source, client_metrics_entries, logger_entries
-from odradek.broker.requests.config_resources import failure_of
+from odradek.broker.requests.config_resources import failure_of, require_group_configs
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.controller.topic_names import check_topic_name
@@ -33,7 +33,7 @@ from odradek.network.protocol.messages.describe_configs import (
     DescribeConfigsSynonym,
 )
 
-_KNOWN_TYPES = (TOPIC_RESOURCE, BROKER_RESOURCE, LOGGER_RESOURCE, CLIENT_METRICS_RESOURCE)
+_KNOWN_TYPES = (TOPIC_RESOURCE, BROKER_RESOURCE, LOGGER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE)
 
 
 def _error_form(call: Call[DescribeConfigsRequest], code: ErrorCode, message: str | None) -> DescribeConfigsResponse:
@@ -52,9 +52,11 @@ def _failed(resource: DescribeConfigsResource, code: ErrorCode, message: str | N
 
 @api(ApiKey.DESCRIBE_CONFIGS, versions=(0, 4), error_form=_error_form)
 def handle(call: Call[DescribeConfigsRequest]) -> DescribeConfigsResponse:
-    known = (*_KNOWN_TYPES, GROUP_RESOURCE) if call.broker.config_admin.serves_groups else _KNOWN_TYPES
-    if any(resource.resource_type not in known for resource in call.request.resources):
+    types = {resource.resource_type for resource in call.request.resources}
+    if not types.issubset(_KNOWN_TYPES):
         raise ApiError(ErrorCode.INVALID_REQUEST)
+    if GROUP_RESOURCE in types:
+        require_group_configs(call)
     results = []
     for resource in call.request.resources:
         try:

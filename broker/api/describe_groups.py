@@ -1,13 +1,14 @@
-"""DescribeGroups (key 15, versions 0-5): state and members of groups.
+"""DescribeGroups (key 15, versions 0-6): state and members of groups.
 
-A group that does not exist is described as Dead, without an error.
+A group that does not exist, or is not a classic group, is described as Dead.
 
 Versions: 1 throttle time; 2 a throttled client waits by itself (KIP-219); 3 authorized operations (KIP-430); 4 instance
-ids of static members (KIP-345); 5 flexible.
+ids of static members (KIP-345); 5 flexible; 6 GROUP_ID_NOT_FOUND and a message for such a group (KIP-1043).
 """
 
 from __future__ import annotations
 
+from odradek.broker.groups.classic.describe import NO_GROUP
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType, authorized_operations
@@ -27,7 +28,7 @@ def _error_form(call: Call[DescribeGroupsRequest], code: ErrorCode, message: str
     )
 
 
-@api(ApiKey.DESCRIBE_GROUPS, versions=(0, 5), error_form=_error_form)
+@api(ApiKey.DESCRIBE_GROUPS, versions=(0, 6), error_form=_error_form, kafka4_from=6)
 def handle(call: Call[DescribeGroupsRequest]) -> DescribeGroupsResponse:
     return DescribeGroupsResponse(groups=[_describe(call, group_id) for group_id in call.request.groups])
 
@@ -36,6 +37,16 @@ def _describe(call: Call[DescribeGroupsRequest], group_id: str) -> DescribedGrou
     if not may(call, Operation.DESCRIBE, ResourceType.GROUP, group_id):
         return DescribedGroup(error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED, group_id=group_id)
     found = call.broker.group_coordinator.admin.describe_group(group_id)
+    if call.version >= 6 and found.state == NO_GROUP.state:
+        problem = (
+            "not found" if call.broker.group_coordinator.owned.find(group_id) is None else "is not a classic group"
+        )
+        return DescribedGroup(
+            error_code=ErrorCode.GROUP_ID_NOT_FOUND,
+            error_message=f"Group {group_id} {problem}.",
+            group_id=group_id,
+            group_state=found.state,
+        )
     operations = NOT_ASKED
     if call.request.include_authorized_operations and found.error is ErrorCode.NONE:
         operations = authorized_operations(call.broker.authorizer, call.connection, ResourceType.GROUP, group_id)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
@@ -45,13 +46,41 @@ def listen_for_configs(
 
 def listen_for_group_configs(context: BrokerContext, reconfiguration: Reconfiguration) -> ConfigListener | None:
     """From now on the broker knows the configs of groups; None where it serves none that have any."""
-    if not serves_consumer_groups(context.config):
+    if not (serves_consumer_groups(context.config) or context.has_kafka4()):
         return None
     context.zk.create_recursive(paths.GROUP_CONFIG_CHANGES, fail_if_exists=False)
     handlers = {paths.GROUP_CONFIG: reconfiguration.on_group_change}
     listener = ConfigListener(context.zk, handlers, context.clock, paths.GROUP_CONFIG_CHANGES, context.workers)
-    listener.start()
+    try:
+        listener.start()
+    except BaseException:
+        listener.close()
+        raise
     return listener
+
+
+class GroupConfigListener:
+    """Listens for the configs of groups from the start, or from when the `kafka4` feature is enabled."""
+
+    def __init__(self, context: BrokerContext, reconfiguration: Reconfiguration) -> None:
+        self._listen = partial(listen_for_group_configs, context, reconfiguration)
+        self._lock = threading.Lock()
+        self._listener: ConfigListener | None = None
+        self._is_closed = False
+        context.feature_listeners.append(self._start)
+        self._start()
+
+    def _start(self) -> None:
+        with self._lock:
+            if self._listener is None and not self._is_closed:
+                self._listener = self._listen()
+
+    def close(self) -> None:
+        """Stop listening, for good."""
+        with self._lock:
+            self._is_closed = True
+            if self._listener is not None:
+                self._listener.close()
 
 
 def _tell_each(handlers: Sequence[EntityHandler], name: str, overrides: Mapping[str, str]) -> None:

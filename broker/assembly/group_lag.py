@@ -43,38 +43,45 @@ class GroupLagSampler:
         if not self._is_running():
             return None
         broker = self._broker
-        leader_of = MetadataLeaders(broker).live_leader
         return LagMeasurement(
             broker.group_coordinator.owned.all_groups,
-            LeaderHighWatermarks(broker.broker_id, leader_of, self._local, self._ask, self._pause),
+            high_watermarks(broker, self._peers, lambda: self._worker.is_stopping, self._pause),
             self._pause,
             broker.config.get_int("odradek.metrics.group.lag.limit"),
             partitions=broker.config.get_bool("odradek.metrics.partitions"),
         ).take()
-
-    def _local(self, partition: TopicPartition) -> int | None:
-        slot = self._broker.replica_manager.partitions.slots.get(partition)
-        log = slot.log if isinstance(slot, Partition) and slot.is_leader else None
-        return None if log is None else log.high_watermark
-
-    def _ask(self, leader: int, request: ListOffsetsRequest) -> ListOffsetsResponse:
-        try:
-            return self._call(leader, request)
-        except RequestTimedOut:
-            raise
-        except ConnectionFailed:
-            # The leader may have closed the connection since the last scrape.
-            return self._call(leader, request)
-
-    def _call(self, leader: int, request: ListOffsetsRequest) -> ListOffsetsResponse:
-        if self._worker.is_stopping:
-            raise ConnectionFailed("the broker is stopping")
-        response = self._peers.get(leader).call(request, VERSION, REQUEST_TIMEOUT_MS)
-        assert isinstance(response, ListOffsetsResponse)
-        return response
 
     def _pause(self) -> None:
         """Gives the interpreter to the threads that handle requests."""
         if not self._worker.is_stopping:
             with self._never_notified:
                 self._broker.clock.wait(self._never_notified, _PAUSE_MS)
+
+
+def high_watermarks(
+    broker: BrokerContext, peers: PeerConnections, is_stopping: Callable[[], bool], pause: Callable[[], None]
+) -> LeaderHighWatermarks:
+    """Reads this broker's partitions, and asks the other leaders through `peers`."""
+
+    def local(partition: TopicPartition) -> int | None:
+        slot = broker.replica_manager.partitions.slots.get(partition)
+        log = slot.log if isinstance(slot, Partition) and slot.is_leader else None
+        return None if log is None else log.high_watermark
+
+    def ask(leader: int, request: ListOffsetsRequest) -> ListOffsetsResponse:
+        try:
+            return call(leader, request)
+        except RequestTimedOut:
+            raise
+        except ConnectionFailed:
+            # The leader may have closed the connection since the last scrape.
+            return call(leader, request)
+
+    def call(leader: int, request: ListOffsetsRequest) -> ListOffsetsResponse:
+        if is_stopping():
+            raise ConnectionFailed("the broker is stopping")
+        response = peers.get(leader).call(request, VERSION, REQUEST_TIMEOUT_MS)
+        assert isinstance(response, ListOffsetsResponse)
+        return response
+
+    return LeaderHighWatermarks(broker.broker_id, MetadataLeaders(broker).live_leader, local, ask, pause)

@@ -6,6 +6,7 @@ from odradek.broker.coordinator.internal_topic import InternalTopic
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.consumer.config import ConsumerGroupConfig
 from odradek.broker.groups.coordinator import GroupCoordinator, Surroundings
+from odradek.broker.groups.share.services import ShareServices
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.timer.purgatory import DelayedOperation, Purgatory
@@ -13,7 +14,7 @@ from odradek.timer.scheduler import BackgroundScheduler
 from odradek.timer.timer import SystemTimer
 
 
-def make_group_coordinator(broker: BrokerContext) -> GroupCoordinator:
+def make_group_coordinator(broker: BrokerContext, share_services: ShareServices | None = None) -> GroupCoordinator:
     """Start the coordinator of `broker`; the caller shuts it down."""
     known = broker.zk.topic(OFFSETS_TOPIC)
     partitions = len(known.assignment) if known is not None else broker.config.get_int("offsets.topic.num.partitions")
@@ -36,8 +37,9 @@ def make_group_coordinator(broker: BrokerContext) -> GroupCoordinator:
             broker.metrics,
         ),
         GroupConfig.from_kafka_config(broker.config),
-        ConsumerGroupConfig.from_kafka_config(broker.config),
+        ConsumerGroupConfig.from_kafka_config(broker.config, broker.has_kafka4),
         topics=lambda: broker.metadata_cache.snapshot,
+        share_services=share_services,
     )
     coordinator.startup()
     return coordinator

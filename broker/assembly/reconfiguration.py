@@ -102,7 +102,9 @@ class Reconfiguration:
     def on_group_change(self, name: str, overrides: Mapping[str, str]) -> None:
         """The full set of a group's overrides; the name as in the path."""
         groups = self._parts.context.group_coordinator.consumer
-        groups.overrides.on_change(paths.desanitize(name), overrides)
+        group_id = paths.desanitize(name)
+        groups.overrides.on_change(group_id, overrides)
+        self._parts.context.share_settings.update(group_id, overrides)
 
     def on_broker_change(self, changed: Mapping[str, tuple[object, object]]) -> None:
         """Values of this broker's configuration that are now different, as name to (old, new). What one part makes of

@@ -20,7 +20,7 @@ def make_zk_admin(context: BrokerContext) -> AdminZkClient:
         context.zk,
         chance=context.chance,
         use_topic_ids=config.version.uses_topic_ids,
-        validate_topic_config=validator(config),
+        validate_topic_config=validator(config, context.has_kafka4),
     )
 
 

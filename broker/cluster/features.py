@@ -5,10 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from odradek.broker.config.kafka4 import NEEDS_KAFKA4 as NEEDS_KAFKA4
 from odradek.controller.feature_levels import KAFKA4
-
-NEEDS_KAFKA4 = "the kafka4 feature, which is disabled on this cluster; enable it with `odradek features enable kafka4`"
-"""Ends every message about something that is refused for that reason."""
 
 
 @dataclass(frozen=True, slots=True)

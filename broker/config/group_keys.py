@@ -1,11 +1,13 @@
-"""Configs of a consumer group (KIP-848): a group's overrides on top of the broker's defaults."""
+"""Configs of consumer groups (KIP-848) and share groups (KIP-932): overrides on top of the broker's defaults."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from odradek.broker.config.kafka4 import check_available
 from odradek.broker.config.keys import ConfigError, ConfigKey, ConfigType, Importance, at_least, parse_value
+from odradek.broker.config.share_group_keys import SHARE_GROUP_KEYS, bounds
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
@@ -25,6 +27,19 @@ def _short(name: str) -> str:
 
 
 GROUP_KEYS = {key.name: key for key in (_key(SESSION_TIMEOUT_MS, "45000"), _key(HEARTBEAT_INTERVAL_MS, "5000"))}
+"""Those of consumer groups that need no feature."""
+
+_TYPES = ("consumer", "share")
+_ASSIGNMENT_KEYS = {
+    name: ConfigKey(name, type_, default, Importance.MEDIUM, rule=rule, broker_key=f"group.{name}", kafka4=True)
+    for group_type in _TYPES
+    for name, type_, default, rule in (
+        (f"{group_type}.assignment.interval.ms", ConfigType.INT, "1000", at_least(0)),
+        (f"{group_type}.assignor.offload.enable", ConfigType.BOOLEAN, "true", None),
+    )
+}
+ALL_GROUP_KEYS = {**GROUP_KEYS, **SHARE_GROUP_KEYS, **_ASSIGNMENT_KEYS}
+_DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
 
 
 def group_defaults(config: KafkaConfig) -> dict[str, int]:
@@ -32,19 +47,29 @@ def group_defaults(config: KafkaConfig) -> dict[str, int]:
     return {name: config.get_int(f"group.consumer.{_short(name)}") for name in GROUP_KEYS}
 
 
-def validate_group_overrides(overrides: Mapping[str, str], config: KafkaConfig) -> None:
+def group_default(key: ConfigKey, config: KafkaConfig) -> Any:
+    """The typed value of a group config that a group does not override."""
+    return parse_value(key, key.default) if key.broker_key is None else config[key.broker_key]
+
+
+def validate_group_overrides(overrides: Mapping[str, str], config: KafkaConfig, *, has_kafka4: bool = False) -> None:
     """Check all overrides of a group, in Kafka's order. Raises `ConfigError` for an unknown name, a bad value, one
     that the broker does not allow, or a session that ends before the next heartbeat."""
-    values = group_defaults(config)
-    for name, text in overrides.items():
-        if name not in GROUP_KEYS:
-            raise ConfigError(f"Unknown group config name: {name}")
-        values[name] = parse_value(GROUP_KEYS[name], text)
-    for name in (HEARTBEAT_INTERVAL_MS, SESSION_TIMEOUT_MS):
-        low, high = f"group.consumer.min.{_short(name)}", f"group.consumer.max.{_short(name)}"
-        if values[name] < config.get_int(low):
-            raise ConfigError(f"{name} must be greater than or equal to {low}")
-        if values[name] > config.get_int(high):
-            raise ConfigError(f"{name} must be less than or equal to {high}")
-    if values[SESSION_TIMEOUT_MS] <= values[HEARTBEAT_INTERVAL_MS]:
-        raise ConfigError(f"{SESSION_TIMEOUT_MS} must be greater than {HEARTBEAT_INTERVAL_MS}")
+    for name in overrides:
+        if name not in ALL_GROUP_KEYS:
+            reason = "; streams groups are not supported" if name.startswith("streams.") else ""
+            raise ConfigError(f"Unknown group config name: {name}{reason}")
+    check_available(overrides, ALL_GROUP_KEYS, has_kafka4=has_kafka4)
+    values = {name: parse_value(ALL_GROUP_KEYS[name], text) for name, text in overrides.items()}
+    for name, value in sorted(values.items()):
+        if ALL_GROUP_KEYS[name].type is ConfigType.INT:
+            low, high = map(config.get_int, bounds(ALL_GROUP_KEYS[name]))
+            if not low <= value <= high:
+                raise ConfigError(f"{name} must be in the range {low} to {high} inclusive.")
+    for group_type in _TYPES:
+        names = f"{group_type}.session.timeout.ms", f"{group_type}.heartbeat.interval.ms"
+        session, heartbeat = (values.get(name, group_default(ALL_GROUP_KEYS[name], config)) for name in names)
+        if session <= heartbeat and not values.keys().isdisjoint(names):
+            raise ConfigError(f"{names[0]} must be greater than {names[1]}")
+    if values.get(_DEAD_LETTER_TOPIC, "").startswith("__"):
+        raise ConfigError(f"{_DEAD_LETTER_TOPIC}: DLQ topic name must not start with '__'")

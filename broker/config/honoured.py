@@ -13,6 +13,8 @@ from difflib import get_close_matches
 from typing import NamedTuple
 
 from odradek.broker.config.broker_keys import BROKER_KEYS
+from odradek.broker.config.group_keys import ALL_GROUP_KEYS
+from odradek.broker.config.kafka4 import PROTOCOLS
 from odradek.broker.config.keys import ConfigError, parse_value
 from odradek.network.config_providers import has_placeholder, is_provider_key
 from odradek.network.oauth.keys import LOGIN_KEYS
@@ -71,7 +73,9 @@ def _warned(instead: str, names: str) -> dict[str, Unkept]:
 
 
 _KRAFT = "this key applies only to KRaft mode and has no effect"
-_SHARE = "share groups are not supported"
+_SHARE = "share groups are enabled for the whole cluster with `odradek features enable kafka4`"
+_STREAMS = "streams groups are not supported"
+_ASSIGNMENT = "assignments are computed at once, during the heartbeat that needs them"
 _TIERED = "tiered storage is not supported; all data stays in the log directories"
 _METRICS = "metrics use fixed windows, and reporter classes are not loaded"
 
@@ -133,12 +137,17 @@ NOT_HONOURED: dict[str, Unkept] = {
         metrics.num.samples metrics.recording.level metrics.sample.window.ms"""),
     **_warned("there is a single group coordinator implementation, which writes without delay", """
         group.coordinator.append.linger.ms group.coordinator.new.enable group.coordinator.threads"""),
-    **_warned(_SHARE, """
-        group.share.delivery.count.limit group.share.enable group.share.heartbeat.interval.ms group.share.max.groups
-        group.share.max.heartbeat.interval.ms group.share.max.record.lock.duration.ms
-        group.share.max.session.timeout.ms group.share.max.size group.share.min.heartbeat.interval.ms
-        group.share.min.record.lock.duration.ms group.share.min.session.timeout.ms
-        group.share.partition.max.record.locks group.share.record.lock.duration.ms group.share.session.timeout.ms"""),
+    **_warned(_ASSIGNMENT, """
+        group.consumer.assignment.interval.ms group.consumer.assignor.offload.enable
+        group.coordinator.background.threads group.share.assignment.interval.ms group.share.assignor.offload.enable"""),
+    **_warned("share groups always use the simple assignor", "group.share.assignors"),
+    **_warned(_SHARE, "group.share.enable"),
+    **_warned("the number of share groups is not limited, as in Kafka 4.1 and later", "group.share.max.groups"),
+    **_warned("coordinators keep no write buffers", """
+        group.coordinator.cached.buffer.max.bytes share.coordinator.cached.buffer.max.bytes"""),
+    **_warned("the share coordinator has no thread pool, and writes without delay",
+              "share.coordinator.append.linger.ms share.coordinator.threads"),
+    **_warned("share partition state is stored uncompressed", "share.coordinator.state.topic.compression.codec"),
     **_warned("connection attempts to other brokers always time out after 10 seconds",
               "socket.connection.setup.timeout.max.ms socket.connection.setup.timeout.ms"),
 }  # fmt: skip
@@ -171,6 +180,14 @@ TOPIC_NOT_HONOURED: dict[str, Unkept] = {
     **_warned(NOT_HONOURED["log.message.format.version"].instead, "message.format.version"),
 }
 """The same for the keys of topics."""
+
+GROUP_NOT_HONOURED: dict[str, Unkept] = {
+    name: NOT_HONOURED[key.broker_key] for name, key in ALL_GROUP_KEYS.items() if key.broker_key in NOT_HONOURED
+}
+"""The same for the keys of groups."""
+
+_PROTOCOLS = {"share": _SHARE, "streams": _STREAMS}
+"""Items of `group.coordinator.rebalance.protocols` that have no effect."""
 
 _OF_LISTENERS = OWN_LISTENER_KEYS | SASL_LISTENER_KEYS | TLS_LISTENER_KEYS | NOT_HONOURED.keys()
 
@@ -224,6 +241,11 @@ def warnings(properties: Mapping[str, str]) -> Iterator[str]:
         if plain in OF_THE_AUTHORIZER:
             if not properties.get("authorizer.class.name", "").strip():
                 yield f"{name} has no effect without authorizer.class.name"
+        elif name == PROTOCOLS:
+            listed = parse_value(BROKER_KEYS[name], text)
+            yield from (f"{name}: {item} has no effect: {why}" for item, why in _PROTOCOLS.items() if item in listed)
+        elif plain.startswith("group.streams."):
+            yield f"{name} has no effect: {_STREAMS}"
         elif plain not in BROKER_KEYS:
             close = get_close_matches(plain, BROKER_KEYS, 1, 0.8)
             yield f"{name} is not a known broker config and has no effect" + (
@@ -239,6 +261,13 @@ def warnings(properties: Mapping[str, str]) -> Iterator[str]:
             unkept = _unkept(name, text)
             if unkept is not None and not unkept.refused:
                 yield f"{name} is not honoured: {unkept.instead}"
+
+
+def group_warnings(overrides: Mapping[str, str]) -> Iterator[str]:
+    """A line for each of a group's configs that is not honoured."""
+    for name in overrides:
+        if name in GROUP_NOT_HONOURED:
+            yield f"{name} is not honoured: {GROUP_NOT_HONOURED[name].instead}"
 
 
 def unknown_keys(names: Iterable[str]) -> Iterator[str]:

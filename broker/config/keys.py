@@ -63,6 +63,8 @@ class ConfigKey:
     internal: bool = False
     broker_key: str | None = None
     """For a topic key: the broker key that supplies its default."""
+    kafka4: bool = False
+    """A key that DescribeConfigs shows, and that can be set dynamically, only with the `kafka4` feature."""
 
     @property
     def sensitive(self) -> bool:

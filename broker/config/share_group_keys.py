@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from typing import NamedTuple
 
 from odradek.broker.config.keys import ConfigKey, ConfigType, Importance, at_least, invalid, one_of
@@ -45,8 +46,8 @@ def _bounded(name: str, default: int, least: int) -> ConfigKey:
 
 def bounds(key: ConfigKey) -> tuple[str, str]:
     """The broker keys that hold the minimum and the maximum of a group config with a broker default."""
-    short = key.name.removeprefix("share.")
-    return f"group.share.min.{short}", f"group.share.max.{short}"
+    group_type, _, short = key.name.partition(".")
+    return f"group.{group_type}.min.{short}", f"group.{group_type}.max.{short}"
 
 
 _STRING, _BOOLEAN, _MEDIUM = ConfigType.STRING, ConfigType.BOOLEAN, Importance.MEDIUM
@@ -64,4 +65,4 @@ _KEYS = (
     ConfigKey("share.renew.acknowledge.enable", _BOOLEAN, "true", _MEDIUM),
     _bounded("share.session.timeout.ms", 45_000, 1),
 )
-SHARE_GROUP_KEYS = {key.name: key for key in _KEYS}
+SHARE_GROUP_KEYS = {key.name: replace(key, kafka4=True) for key in _KEYS}

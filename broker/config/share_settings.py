@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.broker.config.keys import ConfigError, parse_value
@@ -79,3 +79,20 @@ class ShareGroupSettings:
                 low, high = (self._config.get_int(bound) for bound in bounds(key))
                 return max(low, min(high, value))
         return parse_value(key, key.default) if key.broker_key is None else self._config[key.broker_key]
+
+
+def share_warnings(config: KafkaConfig) -> Iterator[str]:
+    """A line for each broker default that contradicts another. Kafka does not start then; here the default applies."""
+    for key in SHARE_GROUP_KEYS.values():
+        if key.broker_key is not None:
+            low, high = bounds(key)
+            if not config[low] <= config[key.broker_key] <= config[high]:
+                yield (
+                    f"{key.broker_key} ({config[key.broker_key]}) is not between {low} ({config[low]}) and {high} "
+                    f"({config[high]}); it applies to share groups that do not set {key.name}"
+                )
+    if config["group.share.session.timeout.ms"] <= config["group.share.heartbeat.interval.ms"]:
+        yield (
+            "group.share.session.timeout.ms is not greater than group.share.heartbeat.interval.ms, so members of share "
+            "groups are removed between their heartbeats"
+        )

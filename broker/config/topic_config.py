@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.config.broker_keys import SYNONYMS
+from odradek.broker.config.kafka4 import check_available
 from odradek.broker.config.keys import ConfigError, ForbiddenConfigError, parse_value, to_text
 from odradek.broker.config.topic_keys import TOPIC_KEYS
 
@@ -28,8 +29,9 @@ def topic_defaults(config: KafkaConfig) -> dict[str, str]:
     return defaults
 
 
-def validate_topic_overrides(overrides: Mapping[str, str], config: KafkaConfig) -> None:
+def validate_topic_overrides(overrides: Mapping[str, str], config: KafkaConfig, *, has_kafka4: bool = False) -> None:
     """Check a topic's overrides. Raises `ConfigError` for an unknown name, a bad value or values that contradict."""
+    check_available(overrides, TOPIC_KEYS, has_kafka4=has_kafka4)
     values: dict[str, Any] = {
         name: parse_value(TOPIC_KEYS[name], text) for name, text in topic_defaults(config).items()
     }

@@ -32,6 +32,7 @@ _KEYS = (
               rule=between(-131072, 22), broker_key="compression.zstd.level"),
     ConfigKey("delete.retention.ms", LONG, "86400000", MEDIUM,
               rule=at_least(0), broker_key="log.cleaner.delete.retention.ms"),
+    ConfigKey("errors.deadletterqueue.group.enable", BOOLEAN, "false", MEDIUM, kafka4=True),
     ConfigKey("file.delete.delay.ms", LONG, "60000", MEDIUM,
               rule=at_least(0), broker_key="log.segment.delete.delay.ms"),
     ConfigKey("flush.messages", LONG, "9223372036854775807", MEDIUM,

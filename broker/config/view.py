@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Any
 
 from odradek.broker.config import documentation, loggers
 from odradek.broker.config.broker_keys import BROKER_KEYS, synonyms_of
-from odradek.broker.config.group_keys import GROUP_KEYS, group_defaults
+from odradek.broker.config.group_keys import ALL_GROUP_KEYS, group_default
+from odradek.broker.config.kafka4 import KAFKA4_DEFAULTS, never, value_of
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigKey, UpdateMode, shown, to_text
 from odradek.broker.config.topic_config import topic_defaults
@@ -52,13 +53,18 @@ class ConfigEntry:
 class ConfigView:
     """Describes what applies on this broker. Reads only."""
 
-    def __init__(self, config: KafkaConfig) -> None:
+    def __init__(self, config: KafkaConfig, has_kafka4: Callable[[], bool] = never) -> None:
         self._config = config
+        self._has_kafka4 = has_kafka4
+
+    def _available(self, keys: Mapping[str, ConfigKey]) -> Iterator[tuple[str, ConfigKey]]:
+        has_kafka4 = self._has_kafka4()
+        return ((name, key) for name, key in keys.items() if has_kafka4 or not key.kafka4)
 
     def topic_entries(self, overrides: Mapping[str, str]) -> list[ConfigEntry]:
         """Every topic config of a topic with these overrides."""
         defaults = topic_defaults(self._config)
-        return [self._topic_entry(key, overrides, defaults[name]) for name, key in TOPIC_KEYS.items()]
+        return [self._topic_entry(key, overrides, defaults[name]) for name, key in self._available(TOPIC_KEYS)]
 
     def _topic_entry(self, key: ConfigKey, overrides: Mapping[str, str], default: str) -> ConfigEntry:
         """The topic's own value as it is understood; what brokers were given is shown as it was typed."""
@@ -78,30 +84,29 @@ class ConfigView:
         )
 
     def group_entries(self, overrides: Mapping[str, str]) -> list[ConfigEntry]:
-        """Every config of a group; what the broker sets for all groups is shown as the default, as Kafka does."""
-        defaults = group_defaults(self._config)
-        entries = []
-        for name, key in GROUP_KEYS.items():
-            source = Source.GROUP if name in overrides else Source.DEFAULT
-            value = shown(key, overrides[name]) if name in overrides else str(defaults[name])
-            entries.append(
-                ConfigEntry(
-                    name,
-                    value,
-                    source,
-                    type=int(key.type),
-                    synonyms=[Synonym(name, value, source)],
-                    documentation=documentation.GROUP[name],
-                )
-            )
-        return entries
+        """Every config of a group with these overrides."""
+        return [self._group_entry(key, overrides) for _, key in self._available(ALL_GROUP_KEYS)]
+
+    def _group_entry(self, key: ConfigKey, overrides: Mapping[str, str]) -> ConfigEntry:
+        value = to_text(group_default(key, self._config), key.type)
+        if key.broker_key is None:
+            synonyms = [Synonym(key.name, value, Source.DEFAULT)]
+        else:
+            synonyms = list(self._synonyms(key.broker_key))
+        if key.name in overrides:
+            value = shown(key, overrides[key.name])
+            synonyms.insert(0, Synonym(key.name, value, Source.GROUP))
+        told = documentation.GROUP[key.name]
+        return ConfigEntry(
+            key.name, value, synonyms[0].source, type=int(key.type), synonyms=synonyms, documentation=told
+        )
 
     def broker_entries(self) -> list[ConfigEntry]:
         """Every config of this broker; keys that it does not know are shown without their value. Those that a file
         cannot set are shown while they are set, and as read only, as Kafka does."""
         entries = [
-            self._broker_entry(key, self._config[name])
-            for name, key in BROKER_KEYS.items()
+            self._broker_entry(key, value_of(self._config, name, has_kafka4=self._has_kafka4()))
+            for name, key in self._available(BROKER_KEYS)
             if not key.internal and (key.mode is not UpdateMode.DYNAMIC_ONLY or self._is_dynamic(name))
         ]
         entries.extend(self._unknown_entries())
@@ -158,7 +163,8 @@ class ConfigView:
 
     def _synonyms(self, name: str) -> Iterator[Synonym]:
         names = synonyms_of(name)
-        levels = [*self._set_levels(), (Source.DEFAULT, _defaults(names))]
+        defaults = _defaults(names) | (KAFKA4_DEFAULTS if self._has_kafka4() else {})
+        levels = [*self._set_levels(), (Source.DEFAULT, defaults)]
         started = False
         for source, values in levels:
             for member in names:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from odradek.broker.groups.base import GroupOverview
+from odradek.broker.groups.base import GroupBase, GroupOverview
 from odradek.broker.groups.classic.describe import NO_GROUP, GroupDescription, describe
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.metadata_manager import GroupMetadataManager
@@ -57,7 +57,7 @@ class GroupAdmin:
             return describe(group)
 
     def delete_groups(self, group_ids: Iterable[str]) -> dict[str, ErrorCode]:
-        """Delete groups that have no members, with their offsets."""
+        """Delete classic and consumer groups that have no members, with their offsets."""
         return {group_id: self._delete(group_id) for group_id in dict.fromkeys(group_ids)}
 
     def _delete(self, group_id: str) -> ErrorCode:
@@ -65,7 +65,7 @@ class GroupAdmin:
         if error is not ErrorCode.NONE:
             return error
         group = self._owned.find(group_id)
-        if group is None:
+        if not isinstance(group, GroupBase):
             return ErrorCode.GROUP_ID_NOT_FOUND
         with group.lock:
             if group.is_dead:

@@ -20,6 +20,7 @@ class GroupType(Enum):
 
     CLASSIC = "classic"
     CONSUMER = "consumer"
+    SHARE = "share"
 
 
 class GroupOverview(NamedTuple):
@@ -31,36 +32,32 @@ class GroupOverview(NamedTuple):
     group_type: str
 
 
-class GroupBase(ABC):
-    """All access is under `lock`.
+class Group(ABC):
+    """A group of any type. All access is under `lock`.
 
-    A group that became one of the other protocol hands its lock and its offsets on: `is_replaced`, and dead as itself.
+    A group that became one of another type hands its lock on: `is_replaced`, and dead as itself.
     """
 
     type: ClassVar[GroupType]
+    successor_types: ClassVar[frozenset[GroupType]] = frozenset()
+    """The types that the group may change to while it is empty."""
 
     group_id: str
     lock: RLock
-    offsets: GroupOffsets
     is_replaced: bool
 
-    def __init__(self, group_id: str, successor_of: GroupBase | None = None) -> None:
+    def __init__(self, group_id: str, successor_of: Group | None = None) -> None:
         self.group_id = group_id
         self.is_replaced = False
         self.is_unsettled = False
         """Whether the next coordinator may be without its last records: members hear of their partitions only when a
         later write is acknowledged, and with it those."""
-        if successor_of is None:
-            self.lock = new_lock()
-            self.offsets = GroupOffsets(group_id)
-        else:
-            self.lock = successor_of.lock
-            self.offsets = successor_of.offsets
+        self.lock = new_lock() if successor_of is None else successor_of.lock
 
     @classmethod
     @abstractmethod
-    def make(cls, group_id: str, clock: Clock, successor_of: GroupBase | None = None) -> Self:
-        """An empty group; `successor_of` is one of the other protocol, in whose place it comes."""
+    def make(cls, group_id: str, clock: Clock, successor_of: Group | None = None) -> Self:
+        """An empty group; `successor_of` is one of another type, in whose place it comes."""
 
     # --- life ---
 
@@ -88,18 +85,32 @@ class GroupBase(ABC):
         """Keys of the group's own records in the log, which tombstones must name to delete it."""
 
     @property
-    @abstractmethod
     def is_deleted_when_replaced(self) -> bool:
-        """Whether its records go at once when one of the other protocol takes its place.
+        """Whether its records go at once when a group of another type takes its place.
 
         If not, they go with the first records of the successor.
         """
+        return True
+
+    def supersede(self, older: Group) -> None:  # noqa: B027
+        """The log also holds an older group of another type with this id, whose tombstones were never written."""
 
     @abstractmethod
     def overview(self) -> GroupOverview:
         """What ListGroups shows."""
 
-    # --- offsets: who may commit and fetch them, and how long they are kept ---
+
+class GroupBase(Group):
+    """A group with committed offsets, which it hands on to a successor. It decides who may commit and fetch them, and
+    how long they are kept."""
+
+    successor_types = frozenset({GroupType.CLASSIC, GroupType.CONSUMER})
+
+    offsets: GroupOffsets
+
+    def __init__(self, group_id: str, successor_of: Group | None = None) -> None:
+        super().__init__(group_id, successor_of)
+        self.offsets = successor_of.offsets if isinstance(successor_of, GroupBase) else GroupOffsets(group_id)
 
     @abstractmethod
     def commit_error(self, committer: Committer) -> ErrorCode:
@@ -127,18 +138,22 @@ class GroupBase(ABC):
         """Partitions whose offsets the retention ends (KIP-211)."""
 
 
-G = TypeVar("G", bound=GroupBase)
-G_contra = TypeVar("G_contra", bound=GroupBase, contravariant=True)
+G = TypeVar("G", bound=Group)
+G_contra = TypeVar("G_contra", bound=Group, contravariant=True)
 
 
 class GroupKeeper(Protocol[G_contra]):
-    """What the coordinator of one protocol does with its groups when the partition moves or a member commits."""
+    """What the coordinator of one protocol does with its groups when the partition moves."""
 
     def on_loaded(self, group: G_contra) -> None:
         """The group was read from the log: its members' sessions begin anew."""
 
     def on_unloaded(self, group: G_contra) -> None:
         """The group is another coordinator's, or gone: nobody is left waiting."""
+
+
+class OffsetsGroupKeeper(GroupKeeper[G_contra], Protocol[G_contra]):
+    """The coordinator of a protocol whose members commit offsets."""
 
     def on_commit(self, group: G_contra, member_id: str) -> None:
         """A member has committed offsets; called under the group's lock."""

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from odradek.broker.coordinator.coordinator_log import CoordinatorLog
 from odradek.broker.groups.admin import GroupAdmin
-from odradek.broker.groups.base import GroupBase, GroupKeeper, GroupType
+from odradek.broker.groups.base import GroupBase, GroupKeeper, GroupType, OffsetsGroupKeeper
 from odradek.broker.groups.classic.coordinator import ClassicGroupCoordinator
 from odradek.broker.groups.classic.joining import Joining
 from odradek.broker.groups.classic.rebalance import Rebalancer
@@ -43,9 +43,13 @@ from odradek.broker.groups.offsets.commits import OffsetCommits
 from odradek.broker.groups.offsets.removal import OffsetRemoval
 from odradek.broker.groups.offsets.service import OffsetService
 from odradek.broker.groups.records.writer import GroupWriter
+from odradek.broker.groups.share.coordinator import ShareGroupCoordinator
+from odradek.broker.groups.share.gather import gather
+from odradek.broker.groups.share.group import ShareGroup
+from odradek.broker.groups.share.services import ShareServices
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import new_uuid, to_text
 from odradek.timer.chance import Chance, random_uuid
 from odradek.timer.clock import Clock
@@ -85,8 +89,10 @@ class GroupCoordinator:
         consumer_config: ConsumerGroupConfig | None = None,
         topics: TopicsView = NoTopics,
         new_id: Callable[[], str] | None = None,
+        share_services: ShareServices | None = None,
     ) -> None:
-        """`new_id` makes the unique part of members' ids; a random uuid unless it is given."""
+        """`new_id` makes the unique part of members' ids; a random uuid unless it is given. Without `share_services`
+        there is no `share`, and share groups in the log are only listed."""
         clock, chance, self._scheduler, self._rebalances, self._heartbeats, self._metrics = surroundings
         new_id = new_id or (lambda: str(random_uuid(chance)))
         self.config = config
@@ -111,12 +117,18 @@ class GroupCoordinator:
             lambda: to_text(new_uuid(chance)),
         )
         self._classic_members = ClassicMembers(self.consumer, new_id)
-        self._keepers: dict[GroupType, GroupKeeper[Any]] = {
+        self._offsets_keepers: dict[GroupType, OffsetsGroupKeeper[Any]] = {
             GroupType.CLASSIC: self._classic,
             GroupType.CONSUMER: self.consumer,
         }
+        self._keepers: dict[GroupType, GroupKeeper[Any]] = {**self._offsets_keepers}
+        self._share: ShareGroupCoordinator | None = None
+        if share_services is not None:
+            self._share = self._keepers[GroupType.SHARE] = ShareGroupCoordinator(
+                self.owned, writer, topics, self._heartbeats, self._scheduler, clock, meters, share_services
+            )
         self.offsets = OffsetService(
-            self.owned, self._commits, self.removal, self._note_commit, consumer_config.is_enabled
+            self.owned, self._commits, self.removal, self._note_commit, lambda: consumer_config.is_served
         )
         self.admin = GroupAdmin(self.owned, self.removal)
 
@@ -134,10 +146,12 @@ class GroupCoordinator:
         self._scheduler.schedule("delete-expired-group-metadata", self.removal.expire, interval, interval)
         owned = self.owned
         gauge = self._metrics.gauge
-        gauge(*_METRICS, "NumOffsets", lambda: sum(len(group.offsets) for group in owned.all_groups()))
+        gauge(*_METRICS, "NumOffsets", lambda: sum(len(group.offsets) for group in owned.groups_with_offsets()))
         gauge(*_METRICS, "NumGroups", lambda: len(owned.all_groups()))
         for state in GroupState:
             gauge(*_METRICS, f"NumGroups{state.value}", partial(self._count, state))
+        if self._share is not None:
+            self._share.register_gauges(self._metrics)
         owned.is_active = True
 
     def shutdown(self) -> None:
@@ -148,6 +162,8 @@ class GroupCoordinator:
         self._rebalances.shutdown()
         for name in ("NumOffsets", "NumGroups", *(f"NumGroups{state.value}" for state in GroupState)):
             self._metrics.remove(*_METRICS, name)
+        if self._share is not None:
+            self._share.remove_gauges(self._metrics)
 
     def _count(self, state: GroupState) -> int:
         groups = self.owned.all_groups()
@@ -180,28 +196,51 @@ class GroupCoordinator:
         self._scheduler.schedule_once(
             "remove-offsets-of-deleted-partitions", lambda: self.removal.remove_partitions(gone)
         )
+        if self._share is not None:
+            self._share.on_topics_deleted()
 
     def _load(self, partition: int, leader_epoch: int) -> None:
         groups = self.owned.load(partition, leader_epoch)
-        self._commits.on_loaded(groups)
+        self._commits.on_loaded(group for group in groups if isinstance(group, GroupBase))
         for group in groups:
-            self._keepers[group.type].on_loaded(group)
+            if group.type in self._keepers:
+                self._keepers[group.type].on_loaded(group)
 
     def _unload(self, partition: int, leader_epoch: int | None) -> None:
         groups = self.owned.unload(partition, leader_epoch)
-        self._commits.on_unloaded(groups)
+        self._commits.on_unloaded(group for group in groups if isinstance(group, GroupBase))
         for group in groups:
-            self._keepers[group.type].on_unloaded(group)
+            if group.type in self._keepers:
+                self._keepers[group.type].on_unloaded(group)
 
     def _note_commit(self, group: GroupBase, member_id: str) -> None:
-        self._keepers[group.type].on_commit(group, member_id)
+        self._offsets_keepers[group.type].on_commit(group, member_id)
+
+    def delete_groups(self, group_ids: Iterable[str], on_done: Callable[[dict[str, ApiError | None]], None]) -> None:
+        """DeleteGroups. `on_done` runs on any thread, once the state of the share groups among them is deleted."""
+
+        def delete(group_id: str, done: Callable[[ApiError | None], None]) -> None:
+            if self.owned.find_as(group_id, ShareGroup) is not None:
+                self.share.admin.delete_group(group_id, done)
+            else:
+                error = self.admin.delete_groups([group_id])[group_id]
+                done(ApiError(error) if error else None)
+
+        gather(group_ids, delete, on_done)
+
+    @property
+    def share(self) -> ShareGroupCoordinator:
+        """The coordinator of share groups. Raises ApiError if there is none."""
+        if self._share is None:
+            raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "this coordinator does not serve share groups")
+        return self._share
 
     # --- the consumer protocol ---
 
     @property
     def serves_consumer_protocol(self) -> bool:
         """Whether groups of KIP-848 are served."""
-        return self.consumer.config.is_enabled
+        return self.consumer.config.is_served
 
     def consumer_group_heartbeat(
         self, request: consumer_requests.HeartbeatRequest, callback: consumer_requests.HeartbeatCallback
@@ -225,6 +264,9 @@ class GroupCoordinator:
             error = ErrorCode.INVALID_SESSION_TIMEOUT
         if error is not ErrorCode.NONE:
             callback(JoinResult(error, request.member_id))
+            return
+        if self.owned.find_as(request.group_id, ShareGroup) is not None:
+            callback(JoinResult(ErrorCode.INCONSISTENT_GROUP_PROTOCOL))
             return
         consumer = self.owned.find_as(request.group_id, ConsumerGroup)
         if consumer is None or not self._classic_members.join_group(consumer, request, callback):

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from odradek.broker.groups.base import GroupBase
+from odradek.broker.groups.base import Group, GroupBase
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.consumer.group import ConsumerGroup
 from odradek.broker.groups.offsets.group_offsets import CommittedOffset
@@ -63,7 +63,7 @@ class LagMeasurement:
 
     def __init__(
         self,
-        groups: Callable[[], Iterable[GroupBase]],
+        groups: Callable[[], Iterable[Group]],
         high_watermarks: HighWatermarks,
         pause: Callable[[], None],
         limit: int,

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 
 from odradek.broker.coordinator.coordinator_log import CoordinatorLog
 from odradek.broker.coordinator.ownership import Ownership
-from odradek.broker.groups.base import G, GroupBase
+from odradek.broker.groups.base import G, Group, GroupBase
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.meters import GroupMeters
@@ -22,7 +22,7 @@ from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.groups.metadata_manager")
 
-Groups = dict[str, GroupBase]
+Groups = dict[str, Group]
 
 
 class GroupMetadataManager:
@@ -80,7 +80,7 @@ class GroupMetadataManager:
 
     # --- look-up ---
 
-    def find(self, group_id: str) -> GroupBase | None:
+    def find(self, group_id: str) -> Group | None:
         """The group, of whichever protocol."""
         with self._ownership.lock:
             return self._groups_beside(group_id).get(group_id)
@@ -100,10 +100,14 @@ class GroupMetadataManager:
         group = self.find(group_id)
         return group if isinstance(group, kind) else None
 
-    def all_groups(self) -> list[GroupBase]:
+    def all_groups(self) -> list[Group]:
         """Every group of every partition."""
         with self._ownership.lock:
             return [group for owned in self._ownership.all() for group in owned.loaded.values()]
+
+    def groups_with_offsets(self) -> list[GroupBase]:
+        """Every group of a type that has committed offsets."""
+        return [group for group in self.all_groups() if isinstance(group, GroupBase)]
 
     def _groups_beside(self, group_id: str) -> Groups:
         owned = self._ownership.get(self.partition_of(group_id))
@@ -111,7 +115,7 @@ class GroupMetadataManager:
 
     # --- making, replacing, forgetting ---
 
-    def ensure(self, group_id: str, kind: type[GroupBase] = ClassicGroup) -> GroupBase | None:
+    def ensure(self, group_id: str, kind: type[Group] = ClassicGroup) -> Group | None:
         """The group, of whichever protocol, made if none is there; None if its partition is not owned (any more)."""
         with self._ownership.lock:
             owned = self._ownership.get(self.partition_of(group_id))
@@ -123,20 +127,20 @@ class GroupMetadataManager:
             return group
 
     def ensure_as(self, group_id: str, kind: type[G]) -> G | None:
-        """The group as one of this protocol, in the place of one of the other without members if need be.
+        """The group as one of this protocol, in the place of an empty one of another type if need be.
 
-        None if its partition is not owned (any more), or if it is one of the other protocol with members.
+        None if its partition is not owned (any more), or if it is of another type and has members or may not change.
         """
         group = self.ensure(group_id, kind)
         if group is None or isinstance(group, kind):
             return group
         with group.lock:
-            if not group.is_empty:
+            if not group.is_empty or kind.type not in group.successor_types:
                 return None
             successor = kind.make(group_id, self._clock, group)
             return successor if self._give_way(group, successor) else None
 
-    def replace(self, group: GroupBase, successor: GroupBase) -> bool:
+    def replace(self, group: Group, successor: Group) -> bool:
         """Put a group in the place of another, unless that is not there any more; called under the group's lock."""
         with self._ownership.lock:
             groups = self._groups_beside(group.group_id)
@@ -145,7 +149,7 @@ class GroupMetadataManager:
             groups[group.group_id] = successor
             return True
 
-    def _give_way(self, group: GroupBase, successor: GroupBase) -> bool:
+    def _give_way(self, group: Group, successor: Group) -> bool:
         if not self.replace(group, successor):
             return False
         gone = group.record_keys() if group.is_deleted_when_replaced else []
@@ -155,7 +159,7 @@ class GroupMetadataManager:
             self._writer.write_tombstones(group.group_id, gone)
         return True
 
-    def forget(self, group: GroupBase) -> bool:
+    def forget(self, group: Group) -> bool:
         """Take a dead group out; False if it is not there any more."""
         with self._ownership.lock:
             groups = self._groups_beside(group.group_id)
@@ -166,7 +170,7 @@ class GroupMetadataManager:
 
     # --- loading and unloading ---
 
-    def load(self, partition: int, epoch: int) -> Iterable[GroupBase]:
+    def load(self, partition: int, epoch: int) -> Iterable[Group]:
         """Read the partition and own it, unless it is owned or a later epoch was seen; returns what was loaded.
 
         Requests see COORDINATOR_LOAD_IN_PROGRESS meanwhile. If the log cannot be read, that is logged and the
@@ -200,7 +204,7 @@ class GroupMetadataManager:
         )
         return list(loaded.groups.values())
 
-    def unload(self, partition: int, epoch: int | None) -> Iterable[GroupBase]:
+    def unload(self, partition: int, epoch: int | None) -> Iterable[Group]:
         """Drop the partition's groups and return them; None as epoch means that the replica was deleted.
 
         A lower epoch than was seen is ignored.

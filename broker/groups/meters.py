@@ -15,4 +15,5 @@ class GroupMeters:
         self.offset_expirations = metrics.meter(_GROUP, _TYPE, "offset-expiration")
         self.offset_deletions = metrics.meter(_GROUP, _TYPE, "offset-deletion")
         self.completed_rebalances = metrics.meter(_GROUP, _TYPE, "group-completed-rebalance")
+        self.share_rebalances = metrics.meter(_GROUP, _TYPE, "share-group-rebalance")
         self.partition_load_time = metrics.histogram(_GROUP, _TYPE, "partition-load-time")

@@ -65,7 +65,7 @@ class Migration:
         Members keep what they have, and go on with the classic protocol. Whoever waits for an answer is told to join
         again. The caller writes the update; if the log refuses it, the group is again as a load would find it.
         """
-        if not self._consumer_config.migration_policy.allows_upgrade or classic.is_dead:
+        if not self._consumer_config.current_migration_policy.allows_upgrade or classic.is_dead:
             return None
         if classic.protocol_type != CONSUMER_PROTOCOL_TYPE or classic.size > self._consumer_config.max_size:
             return None
@@ -140,7 +140,7 @@ class Migration:
         member that comes back disturbs nobody).
         """
         members = group.members
-        if not self._consumer_config.migration_policy.allows_downgrade or group.is_dead or not members:
+        if not self._consumer_config.current_migration_policy.allows_downgrade or group.is_dead or not members:
             return
         if any(member.classic is None for member in members.values()) or len(members) > self._config.max_size:
             return

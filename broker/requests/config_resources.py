@@ -7,7 +7,14 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any, Protocol, TypeVar
 
-from odradek.broker.admin.configs import BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
+from odradek.broker.admin.configs import (
+    BROKER_RESOURCE,
+    CLIENT_METRICS_RESOURCE,
+    GROUP_RESOURCE,
+    NO_GROUP_CONFIGS,
+    TOPIC_RESOURCE,
+)
+from odradek.broker.requests.kafka4 import refuse_disabled
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
@@ -57,6 +64,12 @@ def failure_of(error: Exception, resource: _Resource) -> tuple[ErrorCode, str | 
     return error_of(error)
 
 
+def require_group_configs(call: Call[Any]) -> None:
+    """Raises INVALID_REQUEST, as Kafka does in ZooKeeper mode, while groups have no configs."""
+    if not call.broker.config_admin.serves_groups:
+        refuse_disabled(call, NO_GROUP_CONFIGS, ErrorCode.INVALID_REQUEST)
+
+
 def authorize_alter_configs(call: Call[Any], resource_type: int, name: str) -> None:
     """Raises INVALID_REQUEST for a type that cannot be altered, or the authorization error of the resource."""
     authorizer, connection = call.broker.authorizer, call.connection
@@ -64,7 +77,8 @@ def authorize_alter_configs(call: Call[Any], resource_type: int, name: str) -> N
         if not authorizer.authorize(connection, Operation.ALTER_CONFIGS, ResourceType.TOPIC, name):
             raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
         return
-    if resource_type == GROUP_RESOURCE and call.broker.config_admin.serves_groups:
+    if resource_type == GROUP_RESOURCE:
+        require_group_configs(call)
         if not authorizer.authorize(connection, Operation.ALTER_CONFIGS, ResourceType.GROUP, name):
             raise ApiError(ErrorCode.GROUP_AUTHORIZATION_FAILED)
         return

@@ -104,6 +104,8 @@ class BrokerContext:
         """Every thread of this broker that serves no connection; `BrokerServer` makes them visible in its metrics."""
         self.broker_epoch = -1
         self.features = Features()
+        self.feature_listeners: list[Callable[[], None]] = []
+        """Called after `features` was read again."""
         self.run_conversion: RunConversion = run_at_once
         """Where records are converted for old consumers."""
         self.up_conversions: ConversionQueue | None = None
@@ -117,6 +119,10 @@ class BrokerContext:
     def is_controller(self) -> bool:
         """Whether this broker is the active controller."""
         return self.controller is not None and self.controller.is_active
+
+    def has_kafka4(self) -> bool:
+        """Whether the `kafka4` feature is enabled now; for parts that are handed a function."""
+        return self.features.has_kafka4
 
     def topic_purgatory_check(self, topics: set[str]) -> None:
         self.topic_admin.check_waiting(topics)

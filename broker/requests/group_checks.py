@@ -74,6 +74,11 @@ def sort_out(
     return accepted, refused
 
 
+def error_fields(error: ApiError | None) -> dict[str, Any]:
+    """`error_code` and `error_message` of a part of a response; nothing for one without an error."""
+    return {} if error is None else {"error_code": error.code, "error_message": str(error)}
+
+
 def java_address(host: str) -> str:
     """A client's address as Java prints one without a resolved name, which is how Kafka stores it."""
     return f"/{host}"

@@ -18,9 +18,9 @@ def require_kafka4(call: Call[Any], subject: str) -> None:
         refuse_disabled(call, f"{subject} need {NEEDS_KAFKA4}")
 
 
-def refuse_disabled(call: Call[Any], message: str) -> NoReturn:
-    """Raise UNSUPPORTED_VERSION with the message, and log it, as many clients show only the error code."""
+def refuse_disabled(call: Call[Any], message: str, code: ErrorCode = ErrorCode.UNSUPPORTED_VERSION) -> NoReturn:
+    """Raise the error with the message, and log it, as many clients show only the error code."""
     host, client_id = call.connection.client_host, call.header.client_id
     if call.broker.client_faults.is_new((host, client_id, message)):
         logger.warning("refused a request of client %r at %s: %s", client_id, host, message)
-    raise ApiError(ErrorCode.UNSUPPORTED_VERSION, message)
+    raise ApiError(code, message)

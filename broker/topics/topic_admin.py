@@ -10,6 +10,7 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from odradek.broker.config.kafka4 import never
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.topic_config import validate_topic_overrides
 from odradek.broker.topics.delayed_topics import DelayedCreatePartitions, DelayedDeleteTopics
@@ -38,12 +39,12 @@ def free(count: int) -> None:
     """No quota."""
 
 
-def validator(config: KafkaConfig) -> Callable[[Mapping[str, str]], None]:
+def validator(config: KafkaConfig, has_kafka4: Callable[[], bool] = never) -> Callable[[Mapping[str, str]], None]:
     """`validate_topic_overrides` in the form `AdminZkClient` wants: failures are INVALID_CONFIG."""
 
     def validate(overrides: Mapping[str, str]) -> None:
         try:
-            validate_topic_overrides(overrides, config)
+            validate_topic_overrides(overrides, config, has_kafka4=has_kafka4())
         except ConfigError as error:
             raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from None
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.documentation import cluster, coordinators, network, odradek, security, storage, topics
-from odradek.broker.config.honoured import NOT_HONOURED, TOPIC_NOT_HONOURED, Unkept
+from odradek.broker.config.honoured import GROUP_NOT_HONOURED, NOT_HONOURED, TOPIC_NOT_HONOURED, Unkept
 from odradek.broker.config.topic_keys import TOPIC_KEYS
 
 
@@ -31,5 +31,5 @@ def _broker() -> dict[str, str]:
 
 BROKER: dict[str, str] = _broker()
 TOPIC: dict[str, str] = _told(topics.TOPIC, TOPIC_NOT_HONOURED)
-GROUP: dict[str, str] = topics.GROUP
+GROUP: dict[str, str] = _told(topics.GROUP, GROUP_NOT_HONOURED)
 CLIENT_METRICS: dict[str, str] = topics.CLIENT_METRICS

@@ -1,7 +1,9 @@
 """What the keys of groups, offsets, transactions, metrics and telemetry do."""
 
 KEYS: dict[str, str] = {
-    "group.coordinator.rebalance.protocols": "Enabled group rebalance protocols: classic, consumer (KIP-848), or both.",
+    "group.coordinator.rebalance.protocols": "Enabled group rebalance protocols: classic, consumer (KIP-848), or both. "
+    "With the kafka4 feature the default is classic,consumer. share and streams are accepted with a warning, and have "
+    "no effect.",
     "group.coordinator.new.enable": "Whether Kafka's new group coordinator is enabled.",
     "group.coordinator.threads": "Number of threads in Kafka's new group coordinator.",
     "group.coordinator.append.linger.ms": "How long Kafka's new group coordinator accumulates writes before flushing "
@@ -14,7 +16,8 @@ KEYS: dict[str, str] = {
     "default.",
     "group.consumer.max.size": "Maximum number of members in a group that uses the consumer protocol.",
     "group.consumer.migration.policy": "Direction in which a non-empty group can migrate between protocols: upgrade "
-    "(classic to consumer), downgrade, bidirectional or disabled.",
+    "(classic to consumer), downgrade, bidirectional or disabled. With the kafka4 feature the default is "
+    "bidirectional.",
     "group.consumer.session.timeout.ms": "Default session timeout for groups that use the consumer protocol, in ms. A "
     "member that sends no heartbeat for this long is removed.",
     "group.consumer.min.session.timeout.ms": "Minimum value of the group config consumer.session.timeout.ms.",
@@ -54,17 +57,35 @@ KEYS: dict[str, str] = {
     "transaction.state.log.replication.factor": "Replication factor of __transaction_state. The topic is not created "
     "until this many brokers are running.",
     "transaction.state.log.segment.bytes": "Segment size of __transaction_state in bytes.",
+    "group.consumer.assignment.interval.ms": "Minimum time between two assignments of a consumer group, in ms.",
+    "group.consumer.assignor.offload.enable": "Whether assignments of a consumer group are computed on a background "
+    "thread.",
+    "group.consumer.min.assignment.interval.ms": "Minimum value of the group config consumer.assignment.interval.ms.",
+    "group.consumer.max.assignment.interval.ms": "Maximum value of the group config consumer.assignment.interval.ms.",
+    "group.share.assignment.interval.ms": "Minimum time between two assignments of a share group, in ms.",
+    "group.share.assignor.offload.enable": "Whether assignments of a share group are computed on a background thread.",
+    "group.share.min.assignment.interval.ms": "Minimum value of the group config share.assignment.interval.ms.",
+    "group.share.max.assignment.interval.ms": "Maximum value of the group config share.assignment.interval.ms.",
+    "group.share.assignors": "Server-side assignor for share groups.",
+    "group.coordinator.background.threads": "Number of threads that compute assignments in the background.",
+    "group.coordinator.cached.buffer.max.bytes": "Largest write buffer that the group coordinator keeps for reuse, in "
+    "bytes.",
+    "share.coordinator.cached.buffer.max.bytes": "Largest write buffer that the share coordinator keeps for reuse, in "
+    "bytes.",
+    "share.coordinator.append.linger.ms": "How long the share coordinator accumulates writes, in ms.",
+    "share.coordinator.threads": "Number of threads in the share coordinator.",
+    "share.coordinator.state.topic.compression.codec": "Compression codec of __share_group_state.",
     "group.share.enable": "Whether share groups are enabled.",
     "group.share.delivery.count.limit": "Share groups: maximum number of delivery attempts for a record.",
     "group.share.heartbeat.interval.ms": "Share groups: heartbeat interval, in ms.",
-    "group.share.min.heartbeat.interval.ms": "Share groups: minimum heartbeat interval, in ms.",
-    "group.share.max.heartbeat.interval.ms": "Share groups: maximum heartbeat interval, in ms.",
+    "group.share.min.heartbeat.interval.ms": "Minimum value of the group config share.heartbeat.interval.ms.",
+    "group.share.max.heartbeat.interval.ms": "Maximum value of the group config share.heartbeat.interval.ms.",
     "group.share.session.timeout.ms": "Share groups: time without a heartbeat after which a member is removed, in ms.",
-    "group.share.min.session.timeout.ms": "Share groups: minimum session timeout, in ms.",
-    "group.share.max.session.timeout.ms": "Share groups: maximum session timeout, in ms.",
+    "group.share.min.session.timeout.ms": "Minimum value of the group config share.session.timeout.ms.",
+    "group.share.max.session.timeout.ms": "Maximum value of the group config share.session.timeout.ms.",
     "group.share.record.lock.duration.ms": "Share groups: how long a member holds the lock on a record, in ms.",
-    "group.share.min.record.lock.duration.ms": "Share groups: minimum record lock duration, in ms.",
-    "group.share.max.record.lock.duration.ms": "Share groups: maximum record lock duration, in ms.",
+    "group.share.min.record.lock.duration.ms": "Minimum value of the group config share.record.lock.duration.ms.",
+    "group.share.max.record.lock.duration.ms": "Maximum value of the group config share.record.lock.duration.ms.",
     "group.share.partition.max.record.locks": "Share groups: maximum number of locked records per partition.",
     "group.share.min.delivery.count.limit": "Minimum value of the group config share.delivery.count.limit.",
     "group.share.max.delivery.count.limit": "Maximum value of the group config share.delivery.count.limit.",

@@ -13,6 +13,7 @@ TOPIC: dict[str, str] = {
     "compression.zstd.level": "Compression level, -131072 to 22, when the broker compresses with zstd.",
     "delete.retention.ms": "How long compaction retains a tombstone (a record with a key and no value), in ms. A "
     "consumer that reads from the beginning must finish within this time to see every deletion.",
+    "errors.deadletterqueue.group.enable": "Whether share groups may use the topic as their dead-letter topic.",
     "file.delete.delay.ms": "How long a removed segment stays on disk, renamed, before its files are unlinked, in ms.",
     "flush.messages": "Number of records after which the log is flushed to disk (fsync). At the maximum value, the "
     "operating system decides when to flush and durability relies on replication.",
@@ -78,4 +79,24 @@ CLIENT_METRICS: dict[str, str] = {
 GROUP: dict[str, str] = {
     "consumer.session.timeout.ms": "Time without a heartbeat after which a member of the group is removed, in ms.",
     "consumer.heartbeat.interval.ms": "Heartbeat interval for members of the group, in ms.",
+    "errors.deadletterqueue.copy.record.enable": "Whether a dead letter has the key and value of the original record. "
+    "If not, it has only headers that identify the record.",
+    "errors.deadletterqueue.topic.name": "Topic that receives the records that the share group rejects or that reach "
+    "the delivery limit; empty for none. It must start with the broker's errors.deadletterqueue.topic.name.prefix and "
+    "have errors.deadletterqueue.group.enable.",
+    "share.auto.offset.reset": "Where a share group starts in a partition for which it has no state: earliest, latest, "
+    "or by_duration:PnDTnHnMn.nS for that long ago.",
+    "share.delivery.count.limit": "Maximum number of delivery attempts for a record.",
+    "share.heartbeat.interval.ms": "Heartbeat interval for members of the share group, in ms.",
+    "share.isolation.level": "read_committed delivers transactional records only once they are committed; "
+    "read_uncommitted delivers all records.",
+    "share.partition.max.record.locks": "Maximum number of records in flight per partition.",
+    "share.record.lock.duration.ms": "How long a member holds the lock on a record before it is delivered again, in "
+    "ms.",
+    "share.renew.acknowledge.enable": "Whether members can renew the lock on a record.",
+    "share.session.timeout.ms": "Time without a heartbeat after which a member of the share group is removed, in ms.",
+    "consumer.assignment.interval.ms": "Minimum time between two assignments of a consumer group, in ms.",
+    "consumer.assignor.offload.enable": "Whether assignments of a consumer group are computed on a background thread.",
+    "share.assignment.interval.ms": "Minimum time between two assignments of a share group, in ms.",
+    "share.assignor.offload.enable": "Whether assignments of a share group are computed on a background thread.",
 }

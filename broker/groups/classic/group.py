@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
-from odradek.broker.groups.base import GroupBase, GroupOverview, GroupType
+from odradek.broker.groups.base import Group, GroupBase, GroupOverview, GroupType
 from odradek.broker.groups.classic.member import Member
 from odradek.broker.groups.classic.requests import (
     JoinCallback,
@@ -37,7 +37,7 @@ class ClassicGroup(GroupBase):
 
     type = GroupType.CLASSIC
 
-    def __init__(self, group_id: str, clock: Clock, successor_of: GroupBase | None = None) -> None:
+    def __init__(self, group_id: str, clock: Clock, successor_of: Group | None = None) -> None:
         super().__init__(group_id, successor_of)
         self._clock = clock
         self._state = GroupState.EMPTY
@@ -57,7 +57,7 @@ class ClassicGroup(GroupBase):
         self._awaiting_join = 0
 
     @classmethod
-    def make(cls, group_id: str, clock: Clock, successor_of: GroupBase | None = None) -> ClassicGroup:
+    def make(cls, group_id: str, clock: Clock, successor_of: Group | None = None) -> ClassicGroup:
         return cls(group_id, clock, successor_of)
 
     # --- state ---

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Protocol
 
 from odradek.broker.groups.consumer.assignors.spec import Partitions
 from odradek.broker.groups.consumer.group import ConsumerGroup
@@ -23,6 +22,7 @@ from odradek.broker.groups.consumer.model import (
     from_topics,
 )
 from odradek.broker.groups.records import keys
+from odradek.broker.groups.update import GroupChange
 from odradek.network.protocol.messages import consumer_group_current_member_assignment_value as current_value
 from odradek.network.protocol.messages import consumer_group_member_metadata_value as member_value
 from odradek.network.protocol.messages import consumer_group_partition_metadata_value as topics_value
@@ -37,15 +37,7 @@ from odradek.network.protocol.messages.consumer_group_target_assignment_metadata
 
 VALUE_VERSION = 0
 
-
-class Change(Protocol):
-    """One record and its effect."""
-
-    def apply(self, group: ConsumerGroup) -> Change:
-        """Alter the group; returns the change that takes it back."""
-
-    def record(self, group_id: str) -> tuple[bytes, bytes | None]:
-        """Key and value; None deletes."""
+Change = GroupChange[ConsumerGroup]
 
 
 @dataclass(frozen=True, slots=True)

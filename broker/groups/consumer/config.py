@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import TYPE_CHECKING
 
+from odradek.broker.config.kafka4 import MIGRATION_POLICY, PROTOCOLS, never, value_of
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.groups.consumer.assignors import ASSIGNORS, configured
 from odradek.broker.groups.consumer.assignors.spec import Assignor
@@ -42,9 +43,23 @@ class ConsumerGroupConfig:
     max_size: int = 2**31 - 1
     assignors: Mapping[str, Assignor] = field(default_factory=lambda: ASSIGNORS)
     migration_policy: MigrationPolicy = MigrationPolicy.DISABLED
+    # What holds in place of `is_enabled` and `migration_policy` once the `kafka4` feature is on.
+    is_enabled_with_kafka4: bool = True
+    migration_policy_with_kafka4: MigrationPolicy = MigrationPolicy.BIDIRECTIONAL
+    has_kafka4: Callable[[], bool] = never
+
+    @property
+    def is_served(self) -> bool:
+        """Whether the protocol is served now."""
+        return self.is_enabled_with_kafka4 if self.has_kafka4() else self.is_enabled
+
+    @property
+    def current_migration_policy(self) -> MigrationPolicy:
+        """The policy that applies now."""
+        return self.migration_policy_with_kafka4 if self.has_kafka4() else self.migration_policy
 
     @classmethod
-    def from_kafka_config(cls, config: KafkaConfig) -> ConsumerGroupConfig:
+    def from_kafka_config(cls, config: KafkaConfig, has_kafka4: Callable[[], bool] = never) -> ConsumerGroupConfig:
         """Raises ConfigError where values do not fit together, or name an assignor that is not there."""
         try:
             assignors = configured(list(config["group.consumer.assignors"]))
@@ -57,17 +72,21 @@ class ConsumerGroupConfig:
             max_size=config.get_int("group.consumer.max.size"),
             assignors=assignors,
             migration_policy=MigrationPolicy(config.get_str("group.consumer.migration.policy").lower()),
+            is_enabled_with_kafka4="consumer" in value_of(config, PROTOCOLS, has_kafka4=True),
+            migration_policy_with_kafka4=MigrationPolicy(value_of(config, MIGRATION_POLICY, has_kafka4=True).lower()),
+            has_kafka4=has_kafka4,
         )
 
 
 def is_enabled(config: KafkaConfig) -> bool:
-    """Whether the broker serves the consumer protocol."""
+    """Whether the broker serves the consumer protocol even without the `kafka4` feature."""
     return "consumer" in config["group.coordinator.rebalance.protocols"]
 
 
 def max_version(config: KafkaConfig) -> int:
-    """The highest version of the APIs of the protocol: without it only what Kafka offers in ZooKeeper mode."""
-    return 1 if is_enabled(config) else 0
+    """The highest version of the APIs of the protocol. It is offered even while they are refused, because a client
+    that finds no version that it speaks waits in silence."""
+    return 1
 
 
 def _within(config: KafkaConfig, name: str) -> int:

@@ -27,11 +27,11 @@ from odradek.broker.groups.consumer.model import (
 from odradek.broker.groups.consumer.overrides import GroupOverrides
 from odradek.broker.groups.consumer.reconciliation import reconcile
 from odradek.broker.groups.consumer.requests import HeartbeatCallback, HeartbeatRequest, HeartbeatResult
-from odradek.broker.groups.consumer.timers import MemberTimers
 from odradek.broker.groups.consumer.update import Update
 from odradek.broker.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.groups.migration import Migration
 from odradek.broker.groups.records.writer import GroupWriter
+from odradek.broker.groups.timers import MemberTimers
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
 from odradek.timer.purgatory import DelayedOperation, Purgatory

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 
-from odradek.broker.groups.base import GroupBase, GroupOverview, GroupType
+from odradek.broker.groups.base import Group, GroupBase, GroupOverview, GroupType
 from odradek.broker.groups.consumer.assignors.spec import NO_PARTITIONS, Partitions, TopicIdPartition
 from odradek.broker.groups.consumer.model import (
     NOTHING_YET,
@@ -16,60 +16,41 @@ from odradek.broker.groups.consumer.model import (
     TopicMetadata,
 )
 from odradek.broker.groups.consumer.states import ConsumerGroupState
+from odradek.broker.groups.epoch_group import Done as Done
+from odradek.broker.groups.epoch_group import EpochGroup
+from odradek.broker.groups.epoch_group import PendingWrite as PendingWrite
 from odradek.broker.groups.offsets.committer import Committer
 from odradek.broker.groups.offsets.group_offsets import commit_timestamp
 from odradek.broker.groups.records import keys
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.clock import Clock
-from odradek.timer.purgatory import DelayedOperation
-
-Done = Callable[[ErrorCode], None]
 
 
-class PendingWrite:
-    """A batch on its way; `waiters` are told what becomes of it."""
-
-    __slots__ = ("waiters",)
-
-    def __init__(self, waiter: Done) -> None:
-        self.waiters = [waiter]
-
-
-class ConsumerGroup(GroupBase):
+class ConsumerGroup(GroupBase, EpochGroup):
     """Only the changes of `changes.py` alter what is stored; they go through the `put_` methods.
 
-    `epoch` grows with every change of what the assignment depends on; the target assignment was made at
-    `target_epoch`. `owners` tells who holds a partition, assigned or not given up yet.
+    `owners` tells who holds a partition, assigned or not given up yet.
     """
 
     type = GroupType.CONSUMER
 
-    def __init__(self, group_id: str, successor_of: GroupBase | None = None) -> None:
+    def __init__(self, group_id: str, successor_of: Group | None = None) -> None:
         super().__init__(group_id, successor_of)
-        self.epoch = 0
-        self.target_epoch = 0
         self.topics: Mapping[str, TopicMetadata] = {}
         self.members: dict[str, Subscription] = {}
         self.targets: dict[str, Partitions] = {}
         self.static_members: dict[str, str] = {}
         self.regexes: dict[str, ResolvedRegex] = {}
         self.owners: dict[TopicIdPartition, str] = {}
-        # Not stored: the layout of topics that the group was compared with, whether a record of the classic group that
-        # it was is still to be deleted, timers, the last write on its way, and whether a later leader may be without a
-        # part of what is stored.
-        self.seen_layout: int | None = None
+        # Not stored: whether a record of the classic group that it was is still to be deleted.
         self.classic_record_stands = successor_of is not None and bool(successor_of.record_keys())
-        self.sessions: dict[str, DelayedOperation] = {}
-        self.deadlines: dict[str, DelayedOperation] = {}
-        self.pending: PendingWrite | None = None
         self._current: dict[str, CurrentAssignment] = {}
         self._subscribers: Counter[str] = Counter()
         self._regex_users: Counter[str] = Counter()
-        self._is_dead = False
 
     @classmethod
-    def make(cls, group_id: str, clock: Clock, successor_of: GroupBase | None = None) -> ConsumerGroup:
+    def make(cls, group_id: str, clock: Clock, successor_of: Group | None = None) -> ConsumerGroup:
         return cls(group_id, successor_of)
 
     # --- what is stored ---
@@ -210,10 +191,6 @@ class ConsumerGroup(GroupBase):
         return ConsumerGroupState.RECONCILING
 
     @property
-    def is_dead(self) -> bool:
-        return self._is_dead
-
-    @property
     def is_empty(self) -> bool:
         return not self._is_dead and not self.members
 
@@ -221,12 +198,8 @@ class ConsumerGroup(GroupBase):
     def state_name(self) -> str:
         return self.state.value
 
-    def die(self) -> None:
-        self._is_dead = True
-
-    @property
-    def is_deleted_when_replaced(self) -> bool:
-        return True
+    def supersede(self, older: Group) -> None:
+        self.classic_record_stands |= older.type is GroupType.CLASSIC
 
     def overview(self) -> GroupOverview:
         return GroupOverview(self.group_id, self.type.value, self.state_name, self.type.value)

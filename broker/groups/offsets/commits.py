@@ -162,7 +162,7 @@ class OffsetCommits:
             if self._owned.partition_of(group_id) not in partitions:
                 continue
             group = self._owned.find(group_id)
-            if group is not None:
+            if isinstance(group, GroupBase):
                 with group.lock:
                     if not group.is_dead or group.is_replaced:
                         group.offsets.complete_txn(producer_id, commit)

@@ -71,13 +71,13 @@ class OffsetRemoval:
         As on Kafka, a classic group that is left without members and offsets goes too, and a consumer group stays
         until `expire`.
         """
-        removed = self.remove(self._owned.all_groups(), lambda _: partitions, keep=GroupType.CONSUMER)
+        removed = self.remove(self._owned.groups_with_offsets(), lambda _: partitions, keep=GroupType.CONSUMER)
         logger.info("removed %d offsets of %d deleted partitions", removed, len(partitions))
 
     def expire(self) -> None:
         """One round of the retention."""
         now, retention = self._clock.wall_ms(), self._config.offsets_retention_ms
-        removed = self.remove(self._owned.all_groups(), lambda group: group.expired_offsets(now, retention))
+        removed = self.remove(self._owned.groups_with_offsets(), lambda group: group.expired_offsets(now, retention))
         if removed:
             self._meters.offset_expirations.mark(removed)
             logger.info("removed %d expired offsets", removed)

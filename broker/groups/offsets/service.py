@@ -36,13 +36,14 @@ class OffsetService:
         commits: OffsetCommits,
         removal: OffsetRemoval,
         note_commit: Callable[[GroupBase, str], None],
-        serves_consumer_protocol: bool,
+        serves_consumer_protocol: bool | Callable[[], bool],
     ) -> None:
         self._owned = owned
         self._commits = commits
         self._removal = removal
         self._note_commit = note_commit
-        self._serves_consumer_protocol = serves_consumer_protocol
+        serves = serves_consumer_protocol
+        self._serves_consumer_protocol = serves if callable(serves) else lambda: serves
 
     # --- committing ---
 
@@ -62,7 +63,7 @@ class OffsetService:
         admitted, refused, staged = [], [], []
         for commit in commits:
             group = groups.get(commit[0][0])
-            if group is None:
+            if not isinstance(group, GroupBase):
                 group, error = self._group_for_commit(commit[0])
                 if group is None:
                     refused.append((commit, error))
@@ -98,10 +99,12 @@ class OffsetService:
         group = self._owned.find(committer.group_id)
         if group is None:
             if committer.generation_id >= 0:
-                speaks_newer = committer.knows_epochs and self._serves_consumer_protocol
+                speaks_newer = committer.knows_epochs and self._serves_consumer_protocol()
                 return None, ErrorCode.GROUP_ID_NOT_FOUND if speaks_newer else ErrorCode.ILLEGAL_GENERATION
             group = self._owned.ensure(committer.group_id)
-        return group, ErrorCode.NOT_COORDINATOR
+        if group is None or isinstance(group, GroupBase):
+            return group, ErrorCode.NOT_COORDINATOR
+        return None, ErrorCode.GROUP_ID_NOT_FOUND
 
     def commit_in_transaction(
         self,
@@ -115,6 +118,9 @@ class OffsetService:
         group = self._owned.ensure(committer.group_id) if error is ErrorCode.NONE else None
         if group is None:
             callback(dict.fromkeys(offsets, ErrorCode.NOT_COORDINATOR if error is ErrorCode.NONE else error))
+            return
+        if not isinstance(group, GroupBase):
+            callback(dict.fromkeys(offsets, ErrorCode.GROUP_ID_NOT_FOUND))
             return
         with group.lock:
             error = group.transactional_commit_error(committer)
@@ -148,7 +154,7 @@ class OffsetService:
             if group.is_replaced:
                 # It changed its protocol since; the successor has the same lock.
                 group = self._owned.find(group_id)
-            if group is None or group.is_dead:
+            if not isinstance(group, GroupBase) or group.is_dead:
                 return self._fetch_without_group(group_id, partitions)
             error = group.fetch_error(member_id, member_epoch)
             if error is not ErrorCode.NONE:
@@ -183,7 +189,7 @@ class OffsetService:
         if error is not ErrorCode.NONE:
             return error, {}
         group = self._owned.find(group_id)
-        if group is None:
+        if not isinstance(group, GroupBase):
             return self._missing(group_id), {}
         with group.lock:
             if group.is_dead:

@@ -5,6 +5,7 @@
 | 0, 1 | a committed offset: group, topic, partition (1 is written) |
 | 2 | a group of the classic protocol |
 | 3 to 8, 16 | a part of a group of the consumer protocol (KIP-848) |
+| 10 to 15 | a part of a share group (KIP-932) |
 """
 
 from __future__ import annotations
@@ -21,7 +22,8 @@ OFFSET_VERSIONS = frozenset({0, 1})
 OFFSET, CLASSIC_GROUP = 1, 2
 EPOCH, TOPICS, MEMBER, TARGET_EPOCH, TARGET, CURRENT, REGEX = 3, 4, 5, 6, 7, 8, 16
 CONSUMER_VERSIONS = frozenset({EPOCH, TOPICS, MEMBER, TARGET_EPOCH, TARGET, CURRENT, REGEX})
-_WITH_SECOND = frozenset({MEMBER, TARGET, CURRENT, REGEX})
+SHARE_MEMBER, SHARE_EPOCH, SHARE_TARGET_EPOCH, SHARE_TARGET, SHARE_CURRENT, SHARE_PARTITIONS = range(10, 16)
+_WITH_SECOND = frozenset({MEMBER, TARGET, CURRENT, REGEX, SHARE_MEMBER, SHARE_TARGET, SHARE_CURRENT})
 
 
 # --- writing ---
@@ -72,6 +74,11 @@ def regex(group_id: str, expression: str) -> bytes:
     return _key(REGEX, group_id, expression)
 
 
+def share(version: int, group_id: str, *member_id: str) -> bytes:
+    """The key of a part of a share group; the keys of a member's parts have its id."""
+    return _key(version, group_id, *member_id)
+
+
 def _key(version: int, *strings: str) -> bytes:
     parts = [_INT16.pack(version)]
     for text in strings:
@@ -104,7 +111,7 @@ def decode_classic_group(key: bytes) -> str:
 
 
 def decode_consumer(key: bytes) -> tuple[int, str, str]:
-    """Version, group, and member id or expression ("" where the key has neither) of a consumer group's key."""
+    """Version, group, and member id or expression ("" where the key has neither) of a consumer or share group's key."""
     try:
         (version,) = _INT16.unpack_from(key)
         group_id, end = _read(key, 2)

@@ -11,12 +11,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from odradek.broker.coordinator.coordinator_log import Batch
-from odradek.broker.groups.base import GroupBase
+from odradek.broker.groups.base import Group, GroupBase
 from odradek.broker.groups.classic.group import ClassicGroup
-from odradek.broker.groups.consumer import changes
-from odradek.broker.groups.consumer.group import ConsumerGroup
 from odradek.broker.groups.offsets.group_offsets import CommittedOffset, GroupOffsets
 from odradek.broker.groups.records import keys, values
+from odradek.broker.groups.records.group_types import STORED_TYPES, LiveRecord
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, control_type_of, iter_records
 from odradek.log.topic_partition import TopicPartition
@@ -26,17 +25,15 @@ from odradek.timer.clock import Clock
 logger = logging.getLogger("broker.groups.records.loader")
 
 # Keys by the version in front of them.
-_CLASSIC_GROUP_KEY = keys.CLASSIC_GROUP.to_bytes(2, "big")
 _OFFSET_KEY = keys.OFFSET.to_bytes(2, "big")
 _OFFSET_KEYS = frozenset(version.to_bytes(2, "big") for version in keys.OFFSET_VERSIONS)
-_CONSUMER_KEYS = frozenset(version.to_bytes(2, "big") for version in keys.CONSUMER_VERSIONS)
 
 
 @dataclass(slots=True)
 class LoadedGroups:
     """What a partition holds: all its groups, and how many records were read."""
 
-    groups: dict[str, GroupBase] = field(default_factory=dict)
+    groups: dict[str, Group] = field(default_factory=dict)
     records: int = 0
 
 
@@ -47,8 +44,12 @@ _Values = dict[bytes, tuple[int, bytes | None]]
 class _Pass:
     def __init__(self) -> None:
         self.offsets: _Values = {}
-        self.groups: _Values = {}
-        self.consumer: _Values = {}
+        self.groups: list[_Values] = [{} for _ in STORED_TYPES]
+        self._groups_by_prefix = {
+            version.to_bytes(2, "big"): found
+            for stored, found in zip(STORED_TYPES, self.groups, strict=True)
+            for version in stored.key_versions
+        }
         self.open: dict[int, _Values] = {}
         self.records = 0
         self._unknown: set[int] = set()
@@ -70,10 +71,8 @@ class _Pass:
             prefix = key[:2]
             if prefix in _OFFSET_KEYS:
                 offsets[_OFFSET_KEY + key[2:]] = (base_offset, record.value)
-            elif prefix == _CLASSIC_GROUP_KEY:
-                self.groups[key] = (record.offset, record.value)
-            elif prefix in _CONSUMER_KEYS:
-                self.consumer[key] = (record.offset, record.value)
+            elif prefix in self._groups_by_prefix:
+                self._groups_by_prefix[prefix][key] = (record.offset, record.value)
             else:
                 self._skip(key)
 
@@ -105,18 +104,7 @@ def load(batches: Iterable[Batch], clock: Clock) -> LoadedGroups:
     found = _Pass()
     for batch in batches:
         found.take(batch)
-    result = LoadedGroups(records=found.records)
-    consumer_groups, epochs = _consumer_groups(found.consumer)
-    result.groups.update(consumer_groups)
-    for key, (offset, value) in found.groups.items():
-        if value is not None:
-            group_id = keys.decode_classic_group(key)
-            # A group changed its protocol, and the tombstones of what it was did not make it into the log.
-            if offset > epochs.get(group_id, -1):
-                result.groups[group_id] = values.decode_group_value(group_id, value, clock)
-            else:
-                consumer_groups[group_id].classic_record_stands = True
-
+    result = LoadedGroups(_groups(found.groups, clock), found.records)
     fill = _Filler(result.groups, clock)
     for offsets, partition, commit in fill.decoded(found.offsets):
         offsets.committed[partition] = commit
@@ -126,30 +114,24 @@ def load(batches: Iterable[Batch], clock: Clock) -> LoadedGroups:
     return result
 
 
-def _consumer_groups(found: _Values) -> tuple[dict[str, ConsumerGroup], dict[str, int]]:
-    """The groups of the consumer protocol, and the offsets of their epoch records.
-
-    Records of a group without an epoch are the remains of one that was deleted.
-    """
-    epochs: dict[str, int] = {}
-    made: dict[str, ConsumerGroup] = {}
-    for key, (offset, value) in found.items():
-        if value is None:
-            continue
-        version, group_id, second = keys.decode_consumer(key)
-        changes.decode(version, second, value).apply(made.setdefault(group_id, ConsumerGroup(group_id)))
-        if version == keys.EPOCH:
-            epochs[group_id] = offset
-    groups = {group_id: made[group_id] for group_id in epochs}
-    for group in groups.values():
-        group.forget_strangers()
-    return groups, epochs
+def _groups(found: list[_Values], clock: Clock) -> dict[str, Group]:
+    """If a group changed its type and the tombstones of what it was did not reach the log, the later one counts."""
+    latest: dict[str, tuple[int, Group]] = {}
+    for stored, of_type in zip(STORED_TYPES, found, strict=True):
+        records = (LiveRecord(offset, key, value) for key, (offset, value) in of_type.items() if value is not None)
+        for loaded in stored.load(records, clock):
+            other = latest.setdefault(loaded[1].group_id, loaded)
+            if other is not loaded:
+                older, newer = (other, loaded) if other[0] < loaded[0] else (loaded, other)
+                newer[1].supersede(older[1])
+                latest[newer[1].group_id] = newer
+    return {group_id: group for group_id, (_, group) in latest.items()}
 
 
 class _Filler:
     """Decodes what is left. Groups share topics, and keys of a group lie together, so both are decoded once."""
 
-    def __init__(self, groups: dict[str, GroupBase], clock: Clock) -> None:
+    def __init__(self, groups: dict[str, Group], clock: Clock) -> None:
         self._groups = groups
         self._clock = clock
         self._offsets: dict[bytes, GroupOffsets] = {}
@@ -174,5 +156,7 @@ class _Filler:
         if group is None:
             simple = group = self._groups[group_id] = ClassicGroup(group_id, self._clock)
             simple.current_state_timestamp = None
-        self._offsets[encoded_group] = group.offsets
-        return group.offsets
+        # Offsets under the id of a share group are the remains of a deleted group.
+        offsets = group.offsets if isinstance(group, GroupBase) else GroupOffsets(group_id)
+        self._offsets[encoded_group] = offsets
+        return offsets

@@ -1,4 +1,4 @@
-"""DescribeGroups (key 15, versions 0 to 5): state and members of classic groups."""
+"""DescribeGroups (key 15, versions 0 to 6): state and members of classic groups."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from odradek.network.protocol.fields import array, blob, boolean, int16, int32, 
 from odradek.network.protocol.message import Request, Response, Struct
 
 
-class DescribeGroupsRequest(Request, key=15, versions=(0, 5), flexible=5):
+class DescribeGroupsRequest(Request, key=15, versions=(0, 6), flexible=5):
     groups: list[str] = array(string)
     include_authorized_operations: bool = boolean("3+")
 
@@ -22,6 +22,7 @@ class DescribedGroupMember(Struct):
 
 class DescribedGroup(Struct):
     error_code: int = int16()
+    error_message: str | None = string("6+", nullable="6+", default=None)
     group_id: str = string()
     group_state: str = string()
     protocol_type: str = string()
@@ -30,6 +31,6 @@ class DescribedGroup(Struct):
     authorized_operations: int = int32("3+", default=-2147483648)
 
 
-class DescribeGroupsResponse(Response, key=15, versions=(0, 5), flexible=5):
+class DescribeGroupsResponse(Response, key=15, versions=(0, 6), flexible=5):
     throttle_time_ms: int = int32("1+", ignorable=True)
     groups: list[DescribedGroup] = array(DescribedGroup)

@@ -1,7 +1,7 @@
 """Timers of members: sessions, and deadlines for what a member was told to do: to give partitions up, or, if it speaks
 the classic protocol, to join again or to sync.
 
-What follows when one runs out is decided in `coordinator.py` beside this file. Both are operations of the purgatory
+What follows when one runs out is decided by the group's coordinator. Both are operations of the purgatory
 that the sessions of classic groups use, one a member, under the group's lock.
 """
 
@@ -9,25 +9,27 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import Enum
+from typing import Generic, TypeVar
 
-from odradek.broker.groups.consumer.group import ConsumerGroup
+from odradek.broker.groups.epoch_group import EpochGroup
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 
-Expired = Callable[[ConsumerGroup, str], None]
+E = TypeVar("E", bound=EpochGroup)
+Expired = Callable[[E, str], None]
 
 
-class MemberTimer(DelayedOperation):
+class MemberTimer(DelayedOperation, Generic[E]):
     """Runs `expired` with group and member unless it is cancelled before."""
 
     __slots__ = ("_expired", "_group", "_timers", "member_id")
 
     def __init__(
         self,
-        group: ConsumerGroup,
+        group: E,
         member_id: str,
         timers: dict[str, DelayedOperation],
         timeout_ms: int,
-        expired: Expired,
+        expired: Expired[E],
     ) -> None:
         super().__init__(timeout_ms, group.lock)
         self._group = group
@@ -65,24 +67,24 @@ class MemberTimers:
     def __init__(self, purgatory: Purgatory[DelayedOperation]) -> None:
         self._purgatory = purgatory
 
-    def start_session(self, group: ConsumerGroup, member_id: str, timeout_ms: int, expired: Expired) -> None:
+    def start_session(self, group: E, member_id: str, timeout_ms: int, expired: Expired[E]) -> None:
         """The member is alive now: (re)start its session."""
         self._start(group, member_id, _Kind.SESSION, timeout_ms, expired)
 
-    def start_deadline(self, group: ConsumerGroup, member_id: str, timeout_ms: int, expired: Expired) -> None:
+    def start_deadline(self, group: E, member_id: str, timeout_ms: int, expired: Expired[E]) -> None:
         """The member was told to do something."""
         self._start(group, member_id, _Kind.DEADLINE, timeout_ms, expired)
 
-    def end_deadline(self, group: ConsumerGroup, member_id: str) -> None:
+    def end_deadline(self, group: EpochGroup, member_id: str) -> None:
         """The member did it."""
         self._end(group, member_id, _Kind.DEADLINE)
 
-    def end(self, group: ConsumerGroup, member_id: str) -> None:
+    def end(self, group: EpochGroup, member_id: str) -> None:
         """The member is gone."""
         self._end(group, member_id, _Kind.SESSION)
         self._end(group, member_id, _Kind.DEADLINE)
 
-    def _start(self, group: ConsumerGroup, member_id: str, kind: _Kind, timeout_ms: int, expired: Expired) -> None:
+    def _start(self, group: E, member_id: str, kind: _Kind, timeout_ms: int, expired: Expired[E]) -> None:
         timers = _timers(group, kind)
         running = timers.get(member_id)
         if running is not None and self._purgatory.restart(running, timeout_ms):
@@ -90,10 +92,10 @@ class MemberTimers:
         timer = timers[member_id] = MemberTimer(group, member_id, timers, timeout_ms, expired)
         self._purgatory.try_complete_else_watch(timer, ((group.group_id, member_id, kind),))
 
-    def _end(self, group: ConsumerGroup, member_id: str, kind: _Kind) -> None:
+    def _end(self, group: EpochGroup, member_id: str, kind: _Kind) -> None:
         if _timers(group, kind).pop(member_id, None) is not None:
             self._purgatory.check_and_complete((group.group_id, member_id, kind))
 
 
-def _timers(group: ConsumerGroup, kind: _Kind) -> dict[str, DelayedOperation]:
+def _timers(group: EpochGroup, kind: _Kind) -> dict[str, DelayedOperation]:
     return group.sessions if kind is _Kind.SESSION else group.deadlines

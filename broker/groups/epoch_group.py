@@ -1,0 +1,45 @@
+"""What consumer groups and share groups have in common: an epoch, member timers, and writes that can be undone."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from odradek.broker.groups.base import Group
+from odradek.network.protocol.errors import ErrorCode
+from odradek.timer.purgatory import DelayedOperation
+
+Done = Callable[[ErrorCode], None]
+
+
+class PendingWrite:
+    """A batch on its way; `waiters` are told what becomes of it."""
+
+    __slots__ = ("waiters",)
+
+    def __init__(self, waiter: Done) -> None:
+        self.waiters = [waiter]
+
+
+class EpochGroup(Group):
+    """A group whose partitions the coordinator assigns. All access is under `lock`.
+
+    `epoch` grows with every change of what the assignment depends on; the target assignment was made at `target_epoch`.
+    """
+
+    def __init__(self, group_id: str, successor_of: Group | None = None) -> None:
+        super().__init__(group_id, successor_of)
+        self.epoch = 0
+        self.target_epoch = 0
+        # Not stored: the layout of topics that the group was compared with, timers, and the last write on its way.
+        self.seen_layout: int | None = None
+        self.sessions: dict[str, DelayedOperation] = {}
+        self.deadlines: dict[str, DelayedOperation] = {}
+        self.pending: PendingWrite | None = None
+        self._is_dead = False
+
+    @property
+    def is_dead(self) -> bool:
+        return self._is_dead
+
+    def die(self) -> None:
+        self._is_dead = True
