@@ -59,5 +59,7 @@ def apply_features(
     supported = {name: levels["max_version"] for name, levels in supported_features(broker.config).items()}
     dispatcher.serve(handlers_for(broker.config, has_kafka4=now.has_kafka4))
     broker.features = replace(now, supported=supported)
+    for listener in broker.feature_listeners:
+        listener()
     if is_new:
         on_enabled()
