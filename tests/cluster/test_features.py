@@ -54,7 +54,7 @@ def test_an_existing_cluster_gets_the_feature_by_the_command_alone(tmp_path, zoo
         eventually(lambda: SWITCH in first.log_tail(), "a log line that names the switch")
         assert SWITCH in update(cluster, "share.version", 1)[1]
 
-        assert features(cluster, "list", "-o", "json").json == [
+        assert features(cluster, "list", "--output", "json").json == [
             {"feature": "kafka4", "enabled": False, "unsupported_by": [1]}
         ]
         lacking = features(cluster, "enable", "kafka4", "--force")
