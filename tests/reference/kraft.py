@@ -29,22 +29,31 @@ appender.out.layout.pattern = [%d] %p %m (%c)%n
 """
 
 
+def node_settings(address: str, controller_port: int) -> dict[str, str]:
+    """What makes a broker the only node of a KRaft cluster."""
+    return {
+        "node.id": "1",
+        "process.roles": "broker,controller",
+        "listeners": f"PLAINTEXT://{address},CONTROLLER://{HOST}:{controller_port}",
+        "controller.listener.names": "CONTROLLER",
+        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+        "controller.quorum.voters": f"1@{HOST}:{controller_port}",
+    }
+
+
+def format_command(properties: Path) -> list[str]:
+    """Formats the log directories of a new cluster."""
+    arguments = ["format", "-t", to_text(new_uuid(SystemChance())), "-c", str(properties)]
+    return kafka.java_command(kafka.require(VERSION), "kafka.tools.StorageTool", *arguments, tool=True)
+
+
 class KraftBroker(Broker):
     """Broker and controller in one process."""
 
     def __init__(self, port: int, controller_port: int, directory: Path, settings: Mapping[str, str]) -> None:
         super().__init__("kafka", 1, port, directory, "", settings)
         del self.settings["broker.id"], self.settings["zookeeper.connect"]
-        self.settings.update(
-            {
-                "node.id": "1",
-                "process.roles": "broker,controller",
-                "listeners": f"PLAINTEXT://{self.address},CONTROLLER://{HOST}:{controller_port}",
-                "controller.listener.names": "CONTROLLER",
-                "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-                "controller.quorum.voters": f"1@{HOST}:{controller_port}",
-            }
-        )
+        self.settings.update(node_settings(self.address, controller_port))
 
     def start(self) -> None:
         self.directory.mkdir(parents=True, exist_ok=True)
@@ -61,9 +70,7 @@ class KraftBroker(Broker):
         )
 
     def _format(self, properties: Path) -> None:
-        arguments = ["format", "-t", to_text(new_uuid(SystemChance())), "-c", str(properties)]
-        command = kafka.java_command(kafka.require(VERSION), "kafka.tools.StorageTool", *arguments, tool=True)
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+        done = subprocess.run(format_command(properties), capture_output=True, text=True, timeout=120, check=False)
         assert done.returncode == 0, done.stdout + done.stderr
 
 
