@@ -505,6 +505,7 @@ class BrokerServer:
         transactions = Transactions(context, self.scheduler)
         self._parts.add("transaction coordinator", transactions.shutdown)
         context.txn_coordinator, context.transaction_verifier = transactions.coordinator, transactions.verifier
+        context.partition_adder = transactions.partition_adder
         context.coordinator_hooks[TRANSACTION_TOPIC] = transactions.coordinator
         self._start_authorizer()
 

@@ -35,8 +35,9 @@ def append_as_leader(
     leader_epoch: int,
     origin: AppendOrigin = AppendOrigin.CLIENT,
     verification_guard: VerificationGuard | None = None,
+    transaction_version: int = 0,
 ) -> LogAppendInfo:
-    """Validate `records`, give them offsets and write them.
+    """Validate `records`, give them offsets and write them. `transaction_version` is that of a marker.
 
     A writable buffer is changed in place. Raises what `log.records.validation` and `log.producer_state` raise, and
     `StorageError`.
@@ -76,7 +77,7 @@ def append_as_leader(
             False,
             validated.conversion,
         )
-        _write(log, info, data, (batch,), origin, verification_guard, now_ms)
+        _write(log, info, data, (batch,), origin, verification_guard, now_ms, transaction_version)
     if last_offset + 1 - local.recovery_point >= config.flush_messages:
         log.flush()
     return info
@@ -157,6 +158,7 @@ def _write(
     origin: AppendOrigin,
     guard: VerificationGuard | None,
     now_ms: int,
+    transaction_version: int = 0,
 ) -> None:
     """Append `data`; a duplicate turns `info` into that of the first time."""
     local = log.local
@@ -174,7 +176,7 @@ def _write(
             if batch.producer_id >= 0:
                 if updates is None:
                     updates = {}
-                duplicate = _check_producer(log, batch, updates, completed, origin, guard)
+                duplicate = _check_producer(log, batch, updates, completed, origin, guard, transaction_version)
                 if duplicate is not None:
                     _answer_duplicate(log, info, duplicate)
                     return
@@ -207,6 +209,7 @@ def _check_producer(
     completed: list[CompletedTxn],
     origin: AppendOrigin,
     guard: VerificationGuard | None,
+    transaction_version: int,
 ) -> BatchMetadata | None:
     """Check sequence, epoch and transaction of a batch; returns the earlier batch that it repeats, if it does."""
     assert isinstance(batch, RecordBatch)
@@ -221,7 +224,9 @@ def _check_producer(
                 duplicate = entry.find_duplicate(batch)
             if duplicate is not None:
                 return duplicate
-        if batch.is_transactional and not producers.is_verified(batch, guard):
+        # A late write is rejected below, for its epoch.
+        is_late = entry is not None and entry.has_ended(batch.producer_epoch)
+        if batch.is_transactional and not is_late and not producers.is_verified(batch, guard):
             raise InvalidTxnStateError(
                 f"{log.topic_partition}: the transaction of producer {producer_id} with epoch "
                 f"{batch.producer_epoch} is not verified"
@@ -229,7 +234,7 @@ def _check_producer(
     update = updates.get(producer_id)
     if update is None:
         update = updates[producer_id] = producers.prepare_update(producer_id, origin)
-    txn = update.append(batch)
+    txn = update.append(batch, transaction_version)
     if txn is not None:
         completed.append(txn)
     return None

@@ -41,19 +41,34 @@ class Append:
     `last_offset`; otherwise it is the error, or the details of an append that may have done more.
     """
 
-    __slots__ = ("first_offset", "guard", "last_offset", "needs_all_replicas", "outcome", "records", "sender")
+    __slots__ = (
+        "first_offset",
+        "guard",
+        "last_offset",
+        "needs_all_replicas",
+        "outcome",
+        "records",
+        "sender",
+        "transaction_version",
+    )
 
     first_offset: int
     last_offset: int
 
     def __init__(
-        self, records: Any, needs_all_replicas: bool, sender: Any = None, guard: VerificationGuard | None = None
+        self,
+        records: Any,
+        needs_all_replicas: bool,
+        sender: Any = None,
+        guard: VerificationGuard | None = None,
+        transaction_version: int = 0,
     ) -> None:
-        """`sender` is the caller's, to find the request again."""
+        """`sender` is the caller's, to find the request again. `transaction_version` is that of a marker."""
         self.records = records
         self.needs_all_replicas = needs_all_replicas
         self.sender = sender
         self.guard = guard
+        self.transaction_version = transaction_version
         self.outcome: LogAppendInfo | Exception | None = None
 
     def info(self, log_start_offset: int, leader_epoch: int) -> LogAppendInfo:
@@ -88,7 +103,9 @@ def append_group(log: PartitionLog, appends: Sequence[Append], leader_epoch: int
 
 def _append_alone(log: PartitionLog, append: Append, leader_epoch: int, origin: AppendOrigin) -> None:
     try:
-        info = append.outcome = append_as_leader(log, append.records, leader_epoch, origin, append.guard)
+        info = append.outcome = append_as_leader(
+            log, append.records, leader_epoch, origin, append.guard, append.transaction_version
+        )
         append.first_offset, append.last_offset = info.first_offset, info.last_offset
     except Exception as error:
         append.outcome = error

@@ -176,15 +176,17 @@ class PartitionLog(LogOffsets, LogDurability):
             )
 
     def maybe_start_transaction_verification(
-        self, producer_id: int, sequence: int, epoch: int
+        self, producer_id: int, sequence: int, epoch: int, adds_partition: bool = False
     ) -> VerificationGuard | None:
-        """A guard for a transaction that must be verified with its coordinator; None if it is ongoing here, or if
-        nothing is verified."""
+        """A guard for a transaction that must be verified with its coordinator; None if it is ongoing here, if
+        the append will reject its epoch, or if nothing is verified. With `adds_partition` it always is."""
         with self.lock:
-            enabled = self.producers.config.transaction_verification_enable
+            enabled = adds_partition or self.producers.config.transaction_verification_enable
             if not enabled or self.has_ongoing_transaction(producer_id, epoch):
                 return None
-            return self.producers.start_verification(producer_id, sequence, epoch)
+            if self.producers.has_ended(producer_id, epoch):
+                return None
+            return self.producers.start_verification(producer_id, sequence, epoch, adds_partition)
 
     def remove_expired_producers(self) -> None:
         with self.lock:

@@ -31,6 +31,10 @@ logger = logging.getLogger("log.producer_entry")
 NUM_BATCHES_TO_RETAIN = 5
 """How many of a producer's last batches are remembered, so that a retry is known as such."""
 
+TRANSACTION_VERSION_2 = 2
+"""From this version every commit and abort bumps the producer epoch, and its markers carry the new one (KIP-890)."""
+_MAX_EPOCH = 32767
+
 
 class BatchMetadata(NamedTuple):
     """One data batch of a producer: where it ends, how long it is, and its largest timestamp."""
@@ -70,6 +74,8 @@ class ProducerStateEntry:
     batches: deque[BatchMetadata] = field(default_factory=lambda: deque(maxlen=NUM_BATCHES_TO_RETAIN))
     is_cut: bool = field(default=False, compare=False)
     """Whether the log may have earlier batches of the epoch than `batches`, and was not asked for them."""
+    has_version_2_marker: bool = field(default=False, compare=False)
+    """Whether this broker, as the leader, has written a marker of transaction version 2 for the producer."""
 
     @property
     def is_empty(self) -> bool:
@@ -107,6 +113,10 @@ class ProducerStateEntry:
         next_sequence = increment_sequence(self.last_sequence, 1)
         return batch.producer_epoch == self.producer_epoch and batch.base_sequence != next_sequence
 
+    def has_ended(self, epoch: int) -> bool:
+        """Whether a marker of transaction version 2 has ended the transaction of this epoch."""
+        return self.has_version_2_marker and epoch < self.producer_epoch
+
     def add_next(self, last_offset: int, offset_delta: int, timestamp: int) -> None:
         """Note a written batch that continues the sequence; see `ProducerStateManager.continued_entry`."""
         batches = self.batches
@@ -128,6 +138,7 @@ class ProducerStateEntry:
         self.coordinator_epoch = later.coordinator_epoch
         self.current_txn_first_offset = later.current_txn_first_offset
         self.last_timestamp = later.last_timestamp
+        self.has_version_2_marker |= later.has_version_2_marker
 
 
 class VerificationGuard:
@@ -145,6 +156,8 @@ class VerificationState:
     timestamp: int
     lowest_sequence: int
     epoch: int
+    adds_partition: bool = False
+    """Whether the write adds the partition to its transaction, as in transaction version 2."""
 
     def update(self, sequence: int, epoch: int) -> None:
         """Notes another batch that waits for the same verification."""
@@ -201,8 +214,21 @@ class ProducerAppendInfo:
     def producer_id(self) -> int:
         return self.updated.producer_id
 
-    def append(self, batch: RecordBatch) -> CompletedTxn | None:
+    @property
+    def ends_verification(self) -> bool:
+        """Whether the verification under way is over: its transaction is now either open here or ended.
+
+        A marker of transaction version 2 carries the epoch of the next transaction, whose verification it leaves alone.
+        """
+        updated, verification = self.updated, self.verification
+        if updated.has_version_2_marker and verification is not None:
+            return verification.epoch < updated.producer_epoch
+        return self.wrote_transactional
+
+    def append(self, batch: RecordBatch, transaction_version: int = 0) -> CompletedTxn | None:
         """Checks a batch and notes it; returns the transaction that it ends, if it is a marker that ends one.
+
+        `transaction_version` is that of a marker, which only the leader is told.
 
         Raises InvalidProducerEpochError, OutOfOrderSequenceError, InvalidTxnStateError,
         TransactionCoordinatorFencedError, and InvalidRecordError for a control record that does not parse.
@@ -217,6 +243,9 @@ class ProducerAppendInfo:
         marker = None if record is None else parse_end_txn_marker(record)
         if record is None or marker is None:
             return None
+        if transaction_version >= TRANSACTION_VERSION_2:
+            self._check_epoch_is_bumped(batch.producer_epoch, batch.base_offset)
+            self.updated.has_version_2_marker = True
         return self._append_marker(marker, batch.producer_epoch, batch.base_offset, record.timestamp)
 
     def _append_data(self, batch: RecordBatch) -> None:
@@ -253,8 +282,20 @@ class ProducerAppendInfo:
         # The leader has accepted it, so a follower must.
         logger.warning("%s", message)
 
+    def _check_epoch_is_bumped(self, epoch: int, offset: int) -> None:
+        """A marker with the epoch of the open transaction is a late copy of the one that ended the last (KIP-1228)."""
+        updated = self.updated
+        if epoch == updated.producer_epoch != _MAX_EPOCH and updated.current_txn_first_offset is not None:
+            raise InvalidProducerEpochError(
+                f"{self.topic_partition}: a marker of producer {self.producer_id} at offset {offset} has epoch "
+                f"{epoch}, but must have a higher epoch than the open transaction"
+            )
+
     def _check_sequence(self, epoch: int, sequence: int, offset: int) -> None:
         updated, verification = self.updated, self.verification
+        is_unknown = updated.producer_epoch == NO_PRODUCER_EPOCH
+        if verification is not None and verification.adds_partition and is_unknown and sequence != 0:
+            raise self._out_of_order(sequence, offset, "a transaction of version 2 must start at sequence 0")
         if verification is not None and sequence > verification.lowest_sequence:
             raise self._out_of_order(sequence, offset, f"expected sequence {verification.lowest_sequence} first")
         if epoch != updated.producer_epoch:

@@ -203,8 +203,7 @@ class ProducerStateManager:
             current.update(updated)
         for first_offset in info.started:
             self._begin(first_offset, updated.producer_id)
-        if info.wrote_transactional and self._verifications:
-            # Either the transaction is known here now, or it is over.
+        if self._verifications and info.ends_verification:
             self._verifications.pop(updated.producer_id, None)
 
     def _begin(self, first_offset: int, producer_id: int) -> None:
@@ -259,7 +258,14 @@ class ProducerStateManager:
 
     # ---- verification
 
-    def start_verification(self, producer_id: int, sequence: int, epoch: int) -> VerificationGuard:
+    def has_ended(self, producer_id: int, epoch: int) -> bool:
+        """Whether a write with this epoch is known to be late for its transaction of version 2."""
+        entry = self._entries.get(producer_id)
+        return entry is not None and entry.has_ended(epoch)
+
+    def start_verification(
+        self, producer_id: int, sequence: int, epoch: int, adds_partition: bool = False
+    ) -> VerificationGuard:
         """The guard of a verification: a new one, or the one under way for this producer."""
         if self._verifications is None:
             self._verifications = {}
@@ -271,6 +277,8 @@ class ProducerStateManager:
             )
         else:
             state.update(sequence, epoch)
+        if epoch == state.epoch:
+            state.adds_partition = adds_partition
         return state.guard
 
     def is_verified(self, batch: RecordBatch, guard: object | None) -> bool:

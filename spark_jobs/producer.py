@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import Connection
+from odradek.network.client.connection_pool import choose_version
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
@@ -200,7 +201,7 @@ class Producer:
             address = self._client.brokers().get(leader)
             if address is None:
                 raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE, f"broker {leader}")
-            self._versions[leader] = min(ProduceRequest.MAX_VERSION, self._client.versions(leader)[0][1])
+            self._versions[leader] = choose_version(ProduceRequest.API_KEY, self._client.versions(leader))
             found = Connection(
                 address.host,
                 address.port,

@@ -1,23 +1,24 @@
-"""EndTxn (key 26, versions 0-4): commit or abort the producer's transaction.
+"""EndTxn (key 26, versions 0-5): commit or abort the producer's transaction.
 
 Answered once the decision is replicated; the markers follow, and until they are written the id's next transaction
 sees CONCURRENT_TRANSACTIONS.
 
 Versions: 1 a throttled client waits by itself (KIP-219); 2 PRODUCER_FENCED in place of INVALID_PRODUCER_EPOCH;
-3 flexible; 4 TRANSACTION_ABORTABLE (KIP-890).
+3 flexible; 4 TRANSACTION_ABORTABLE (KIP-890); 5 transaction version 2: the epoch is bumped, and the response has the
+producer id and epoch of the next transaction.
 """
 
 from __future__ import annotations
 
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.transactions.coordinator import ExpectedProducer
+from odradek.broker.transactions.coordinator import ExpectedProducer, InitResult
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
 
 
-@api(ApiKey.END_TXN, versions=(0, 4))
+@api(ApiKey.END_TXN, versions=(0, 5), kafka4_from=5)
 def handle(call: Call[EndTxnRequest]) -> EndTxnResponse | None:
     """Decide the transaction."""
     request = call.request
@@ -31,6 +32,19 @@ def handle(call: Call[EndTxnRequest]) -> EndTxnResponse | None:
             error = ErrorCode.INVALID_PRODUCER_EPOCH
         call.respond(EndTxnResponse(error_code=error))
 
+    def respond_with_producer(result: InitResult) -> None:
+        call.respond(
+            EndTxnResponse(
+                error_code=result.error, producer_id=result.producer_id, producer_epoch=result.producer_epoch
+            )
+        )
+
+    coordinator = call.broker.txn_coordinator
     producer = ExpectedProducer(request.producer_id, request.producer_epoch)
-    call.broker.txn_coordinator.end_transaction(request.transactional_id, producer, request.committed, respond)
+    if call.version >= 5:
+        coordinator.end_transaction_with_bump(
+            request.transactional_id, producer, request.committed, respond_with_producer
+        )
+    else:
+        coordinator.end_transaction(request.transactional_id, producer, request.committed, respond)
     return None

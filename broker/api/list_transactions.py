@@ -1,10 +1,11 @@
-"""ListTransactions (key 66, versions 0-1): the ids that this broker coordinates.
+"""ListTransactions (key 66, versions 0-2): the ids that this broker coordinates.
 
-Versions: 1 a filter by duration (KIP-994).
+Versions: 1 a filter by duration (KIP-994); 2 a filter by a pattern that matches the whole id (KIP-1152).
 """
 
 from __future__ import annotations
 
+from odradek.broker.groups.consumer.regex import matching
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.broker.transactions.state import WIRE_NAMES
@@ -18,7 +19,7 @@ from odradek.network.protocol.messages.list_transactions import (
 _BY_NAME = {name: state for state, name in WIRE_NAMES.items()}
 
 
-@api(ApiKey.LIST_TRANSACTIONS, versions=(0, 1))
+@api(ApiKey.LIST_TRANSACTIONS, versions=(0, 2), kafka4_from=2)
 def handle(call: Call[ListTransactionsRequest]) -> ListTransactionsResponse:
     """Ids that pass all filters; unknown state names are handed back and match nothing."""
     request = call.request
@@ -27,6 +28,9 @@ def handle(call: Call[ListTransactionsRequest]) -> ListTransactionsResponse:
     found = call.broker.txn_coordinator.admin.list_transactions(
         states, frozenset(request.producer_id_filters), request.duration_filter
     )
+    if request.transactional_id_pattern:
+        ids = matching(request.transactional_id_pattern, (metadata.transactional_id for metadata in found))
+        found = [metadata for metadata in found if metadata.transactional_id in ids]
     allowed = call.broker.authorizer.authorize
     return ListTransactionsResponse(
         unknown_state_filters=list(dict.fromkeys(name for name in request.state_filters if name not in _BY_NAME)),

@@ -1,4 +1,4 @@
-"""Produce (key 0, versions 0-11): append record batches.
+"""Produce (key 0, versions 0-13): append record batches.
 
 acks 0 is never answered, and any failure of it closes the connection; acks 1 is answered after the local append;
 acks -1 when the in-sync replicas have the records, or at the timeout. A partition that fails does not fail the others.
@@ -8,7 +8,8 @@ From version 10 NOT_LEADER_OR_FOLLOWER comes with the leader that this broker kn
 Versions: 1 throttle time; 2 record format 1 and log append time; 3 record format 2, transactional id (KIP-98);
 4 KAFKA_STORAGE_ERROR; 5 log start offset; 6 a throttled client waits by itself (KIP-219); 7 zstd (KIP-110); 8 record
 errors and an error message (KIP-467); 9 flexible; 10 the current leader and its endpoint (KIP-951);
-11 TRANSACTION_ABORTABLE (KIP-890).
+11 TRANSACTION_ABORTABLE (KIP-890); 12 transaction version 2: the write adds its partition to the transaction;
+13 topic ids (KIP-516).
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
 from odradek.broker.requests.leader_hints import current_leader, endpoints
 from odradek.broker.requests.old_producers import convert_and_append
+from odradek.broker.requests.produce_topics import TOPIC_IDS_VERSION, is_other_topic, name_topics
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.broker.transactions.verifier import producer_error
@@ -45,6 +47,7 @@ Results = dict[TopicPartition, PartitionAppendResult]
 _ADMIN_CLIENT = "__admin_client"
 _NONE = ErrorCode.NONE
 _KNOWS_ABORTABLE_VERSION = 11
+_ADDS_PARTITIONS_VERSION = 12
 
 # Places in the header of a batch of format 2.
 _LENGTH_AT, _ATTRIBUTES_AT = 8, ATTRIBUTES_OFFSET + 1
@@ -61,6 +64,7 @@ def _error_form(call: Call[ProduceRequest], code: ErrorCode, message: str | None
         responses=[
             TopicProduceResponse(
                 name=topic.name,
+                topic_id=topic.topic_id,
                 partition_responses=[
                     PartitionProduceResponse(
                         index=partition.index, error_code=code, base_offset=-1, error_message=message
@@ -73,7 +77,7 @@ def _error_form(call: Call[ProduceRequest], code: ErrorCode, message: str | None
     )
 
 
-@api(ApiKey.PRODUCE, versions=(0, 11), error_form=_error_form)
+@api(ApiKey.PRODUCE, versions=(0, 13), kafka4_from=12, error_form=_error_form)
 def handle(call: Call[ProduceRequest]) -> None:
     entries, failed, transactional = check_partitions(call)
     on_results = partial(respond, call, failed)
@@ -93,7 +97,12 @@ def handle(call: Call[ProduceRequest]) -> None:
 def check_partitions(call: Call[ProduceRequest]) -> tuple[dict[TopicPartition, Any], Results, list[TopicPartition]]:
     """The records to append, the partitions that fail before that, and those whose batch is transactional."""
     request, broker, version = call.request, call.broker, call.header.api_version
-    known = broker.metadata_cache.snapshot.topics
+    snapshot = broker.metadata_cache.snapshot
+    known = snapshot.topics
+    by_id = version >= TOPIC_IDS_VERSION
+    if by_id:
+        name_topics(request, snapshot)
+    log_of = broker.replica_manager.partitions.log_of
     checks_topics = not broker.authorizer.allows_everything
     entries: dict[TopicPartition, Any] = {}
     failed: Results = {}
@@ -101,8 +110,11 @@ def check_partitions(call: Call[ProduceRequest]) -> tuple[dict[TopicPartition, A
     for topic in request.topic_data:
         name = topic.name
         partitions = known.get(name)
-        denied = checks_topics and not broker.authorizer.authorize(
-            call.connection, Operation.WRITE, ResourceType.TOPIC, name
+        is_unknown_id = by_id and not name
+        denied = (
+            checks_topics
+            and not is_unknown_id
+            and not broker.authorizer.authorize(call.connection, Operation.WRITE, ResourceType.TOPIC, name)
         )
         for data in topic.partition_data:
             number, records = data.index, data.records or b""
@@ -113,6 +125,8 @@ def check_partitions(call: Call[ProduceRequest]) -> tuple[dict[TopicPartition, A
                 transactional.append(tp)
             if denied:
                 failed[tp] = PartitionAppendResult(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+            elif is_unknown_id or (by_id and is_other_topic(log_of(name, number), topic.topic_id)):
+                failed[tp] = PartitionAppendResult(ErrorCode.UNKNOWN_TOPIC_ID)
             elif partitions is None or number not in partitions:
                 failed[tp] = PartitionAppendResult(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
             elif version >= 3 and (fault := first_batch_fault(records, size, attributes, version)) is not None:
@@ -137,21 +151,23 @@ def _verify_and_append(
     """Append what needs no verification or passes it; what does not joins `failed` (KIP-890)."""
     broker, transactional_id = call.broker, call.request.transactional_id
     knows_abortable = call.header.api_version >= _KNOWS_ABORTABLE_VERSION
+    adds_partitions = call.header.api_version >= _ADDS_PARTITIONS_VERSION
     assert transactional_id is not None
 
     def proceed(guards: Guards, errors: Errors) -> None:
         for tp, error in errors.items():
-            shown = producer_error(error, knows_abortable=knows_abortable)
+            shown = producer_error(error, knows_abortable=knows_abortable, adds_partitions=adds_partitions)
             text = None if shown is error else f"Unable to verify the partition has been added: {error.name}"
             failed[tp] = PartitionAppendResult(shown, error_message=text)
         _append(call, respond, {tp: records for tp, records in entries.items() if tp not in errors}, guards)
 
     verify_batches(
-        broker.transaction_verifier.verify,
+        broker.partition_adder.add if adds_partitions else broker.transaction_verifier.verify,
         broker.replica_manager.partitions.get_log,
         transactional_id,
         transactional,
         proceed,
+        adds_partitions,
     )
 
 
@@ -231,7 +247,7 @@ def _respond(call: Call[ProduceRequest], request: ProduceRequest, results: Resul
                     leaders.add(leader.leader_id)
                     answer.current_leader = leader
             partitions.append(answer)
-        topics.append(TopicProduceResponse(name=name, partition_responses=partitions))
+        topics.append(TopicProduceResponse(name=name, topic_id=topic.topic_id, partition_responses=partitions))
     # Of one topic, as nearly always, `partitions` are all that were asked for.
     if len(topics) != 1 or len(partitions) != len(results):
         topics = _once(topics)
@@ -249,11 +265,13 @@ def _answer_of(results: Results) -> ProduceResponse:
 
 def _once(topics: list[TopicProduceResponse]) -> list[TopicProduceResponse]:
     """Each topic and each partition once, whatever the request repeats: of a partition's batches the last was taken."""
-    merged: dict[str, dict[int, PartitionProduceResponse]] = {}
+    merged: dict[tuple[str, bytes], dict[int, PartitionProduceResponse]] = {}
     for topic in topics:
-        merged.setdefault(topic.name, {}).update((answer.index, answer) for answer in topic.partition_responses)
+        answers = merged.setdefault((topic.name, topic.topic_id), {})
+        answers.update((answer.index, answer) for answer in topic.partition_responses)
     return [
-        TopicProduceResponse(name=name, partition_responses=list(answers.values())) for name, answers in merged.items()
+        TopicProduceResponse(name=name, topic_id=topic_id, partition_responses=list(answers.values()))
+        for (name, topic_id), answers in merged.items()
     ]
 
 

@@ -1,10 +1,10 @@
-"""WriteTxnMarkers (key 27, versions 0-1): a transaction coordinator ends transactions on partitions led here.
+"""WriteTxnMarkers (key 27, versions 0-2): a transaction coordinator ends transactions on partitions led here.
 
 Every marker becomes one control batch a partition, appended with acks=all. Markers in `__consumer_offsets` also decide
 the offsets that were committed in the transaction. Needs ALTER or CLUSTER_ACTION on the cluster: an operator ends a
 hanging transaction with the same request.
 
-Versions: 1 flexible.
+Versions: 1 flexible; 2 the transaction version, so that a late marker cannot end the next transaction (KIP-1228).
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.log.producer_entry import TRANSACTION_VERSION_2
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
@@ -42,7 +43,7 @@ def error_form(call: Call[WriteTxnMarkersRequest], code: ErrorCode, message: str
     )
 
 
-@api(ApiKey.WRITE_TXN_MARKERS, versions=(0, 1), error_form=error_form)
+@api(ApiKey.WRITE_TXN_MARKERS, versions=(0, 2), kafka4_from=2, error_form=error_form)
 def handle(call: Call[WriteTxnMarkersRequest]) -> WriteTxnMarkersResponse | None:
     """Append the markers; answered when all are replicated or have failed."""
     broker, markers = call.broker, call.request.markers
@@ -92,8 +93,13 @@ def _append(call: Call[WriteTxnMarkersRequest], marker: WritableTxnMarker, finis
         for tp, result in appends.items():
             errors[tp] = result.error
         decided = [tp.partition for tp in entries if tp.topic == OFFSETS_TOPIC and errors[tp] is ErrorCode.NONE]
+        complete = broker.group_coordinator.on_transaction_completed
+        if decided and marker.transaction_version >= TRANSACTION_VERSION_2:
+            # The response lets the next transaction begin, whose offsets must not be decided with these.
+            complete(marker.producer_id, decided, marker.transaction_result, lambda: finish(errors))
+            return
         if decided:
-            broker.group_coordinator.on_transaction_completed(marker.producer_id, decided, marker.transaction_result)
+            complete(marker.producer_id, decided, marker.transaction_result)
         finish(errors)
 
     broker.replica_manager.append_records(
@@ -103,6 +109,7 @@ def _append(call: Call[WriteTxnMarkersRequest], marker: WritableTxnMarker, finis
         AppendOrigin.COORDINATOR,
         appended,
         internal_topics_allowed=True,
+        transaction_version=marker.transaction_version,
     )
 
 

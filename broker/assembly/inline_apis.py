@@ -12,6 +12,7 @@ from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_outline import has_more_than
+from odradek.broker.requests.produce_topics import TOPIC_IDS_VERSION, name_topics
 from odradek.broker.turns.fetch import FetchGroups
 from odradek.broker.turns.offset_commit import MAX_COMMIT_BYTES, OffsetCommitGroups
 from odradek.broker.turns.produce import ProduceGroups, is_quick_to_append
@@ -46,6 +47,8 @@ def inline_rule(broker: BrokerContext) -> InlineRule:
             or has_more_than(MAX_PRODUCE_PARTITIONS, request.body, request.header.api_version)
         ):
             return False
+        if request.header.api_version >= TOPIC_IDS_VERSION:
+            name_topics(request.message, broker.metadata_cache.snapshot)
         for topic in request.message.topic_data:
             for data in topic.partition_data:
                 records = data.records

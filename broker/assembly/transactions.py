@@ -11,6 +11,7 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.transactions.config import TransactionConfig
 from odradek.broker.transactions.coordinator import TransactionCoordinator
 from odradek.broker.transactions.markers import MarkerManager
+from odradek.broker.transactions.partition_adder import PartitionAdder
 from odradek.broker.transactions.state_manager import TransactionStateManager
 from odradek.broker.transactions.verifier import TransactionVerifier, UnsupportedByPeerError
 from odradek.controller.zk.payloads import PayloadError
@@ -24,6 +25,7 @@ from odradek.timer.scheduler import Scheduler
 
 VERIFY_VERSION = 4
 MARKERS_VERSION = 1
+MARKERS_WITH_TRANSACTION_VERSION = 2
 
 
 class PeerConnections:
@@ -124,7 +126,9 @@ class Transactions:
         topic = InternalTopic(
             TRANSACTION_TOPIC, broker.replica_manager, lambda question: self.verifier.verify(question)
         )
-        store = TransactionStateManager(topic, self._partitions, broker.clock, settings, broker.metrics)
+        store = TransactionStateManager(
+            topic, self._partitions, broker.clock, settings, broker.metrics, lambda: broker.features.has_kafka4
+        )
         self._leaders = MetadataLeaders(broker)
         markers = MarkerManager(
             store,
@@ -146,6 +150,7 @@ class Transactions:
         self.verifier = TransactionVerifier(
             self._coordinator_of, self._ask, clock=broker.clock, workers=broker.workers, metrics=broker.metrics
         )
+        self.partition_adder = PartitionAdder(self.verifier.verify, scheduler, broker.clock, settings)
         self.coordinator.startup()
 
     def shutdown(self) -> None:
@@ -156,7 +161,10 @@ class Transactions:
         self.coordinator.shutdown()
 
     def _send_markers(self, broker_id: int, request: WriteTxnMarkersRequest) -> Any:
-        return self._connections.call(broker_id, request, MARKERS_VERSION)
+        """A broker that has not seen the `kafka4` feature yet closes the connection, and the markers are retried."""
+        needs_version = any(marker.transaction_version for marker in request.markers)
+        version = MARKERS_WITH_TRANSACTION_VERSION if needs_version else MARKERS_VERSION
+        return self._connections.call(broker_id, request, version)
 
     def _coordinator_of(self, transactional_id: str) -> int | None:
         partition = TopicPartition(TRANSACTION_TOPIC, partition_for(transactional_id, self._partitions))

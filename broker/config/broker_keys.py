@@ -40,6 +40,8 @@ VERSIONS: Rule = _version
 
 # fmt: off
 _KEYS = (
+    ConfigKey("add.partitions.to.txn.retry.backoff.max.ms", INT, "100", HIGH, rule=at_least(0), internal=True),
+    ConfigKey("add.partitions.to.txn.retry.backoff.ms", INT, "20", HIGH, rule=at_least(1), internal=True),
     ConfigKey("advertised.listeners", STRING, None, HIGH, PER_BROKER),
     ConfigKey("alter.config.policy.class.name", CLASS, None, LOW),
     ConfigKey("alter.log.dirs.replication.quota.window.num", INT, "11", LOW, rule=at_least(1)),

@@ -1,7 +1,8 @@
 """Verification of transactional batches by the partition that gets them (KIP-890, part 1).
 
 A batch of a producer that has no open transaction in the partition is appended only if the producer's coordinator says
-that the partition belongs to the transaction, and then under the guard that was taken before it was asked.
+that the partition belongs to the transaction, and then under the guard that was taken before it was asked. In
+transaction version 2 the coordinator is asked to add the partition instead.
 """
 
 from __future__ import annotations
@@ -29,6 +30,8 @@ class Question:
     producer_epoch: int
     partitions: list[TopicPartition]
     verdict: Callable[[Errors], None]
+    adds_partitions: bool = False
+    """Whether the coordinator is to add those that do not."""
 
     def answer(self, error: ErrorCode) -> None:
         """The same for all partitions."""
@@ -45,6 +48,7 @@ def verify_batches(
     transactional_id: str,
     batches: Mapping[TopicPartition, Any],
     proceed: Callable[[Guards, Errors], None],
+    adds_partitions: bool = False,
 ) -> None:
     """Ask where a partition knows of no open transaction; `proceed` gets the guards, and errors by partition.
 
@@ -60,7 +64,9 @@ def verify_batches(
         log = get_log(tp)
         if log is None:
             continue
-        guard = log.maybe_start_transaction_verification(batch.producer_id, batch.base_sequence, batch.producer_epoch)
+        guard = log.maybe_start_transaction_verification(
+            batch.producer_id, batch.base_sequence, batch.producer_epoch, adds_partitions
+        )
         if guard is not None:
             guards[tp] = guard
     if len(producers) > 1:
@@ -73,4 +79,4 @@ def verify_batches(
     def verdict(errors: Errors) -> None:
         proceed(guards, {tp: error for tp, error in errors.items() if error is not ErrorCode.NONE})
 
-    ask(Question(transactional_id, producer_id, producer_epoch, list(guards), verdict))
+    ask(Question(transactional_id, producer_id, producer_epoch, list(guards), verdict, adds_partitions))

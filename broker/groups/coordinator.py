@@ -167,12 +167,22 @@ class GroupCoordinator:
         """This broker leads it no longer (None: the replica is deleted): forget its groups."""
         self._scheduler.schedule_once(f"{OFFSETS_TOPIC}-{partition}", lambda: self._unload(partition, leader_epoch))
 
-    def on_transaction_completed(self, producer_id: int, partitions: Iterable[int], commit: bool) -> None:
-        """Markers of a transaction were written to these partitions of `__consumer_offsets`."""
+    def on_transaction_completed(
+        self, producer_id: int, partitions: Iterable[int], commit: bool, on_done: Callable[[], None] = lambda: None
+    ) -> None:
+        """Markers of a transaction were written to these partitions of `__consumer_offsets`.
+
+        `on_done` is called once its offsets have taken effect or were dropped.
+        """
         of = set(partitions)
-        self._scheduler.schedule_once(
-            f"handleTxnCompletion-{producer_id}", lambda: self._commits.complete_transaction(producer_id, of, commit)
-        )
+
+        def complete() -> None:
+            try:
+                self._commits.complete_transaction(producer_id, of, commit)
+            finally:
+                on_done()
+
+        self._scheduler.schedule_once(f"handleTxnCompletion-{producer_id}", complete)
 
     def on_partitions_deleted(self, partitions: Iterable[TopicPartition]) -> None:
         """Topics were deleted: their offsets go from every group, in the background."""

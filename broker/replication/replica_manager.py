@@ -251,10 +251,12 @@ class ReplicaManager:
         callback: ProduceCallback,
         internal_topics_allowed: bool = False,
         guards: Mapping[TopicPartition, VerificationGuard] | None = None,
+        transaction_version: int = 0,
     ) -> None:
         """Append to local leaders; `callback` gets one result a partition, at once or when acks=all is satisfied.
 
         `guards` prove that transactional batches were verified with their coordinator (KIP-890).
+        `transaction_version` is that of markers.
 
         Purgatory checks that the append calls for are put on the action queue: the caller may hold locks.
         """
@@ -269,7 +271,8 @@ class ReplicaManager:
                 results[tp] = PartitionAppendResult(refused)
                 self.metrics.append_failed(tp.topic, refused, len(records))
                 continue
-            append = Append(records, required_acks == ALL_REPLICAS, None, None if guards is None else guards.get(tp))
+            guard = None if guards is None else guards.get(tp)
+            append = Append(records, required_acks == ALL_REPLICAS, None, guard, transaction_version)
             _, log_start_offset = appender.append(tp, [append], origin)
             results[tp] = appender.result(tp, append, log_start_offset)
         appender.acknowledge(timeout_ms, required_acks, results, callback)

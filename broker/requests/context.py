@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from odradek.broker.topics.auto_topic_creation import AutoTopicCreation
     from odradek.broker.topics.topic_admin import TopicAdmin
     from odradek.broker.transactions.coordinator import TransactionCoordinator
+    from odradek.broker.transactions.partition_adder import PartitionAdder
     from odradek.broker.transactions.producer_ids import ProducerIdManager
     from odradek.broker.transactions.verifier import TransactionVerifier
     from odradek.controller.controller import Controller
@@ -92,6 +93,7 @@ class BrokerContext:
     telemetry: ClientTelemetry | None
     txn_coordinator: TransactionCoordinator
     transaction_verifier: TransactionVerifier
+    partition_adder: PartitionAdder
     cluster_id: str
     broker_id: int
 

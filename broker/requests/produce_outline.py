@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import struct
 
+from odradek.broker.requests.produce_topics import TOPIC_ID_BYTES, TOPIC_IDS_VERSION
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.produce import ProduceRequest
 from odradek.network.protocol.primitives import decode_unsigned_varint, tag_header
@@ -34,7 +35,10 @@ def has_more_than(count: int, body: memoryview, version: int) -> bool:
     for _ in range(topics):
         if left < 0:
             return True
-        outline.pass_string()
+        if version >= TOPIC_IDS_VERSION:
+            outline.pass_bytes(TOPIC_ID_BYTES)
+        else:
+            outline.pass_string()
         partitions = outline.count()
         left -= partitions
         if left < 0:

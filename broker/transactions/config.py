@@ -19,6 +19,8 @@ class TransactionConfig:
     remove_expired_interval_ms: int = 3_600_000
     request_timeout_ms: int = 30_000
     load_buffer_bytes: int = 5_242_880
+    add_partitions_backoff_ms: int = 20
+    add_partitions_timeout_ms: int = 100
 
     @classmethod
     def from_kafka_config(cls, config: KafkaConfig) -> TransactionConfig:
@@ -29,4 +31,6 @@ class TransactionConfig:
             remove_expired_interval_ms=config.get_int("transaction.remove.expired.transaction.cleanup.interval.ms"),
             request_timeout_ms=config.get_int("request.timeout.ms"),
             load_buffer_bytes=config.get_int("transaction.state.log.load.buffer.size"),
+            add_partitions_backoff_ms=config.get_int("add.partitions.to.txn.retry.backoff.ms"),
+            add_partitions_timeout_ms=config.get_int("add.partitions.to.txn.retry.backoff.max.ms"),
         )

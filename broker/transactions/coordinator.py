@@ -1,7 +1,8 @@
 """What the transaction APIs do, apart from wire formats and authorisation.
 
 Each operation looks the id up, checks it under its lock, prepares a transition and stores it; the callback gets the
-answer once the record is replicated. Error choice and order follow KIP-98, KIP-360 and Kafka 3.9.
+answer once the record is replicated. Error choice and order follow KIP-98, KIP-360 and Kafka 3.9, and for
+transaction version 2 (KIP-890) Kafka 4.4.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from odradek.broker.transactions.state import (
     is_epoch_exhausted,
 )
 from odradek.broker.transactions.state_manager import TransactionStateManager
+from odradek.log.producer_entry import TRANSACTION_VERSION_2
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
@@ -49,7 +51,7 @@ class ProducerIds(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class InitResult:
-    """Answer of InitProducerId: id and epoch are -1 when there is an error."""
+    """Answer of InitProducerId, and of EndTxn in transaction version 2: id and epoch are -1 when there is an error."""
 
     error: ErrorCode
     producer_id: int = NO_PRODUCER_ID
@@ -187,10 +189,10 @@ class TransactionCoordinator:
             )
             respond(InitResult(error, producer_id, producer_epoch))
 
-        if to.state is TransactionState.PREPARE_EPOCH_FENCE:
-            self._abort_fenced(metadata, epoch, to, aborted)
-        else:
+        if to.state is TransactionState.EMPTY:
             self.store.append(metadata, epoch, to, stored)
+        else:
+            self._abort_fenced(metadata, epoch, to, aborted)
 
     def _begin_init(
         self, transactional_id: str, timeout_ms: int, expected: ExpectedProducer | None
@@ -219,7 +221,7 @@ class TransactionCoordinator:
             if known.state in MAY_EXPIRE:
                 return epoch, known, self._prepare_init(known, timeout_ms, expected)
             if known.state is TransactionState.ONGOING:
-                return epoch, known, known.prepare_fence()
+                return epoch, known, self._prepare_fence(known)
             raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)
 
     def _prepare_init(
@@ -244,17 +246,27 @@ class TransactionCoordinator:
         producer: ExpectedProducer,
         partitions: frozenset[TopicPartition],
         respond: OnError,
+        *,
+        by_broker: bool = False,
     ) -> None:
-        """Begin or extend the transaction; the answer comes after the append."""
+        """Begin or extend the transaction; the answer comes after the append.
+
+        Brokers add the partitions of producers that use transaction version 2.
+        """
 
         def prepare(metadata: TransactionMetadata) -> Transition | None:
-            if metadata.pending_state is not None or metadata.state in PREPARED:
-                raise ApiError(ErrorCode.CONCURRENT_TRANSACTIONS)
+            allows_version_2 = self.store.allows_version_2(metadata)
+            if allows_version_2:
+                # First: the producer may have been given an id that takes over only after the markers.
+                _check_idle(metadata)
+            _check_producer(metadata, producer)
+            _check_idle(metadata)
             if metadata.state is TransactionState.ONGOING and partitions <= metadata.partitions:
                 return None
-            return metadata.prepare_add_partitions(partitions, self._clock.wall_ms())
+            version = TRANSACTION_VERSION_2 if by_broker and allows_version_2 else 0
+            return metadata.prepare_add_partitions(partitions, self._clock.wall_ms(), version)
 
-        self._change(transactional_id, producer, prepare, self.store.append, respond)
+        self._change(transactional_id, prepare, self.store.append, respond)
 
     def verify_partitions(
         self, transactional_id: str, producer: ExpectedProducer, partitions: Iterable[TopicPartition]
@@ -262,9 +274,9 @@ class TransactionCoordinator:
         """Whether partitions are in the open transaction (KIP-890); asked by partition leaders."""
         wanted = list(partitions)
         try:
-            _, metadata = self._lookup_producer(transactional_id, producer)
+            _, metadata = self._lookup(transactional_id)
             with metadata.lock:
-                _check_epoch(metadata, producer)
+                _check_producer(metadata, producer)
                 if metadata.state in PREPARED:
                     raise ApiError(ErrorCode.CONCURRENT_TRANSACTIONS)
                 return {
@@ -274,15 +286,12 @@ class TransactionCoordinator:
         except ApiError as error:
             return dict.fromkeys(wanted, error.code)
 
-    def _lookup_producer(self, transactional_id: str, producer: ExpectedProducer) -> tuple[int, TransactionMetadata]:
+    def _lookup(self, transactional_id: str) -> tuple[int, TransactionMetadata]:
         if transactional_id == "":
             raise ApiError(ErrorCode.INVALID_REQUEST)
         epoch, metadata = self.store.lookup(transactional_id)
         if metadata is None:
             raise ApiError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
-        with metadata.lock:
-            if metadata.producer_id != producer.producer_id:
-                raise ApiError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
         return epoch, metadata
 
     # --- the end ---
@@ -293,6 +302,7 @@ class TransactionCoordinator:
         """Decide the transaction; answered once the decision is replicated, the markers follow."""
 
         def prepare(metadata: TransactionMetadata) -> Transition | None:
+            _check_producer(metadata, producer)
             if metadata.pending_state is not None:
                 raise ApiError(ErrorCode.CONCURRENT_TRANSACTIONS)
             if metadata.state is TransactionState.ONGOING:
@@ -302,21 +312,56 @@ class TransactionCoordinator:
                 raise ApiError(answer)
             return None
 
-        self._change(transactional_id, producer, prepare, self._store_decision, respond)
+        self._change(transactional_id, prepare, self._store_decision, respond)
+
+    def end_transaction_with_bump(
+        self, transactional_id: str, producer: ExpectedProducer, commit: bool, respond: Callable[[InitResult], None]
+    ) -> None:
+        """`end_transaction` in transaction version 2: the answer has the producer of the next transaction."""
+        following = InitResult(ErrorCode.NONE)
+
+        def prepare(metadata: TransactionMetadata) -> Transition | None:
+            nonlocal following
+            _check_idle(metadata)
+            is_retry = metadata.was_ended_by(producer.producer_id, producer.producer_epoch)
+            if not is_retry:
+                _check_producer(metadata, producer)
+            if (metadata.state, commit) not in (_RETRIED_ENDS if is_retry else _NEW_ENDS):
+                raise ApiError(ErrorCode.INVALID_TXN_STATE)
+            if is_retry:
+                following = InitResult(ErrorCode.NONE, metadata.producer_id, metadata.producer_epoch)
+                return None
+            to = self._prepare_end_with_bump(metadata, commit)
+            following = InitResult(ErrorCode.NONE, *to.following_producer)
+            return to
+
+        def decided(error: ErrorCode) -> None:
+            respond(following if error is ErrorCode.NONE else InitResult(error))
+
+        self._change(transactional_id, prepare, self._store_decision, decided)
+
+    def _prepare_end_with_bump(self, metadata: TransactionMetadata, commit: bool) -> Transition:
+        """Raises ApiError if a new producer id is needed and none is at hand; nothing is pending then."""
+        next_id = self._producer_ids.next_id() if is_epoch_exhausted(metadata.producer_epoch) else NO_PRODUCER_ID
+        return metadata.prepare_end_with_bump(commit, next_id, self._clock.wall_ms())
+
+    def _prepare_fence(self, metadata: TransactionMetadata) -> Transition:
+        """What `_abort_fenced` takes. An abort of version 2 is a fence by itself, for producers of any version."""
+        if self.store.allows_version_2(metadata):
+            return self._prepare_end_with_bump(metadata, commit=False)
+        return metadata.prepare_fence()
 
     def _change(
         self,
         transactional_id: str,
-        producer: ExpectedProducer,
         prepare: Callable[[TransactionMetadata], Transition | None],
         store: Callable[[TransactionMetadata, int, Transition, OnError], None],
         respond: OnError,
     ) -> None:
         """Store what `prepare` makes of the producer's id, under its lock; None where nothing is left to do."""
         try:
-            epoch, metadata = self._lookup_producer(transactional_id, producer)
+            epoch, metadata = self._lookup(transactional_id)
             with metadata.lock:
-                _check_epoch(metadata, producer)
                 to = prepare(metadata)
         except ApiError as error:
             respond(error.code)
@@ -327,6 +372,9 @@ class TransactionCoordinator:
             store(metadata, epoch, to, respond)
 
     def _abort_fenced(self, metadata: TransactionMetadata, epoch: int, fence: Transition, respond: OnError) -> None:
+        if fence.state is TransactionState.PREPARE_ABORT:
+            self._store_decision(metadata, epoch, fence, respond)
+            return
         with metadata.lock:
             metadata.take_fence(fence)
             to = metadata.prepare_end(commit=False, now=self._clock.wall_ms())
@@ -374,7 +422,11 @@ class TransactionCoordinator:
                 )
                 if not overdue:
                     continue
-                fence = metadata.prepare_fence()
+                try:
+                    fence = self._prepare_fence(metadata)
+                except ApiError as error:
+                    logger.info("%s: the abort waits for a new producer id: %s", metadata.transactional_id, error)
+                    continue
             logger.info("%s: transaction timed out after %d ms", metadata.transactional_id, metadata.timeout_ms)
             self._abort_fenced(metadata, epoch, fence, lambda error: None)
 
@@ -393,9 +445,19 @@ _END_OF_CLOSED = {
     (_S.EMPTY, True): ErrorCode.INVALID_TXN_STATE,
     (_S.EMPTY, False): ErrorCode.INVALID_TXN_STATE,
 }
+# EndTxn in transaction version 2: the (state, commit) that are accepted with the current epoch, and with the last one.
+_NEW_ENDS = frozenset({(_S.ONGOING, True), (_S.ONGOING, False), *((state, False) for state in MAY_EXPIRE)})
+_RETRIED_ENDS = frozenset({(_S.COMPLETE_COMMIT, True), (_S.COMPLETE_ABORT, False)})
 
 
-def _check_epoch(metadata: TransactionMetadata, producer: ExpectedProducer) -> None:
+def _check_idle(metadata: TransactionMetadata) -> None:
+    if metadata.pending_state is not None or metadata.state in PREPARED:
+        raise ApiError(ErrorCode.CONCURRENT_TRANSACTIONS)
+
+
+def _check_producer(metadata: TransactionMetadata, producer: ExpectedProducer) -> None:
+    if metadata.producer_id != producer.producer_id:
+        raise ApiError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
     if metadata.producer_epoch != producer.producer_epoch:
         raise ApiError(ErrorCode.PRODUCER_FENCED)
 

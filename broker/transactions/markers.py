@@ -12,7 +12,7 @@ from __future__ import annotations
 import logging
 import threading
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from odradek.broker.transactions.broker_workers import BrokerWorkers
@@ -78,6 +78,13 @@ class PendingMarkers:
     complete: Transition
     remaining: set[TopicPartition]
     dropped: bool = False
+    producer_id: int = field(init=False)
+    producer_epoch: int = field(init=False)
+
+    def __post_init__(self) -> None:
+        """Markers carry the producer of the decision; `complete` may have the next producer id already."""
+        with self.metadata.lock:
+            self.producer_id, self.producer_epoch = self.metadata.producer_id, self.metadata.producer_epoch
 
     @property
     def commit(self) -> bool:
@@ -203,7 +210,7 @@ class MarkerManager:
             for topic in marker.topics:
                 for partition in topic.partitions:
                     errors[TopicPartition(topic.name, partition.partition_index)] = ErrorCode.of(partition.error_code)
-        self._each(entries, lambda entry: self._handle(entry, results.get(entry.pending.complete.producer_id, {})))
+        self._each(entries, lambda entry: self._handle(entry, results.get(entry.pending.producer_id, {})))
 
     def _each(self, entries: Iterable[_Entry], act: Callable[[_Entry], None]) -> None:
         """Act on all of them; one that raises is tried again later, and keeps none of the others from its turn. Raises
@@ -311,11 +318,11 @@ def _marker(entry: _Entry) -> WritableTxnMarker:
     topics: dict[str, list[int]] = {}
     for topic, partition in entry.partitions:
         topics.setdefault(topic, []).append(partition)
-    complete = entry.pending.complete
     return WritableTxnMarker(
-        producer_id=complete.producer_id,
-        producer_epoch=complete.producer_epoch,
+        producer_id=entry.pending.producer_id,
+        producer_epoch=entry.pending.producer_epoch,
         transaction_result=entry.pending.commit,
         topics=[WritableTxnMarkerTopic(name=name, partition_indexes=ids) for name, ids in topics.items()],
         coordinator_epoch=entry.pending.epoch,
+        transaction_version=entry.pending.complete.transaction_version,
     )

@@ -13,6 +13,8 @@ from odradek.network.protocol.messages.transaction_log_value import PartitionsSc
 
 KEY_VERSION = 0
 VALUE_VERSION = 0
+TAGGED_VALUE_VERSION = 1
+"""Has the tagged fields that transaction version 2 needs after a failover."""
 
 
 class UnknownKeyVersionError(Exception):
@@ -32,7 +34,7 @@ def encode_key(transactional_id: str) -> bytes:
     return TransactionLogKey(transactional_id=transactional_id).encode_versioned(KEY_VERSION)
 
 
-def encode_value(values: Transition) -> bytes:
+def encode_value(values: Transition, version: int = VALUE_VERSION) -> bytes:
     """Value bytes. The partition array is null in Empty and an empty array in Complete*, as Kafka writes it."""
     partitions = None if values.state is TransactionState.EMPTY else _by_topic(values.partitions)
     return TransactionLogValue(
@@ -43,7 +45,10 @@ def encode_value(values: Transition) -> bytes:
         transaction_partitions=partitions,
         transaction_last_update_timestamp_ms=values.last_update_timestamp,
         transaction_start_timestamp_ms=values.start_timestamp,
-    ).encode_versioned(VALUE_VERSION)
+        previous_producer_id=values.last_producer_id,
+        next_producer_id=values.next_producer_id,
+        client_transaction_version=values.transaction_version,
+    ).encode_versioned(version)
 
 
 def decode(key: bytes, value: bytes | None) -> StoredTransaction:
@@ -74,6 +79,9 @@ def decode(key: bytes, value: bytes | None) -> StoredTransaction:
         },
         start_timestamp=stored.transaction_start_timestamp_ms,
         last_update_timestamp=stored.transaction_last_update_timestamp_ms,
+        last_producer_id=stored.previous_producer_id,
+        next_producer_id=stored.next_producer_id,
+        transaction_version=stored.client_transaction_version,
     )
     return StoredTransaction(transactional_id, metadata)
 

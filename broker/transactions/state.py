@@ -4,6 +4,9 @@ States and the states each may be entered from stand in one table. A change has 
 checks it, marks it pending and returns the values it would set (`Transition`); `complete` takes
 these values once their record is stored. At most one change is pending at a time (KIP-98).
 PrepareEpochFence and Dead live in memory only and are never written.
+
+In transaction version 2 (KIP-890) the decision bumps the epoch. If that uses up the epochs, the decision names the next
+producer id, which takes over with epoch 0 when the markers are written.
 """
 
 from __future__ import annotations
@@ -12,6 +15,7 @@ import threading
 from dataclasses import dataclass, field
 from enum import IntEnum
 
+from odradek.log.producer_entry import TRANSACTION_VERSION_2
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
@@ -66,6 +70,10 @@ VALID_PREVIOUS: dict[TransactionState, frozenset[TransactionState]] = {
 
 MAY_EXPIRE = frozenset({_S.EMPTY, _S.COMPLETE_COMMIT, _S.COMPLETE_ABORT})
 PREPARED = frozenset({_S.PREPARE_COMMIT, _S.PREPARE_ABORT})
+COMPLETED = frozenset({_S.COMPLETE_COMMIT, _S.COMPLETE_ABORT})
+
+VALID_PREVIOUS_IN_VERSION_2 = {**VALID_PREVIOUS, _S.PREPARE_ABORT: VALID_PREVIOUS[_S.PREPARE_ABORT] | MAY_EXPIRE}
+"""A producer cannot know whether a failed write began a transaction, so it may abort when none is open."""
 
 
 class InvalidTransitionError(Exception):
@@ -90,6 +98,13 @@ class Transition:
     partitions: frozenset[TopicPartition]
     start_timestamp: int
     last_update_timestamp: int
+    next_producer_id: int = NO_PRODUCER_ID
+    transaction_version: int = 0
+
+    @property
+    def following_producer(self) -> tuple[int, int]:
+        """Producer id and epoch of the transaction after the one that this decides."""
+        return _following_producer(self)
 
 
 @dataclass(slots=True)
@@ -109,6 +124,21 @@ class TransactionMetadata:
     pending_state: TransactionState | None = None
     failed_epoch_fence: bool = False
     lock: threading.RLock = field(default_factory=threading.RLock, repr=False, compare=False)
+    next_producer_id: int = NO_PRODUCER_ID
+    transaction_version: int = 0
+    """Of the last request that added partitions or decided: 2, or 0 for the earlier protocol."""
+
+    @property
+    def is_version_2(self) -> bool:
+        return self.transaction_version >= TRANSACTION_VERSION_2
+
+    def was_ended_by(self, producer_id: int, producer_epoch: int) -> bool:
+        """Whether the completed transaction was of version 2 and ran under this producer id and epoch."""
+        if self.state not in COMPLETED or not self.is_version_2:
+            return False
+        if self.producer_epoch == 0:
+            return producer_id == self.last_producer_id and producer_epoch == MAX_EPOCH - 1
+        return producer_id == self.producer_id and producer_epoch == self.producer_epoch - 1
 
     # --- prepare: checks, marks pending, returns the values to store ---
 
@@ -154,13 +184,16 @@ class TransactionMetadata:
             now=now,
         )
 
-    def prepare_add_partitions(self, added: frozenset[TopicPartition], now: int) -> Transition:
+    def prepare_add_partitions(
+        self, added: frozenset[TopicPartition], now: int, transaction_version: int = 0
+    ) -> Transition:
         """Begin or extend the open transaction."""
         begins = self.state in MAY_EXPIRE
         return self._prepare(
             TransactionState.ONGOING,
             partitions=frozenset(self.partitions) | added,
             start_timestamp=now if begins else self.start_timestamp,
+            transaction_version=transaction_version,
             now=now,
         )
 
@@ -181,14 +214,39 @@ class TransactionMetadata:
 
     def prepare_end(self, commit: bool, now: int) -> Transition:
         """The decision: PrepareCommit or PrepareAbort. After a fence the bumped epoch is already the current one."""
-        return self._prepare(TransactionState.PREPARE_COMMIT if commit else TransactionState.PREPARE_ABORT, now=now)
+        return self._prepare(_S.PREPARE_COMMIT if commit else _S.PREPARE_ABORT, transaction_version=0, now=now)
+
+    def prepare_end_with_bump(self, commit: bool, next_producer_id: int, now: int) -> Transition:
+        """The decision in transaction version 2. `next_producer_id` is needed exactly if the epoch is exhausted."""
+        if is_epoch_exhausted(self.producer_epoch) != (next_producer_id != NO_PRODUCER_ID):
+            raise InvalidTransitionError(
+                f"{self.transactional_id}: next producer id {next_producer_id} at epoch {self.producer_epoch}"
+            )
+        return self._prepare(
+            _S.PREPARE_COMMIT if commit else _S.PREPARE_ABORT,
+            producer_epoch=self._bumped_epoch,
+            last_producer_epoch=self.producer_epoch,
+            next_producer_id=next_producer_id,
+            start_timestamp=self.start_timestamp if self.state is _S.ONGOING else now,
+            transaction_version=TRANSACTION_VERSION_2,
+            now=now,
+        )
+
+    @property
+    def _bumped_epoch(self) -> int:
+        """A fence of the earlier protocol may have taken the last epoch already."""
+        return min(self.producer_epoch + 1, MAX_EPOCH)
 
     def prepare_complete(self, now: int) -> Transition:
         """All markers are written: CompleteCommit or CompleteAbort."""
         commit = self.state is TransactionState.PREPARE_COMMIT
         self.failed_epoch_fence = False
+        producer_id, producer_epoch = _following_producer(self)
         return self._prepare(
             TransactionState.COMPLETE_COMMIT if commit else TransactionState.COMPLETE_ABORT,
+            producer_id=producer_id,
+            last_producer_id=self.last_producer_id if producer_id == self.producer_id else self.producer_id,
+            producer_epoch=producer_epoch,
             partitions=frozenset(),
             now=now,
         )
@@ -209,12 +267,16 @@ class TransactionMetadata:
         timeout_ms: int | None = None,
         partitions: frozenset[TopicPartition] | None = None,
         start_timestamp: int | None = None,
+        next_producer_id: int = NO_PRODUCER_ID,
+        transaction_version: int | None = None,
     ) -> Transition:
         if self.pending_state is not None:
             raise InvalidTransitionError(
                 f"{self.transactional_id}: cannot change to {state.name} while {self.pending_state.name} is pending"
             )
-        if self.state not in VALID_PREVIOUS[state]:
+        version = self.transaction_version if transaction_version is None else transaction_version
+        table = VALID_PREVIOUS_IN_VERSION_2 if version >= TRANSACTION_VERSION_2 else VALID_PREVIOUS
+        if self.state not in table[state]:
             raise InvalidTransitionError(
                 f"{self.transactional_id}: invalid transition from {self.state.name} to {state.name}"
             )
@@ -229,6 +291,8 @@ class TransactionMetadata:
             partitions=frozenset(self.partitions) if partitions is None else partitions,
             start_timestamp=self.start_timestamp if start_timestamp is None else start_timestamp,
             last_update_timestamp=now,
+            next_producer_id=next_producer_id,
+            transaction_version=version,
         )
 
     # --- the second half ---
@@ -261,6 +325,8 @@ class TransactionMetadata:
         self.partitions = set(to.partitions)
         self.start_timestamp = to.start_timestamp
         self.last_update_timestamp = to.last_update_timestamp
+        self.next_producer_id = to.next_producer_id
+        self.transaction_version = to.transaction_version
         self.state = to.state
         self.pending_state = None
 
@@ -277,10 +343,17 @@ class TransactionMetadata:
         elif state is TransactionState.ONGOING:
             valid = same_producer and to.partitions >= self.partitions
         elif state in PREPARED:
-            valid = same_producer and to.partitions == self.partitions
-        elif state in (TransactionState.COMPLETE_COMMIT, TransactionState.COMPLETE_ABORT):
-            valid = same_producer and not to.partitions
+            epoch = self._bumped_epoch if to.transaction_version >= TRANSACTION_VERSION_2 else self.producer_epoch
+            valid = (to.producer_id, to.producer_epoch, to.partitions) == (self.producer_id, epoch, self.partitions)
+        elif state in COMPLETED:
+            valid = (to.producer_id, to.producer_epoch) == _following_producer(self) and not to.partitions
         else:
             valid = False
         if not valid:
             raise InvalidTransitionError(f"{self.transactional_id}: {to} can't follow {self}")
+
+
+def _following_producer(decided: Transition | TransactionMetadata) -> tuple[int, int]:
+    if decided.next_producer_id == NO_PRODUCER_ID:
+        return decided.producer_id, decided.producer_epoch
+    return decided.next_producer_id, 0

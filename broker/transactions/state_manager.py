@@ -17,6 +17,7 @@ from odradek.broker.internal_topic_names import TRANSACTION_TOPIC, partition_for
 from odradek.broker.transactions import records
 from odradek.broker.transactions.config import TransactionConfig
 from odradek.broker.transactions.state import MAY_EXPIRE, PREPARED, TransactionMetadata, TransactionState, Transition
+from odradek.log.producer_entry import TRANSACTION_VERSION_2
 from odradek.log.records.batch import HEADER_SIZE
 from odradek.log.records.record import BatchBuilder, Record, iter_records
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -45,7 +46,9 @@ class TransactionStateManager:
         clock: Clock,
         config: TransactionConfig,
         metrics: Metrics = NULL_METRICS,
+        has_kafka4: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._has_kafka4 = has_kafka4
         self.is_active = False
         self.partitions = partitions
         self._log = log
@@ -58,6 +61,10 @@ class TransactionStateManager:
     def partition_of(self, transactional_id: str) -> int:
         """Partition of `__transaction_state` that owns the id."""
         return partition_for(transactional_id, self.partitions)
+
+    def allows_version_2(self, metadata: TransactionMetadata) -> bool:
+        """Whether the cluster has transaction version 2. A loaded id may show it before this broker has been told."""
+        return metadata.is_version_2 or self._has_kafka4()
 
     # --- ownership ---
 
@@ -193,7 +200,9 @@ class TransactionStateManager:
         if not self.is_current(transactional_id, epoch, metadata):
             on_done(ErrorCode.NOT_COORDINATOR)
             return
-        entry = (records.encode_key(transactional_id), records.encode_value(to))
+        is_tagged = to.transaction_version >= TRANSACTION_VERSION_2 or self._has_kafka4()
+        version = records.TAGGED_VALUE_VERSION if is_tagged else records.VALUE_VERSION
+        entry = (records.encode_key(transactional_id), records.encode_value(to, version))
         self._append_batch(self.partition_of(transactional_id), [entry], to.timeout_ms, stored)
 
     def _append_batch(

@@ -117,7 +117,7 @@ class TransactionVerifier:
         except UnsupportedByPeerError:
             for question, asked_ms in questions:
                 self._count(asked_ms, 0)
-                question.answer(ErrorCode.NONE)
+                question.answer(ErrorCode.COORDINATOR_NOT_AVAILABLE if question.adds_partitions else ErrorCode.NONE)
             return
         except Exception as error:
             for question, asked_ms in questions:
@@ -171,11 +171,14 @@ _RETRIED_BY_CLIENT = frozenset(
 )
 
 
-def producer_error(error: ErrorCode, knows_abortable: bool) -> ErrorCode:
+def producer_error(error: ErrorCode, knows_abortable: bool, adds_partitions: bool = False) -> ErrorCode:
     """A verdict as a Produce or TxnOffsetCommit answer shows it.
 
     `knows_abortable`: the request's version allows TRANSACTION_ABORTABLE (Produce 11, TxnOffsetCommit 4).
+    `adds_partitions`: it is one of transaction version 2, whose clients retry after CONCURRENT_TRANSACTIONS.
     """
+    if adds_partitions and error is ErrorCode.CONCURRENT_TRANSACTIONS:
+        return error
     if error in _RETRIED_BY_CLIENT:
         return ErrorCode.NOT_ENOUGH_REPLICAS
     if error is ErrorCode.TRANSACTION_ABORTABLE and not knows_abortable:
@@ -195,6 +198,6 @@ def _transaction(question: Question) -> AddPartitionsToTxnTransaction:
         transactional_id=question.transactional_id,
         producer_id=question.producer_id,
         producer_epoch=question.producer_epoch,
-        verify_only=True,
+        verify_only=not question.adds_partitions,
         topics=[AddPartitionsToTxnTopic(name=name, partitions=ids) for name, ids in topics.items()],
     )

@@ -13,6 +13,7 @@ from odradek.broker.api import produce
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.produce_topics import is_other_topic
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
@@ -22,6 +23,7 @@ from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.group_appends import Append
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.server.inline import InlineRule
 from odradek.network.server.request import Request
@@ -58,7 +60,11 @@ class ProduceGroups:
     def __init__(self, broker: BrokerContext, rule: InlineRule) -> None:
         self._broker = broker
         self._rule = rule
-        self._parse = ProduceRoutes().parse
+        self._parse = ProduceRoutes(self._is_served).parse
+
+    def _is_served(self, version: int) -> bool:
+        """The dispatcher refuses the versions that need the `kafka4` feature while it is disabled."""
+        return version <= self._broker.served_versions[ApiKey.PRODUCE][1]
 
     def handle(self, requests: list[Request]) -> list[Request]:
         broker = self._broker
@@ -99,17 +105,21 @@ class ProduceGroups:
         parse, authorizer = self._parse, self._broker.authorizer
         checks = not authorizer.allows_everything
         others, denied = [], []
+        found: dict[tuple[str | bytes, int], tuple[str, list[Append]]] = {}
         for request in requests:
             parsed = parse(request)
             if parsed is None:
                 others.append(request)
                 continue
             route, index, records = parsed
-            topic = route[0]
-            group = groups.get((topic, index))  # type: ignore[call-overload]  # an equal key that is cheaper to build
-            if group is None and (group := self._new_group(groups, topic, index)) is None:
-                others.append(request)
-                continue
+            key = route[0], index
+            target = found.get(key)
+            if target is None:
+                if (target := self._find_group(groups, route[0], index)) is None:
+                    others.append(request)
+                    continue
+                found[key] = target
+            topic, group = target
             if checks:
                 request.connection.api_key = request.header.api_key
                 if not authorizer.authorize(request.connection, Operation.WRITE, ResourceType.TOPIC, topic):
@@ -118,22 +128,27 @@ class ProduceGroups:
             group.append(Append(records, route[1] == -1, (request, route)))
         return others, denied
 
-    def _new_group(self, groups: Groups, topic: str, index: int) -> list[Append] | None:
-        """None if the partition is not here, or if an append to it may take long."""
+    def _find_group(self, groups: Groups, name_or_id: str | bytes, index: int) -> tuple[str, list[Append]] | None:
+        """The topic's name and the partition's group; None if it is not here, or if an append to it may take long."""
         broker = self._broker
+        snapshot = broker.metadata_cache.snapshot
+        topic = name_or_id if isinstance(name_or_id, str) else snapshot.topic_names.get(name_or_id, "")
         log = broker.replica_manager.partitions.log_of(topic, index)
         if log is None or not is_quick_to_append(log.local.config):
             return None
-        if index not in broker.metadata_cache.snapshot.topics.get(topic, ()):
+        if index not in snapshot.topics.get(topic, ()):
             return None
-        group = groups[log.local.topic_partition] = []
-        return group
+        if isinstance(name_or_id, bytes) and (topic in INTERNAL_TOPICS or is_other_topic(log, name_or_id)):
+            return None
+        return topic, groups.setdefault(log.local.topic_partition, [])
 
     def _group_decoded(self, requests: list[Request], groups: Groups) -> tuple[list[_Decoded], list[Request]]:
         """Add the batches of requests without a route. Returns these, and the requests that are declined."""
         decoded, declined = [], []
         for request in requests:
-            if request.header.api_version < 3 or not self._rule.allows(request) or not _is_ordinary(request.message):
+            version = request.header.api_version
+            is_candidate = version >= 3 and self._is_served(version)
+            if not (is_candidate and self._rule.allows(request) and _is_ordinary(request.message)):
                 declined.append(request)
                 continue
             call = call_of(request, self._broker)
@@ -152,7 +167,7 @@ class ProduceGroups:
         for append in group:
             if append.sender is not None and append.outcome is not None:
                 request, _ = append.sender
-                call = call_of(request, self._broker)
+                call = _named(call_of(request, self._broker), tp)
                 self._acknowledge(call, {tp: appender.result(tp, append, log_start)}, {})
         return [append for append in group if append.sender is not None and append.outcome is None]
 
@@ -209,7 +224,7 @@ class ProduceGroups:
                     if call.charge(has_response=acks != 0):
                         call.request = request.message
                         result = broker.replica_manager.appender.result(tp, append, log_start)
-                        produce.respond(call, {}, {tp: result})
+                        produce.respond(_named(call, tp), {}, {tp: result})
                         continue
                 if acks:
                     requests.append(request)
@@ -222,7 +237,13 @@ class ProduceGroups:
             requests[0].responder.respond_group(requests, frames, _SUCCESS)
 
     def _answer(self, request: Request, tp: TopicPartition, result: PartitionAppendResult) -> None:
-        produce.respond(call_of(request, self._broker), {}, {tp: result})
+        produce.respond(_named(call_of(request, self._broker), tp), {}, {tp: result})
+
+
+def _named(call: Call[Any], tp: TopicPartition) -> Call[Any]:
+    """The call of a request with a route, whose topic id may no longer be known when it is answered."""
+    call.request.topic_data[0].name = tp.topic
+    return call
 
 
 def _is_ordinary(message: Any) -> bool:

@@ -11,6 +11,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
+from odradek.broker.requests.produce_topics import TOPIC_ID_BYTES, TOPIC_IDS_VERSION
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.header import RequestHeader, encode_response
 from odradek.network.protocol.messages.produce import (
@@ -26,11 +27,12 @@ MAX_ROUTES: Final = 4096
 """For each version; when there are more, all are dropped."""
 
 _FIRST_VERSION: Final = 5  # from which every response has a log start offset
-_LAST_VERSION: Final = 12  # topics are named by id from version 13
+_LAST_VERSION: Final = 13
 _FLEXIBLE: Final = ProduceRequest.FLEXIBLE_VERSION
 # Position of the (last) byte of the topic name's length; the prefix ends so many bytes after that, plus its value.
 _FLEXIBLE_LAYOUT: Final = 8, 1
 _FIXED_LAYOUT: Final = 13, 5
+_PREFIX_WITH_ID: Final = 8 + TOPIC_ID_BYTES + 1
 _INDEX_AND_LENGTH: Final = Struct(">ii").unpack_from
 _INDEX_AND_VARINT: Final = Struct(">iBB").unpack_from
 _BATCH_START: Final = Struct(">8xi4xb4xh").unpack_from  # length, magic, attributes
@@ -43,7 +45,8 @@ _MARKER: Final = 0x7FFEFDFC, 0, 0x7FFBFAF9F8F7F6F5, -1, -1  # as bytes it is not
 class Route(NamedTuple):
     """A successful response is `pack(size, correlation id, head, index, 0, base offset, -1, log start, tail)`."""
 
-    topic: str
+    topic: str | bytes
+    """Its name or, from version 13, its id."""
     acks: int
     timeout_ms: int
     pack: Callable[..., bytes]
@@ -55,7 +58,9 @@ class Route(NamedTuple):
 class ProduceRoutes:
     """Safe from any thread: a route that two threads learn at once is stored twice."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_served: Callable[[int], bool] = lambda version: True) -> None:
+        """A version that `is_served` once must stay so."""
+        self._is_served = is_served
         self._routes: dict[int, dict[bytes, Route | None]] = {
             version: {} for version in range(_FIRST_VERSION, _LAST_VERSION + 1)
         }
@@ -75,11 +80,11 @@ class ProduceRoutes:
         name_at += at
         if routes is None or name_at >= size:
             return None
-        end = name_at + frame[name_at] + behind
+        end = at + _PREFIX_WITH_ID if version >= TOPIC_IDS_VERSION else name_at + frame[name_at] + behind
         try:
             route = routes[frame[at:end]]
         except KeyError:
-            route = _learn(routes, request, frame[at:end])
+            route = _learn(routes, request, frame[at:end]) if self._is_served(version) else None
         if route is None or end + _MIN_REST > size:
             return None
         if is_flexible:
@@ -121,13 +126,15 @@ def _route(message: ProduceRequest, header: RequestHeader, prefix: bytes) -> Rou
     version = header.api_version
     index, _, base_offset, _, _ = _MARKER
     sample = ProduceRequest(acks=message.acks, timeout_ms=message.timeout_ms, topic_data=[
-        type(topic)(name=topic.name, partition_data=[PartitionProduceData(index=index)])
+        type(topic)(name=topic.name, topic_id=topic.topic_id, partition_data=[PartitionProduceData(index=index)])
     ])  # fmt: skip
     if not sample.encode(version).startswith(prefix + index.to_bytes(4)):
         return None
     partition = PartitionProduceResponse(index=index, base_offset=base_offset)
-    response = ProduceResponse(responses=[TopicProduceResponse(name=topic.name, partition_responses=[partition])])
+    answer = TopicProduceResponse(name=topic.name, topic_id=topic.topic_id, partition_responses=[partition])
+    response = ProduceResponse(responses=[answer])
     frame = encode_response(header, response)
     head, _, tail = frame[8:].partition(_PARTITION_FIELDS.pack(*_MARKER))
     pack = Struct(f">ii{len(head)}s{_PARTITION_FIELDS.format[1:]}{len(tail)}s").pack
-    return Route(topic.name, message.acks, message.timeout_ms, pack, len(frame) - 4, head, tail)
+    key = topic.topic_id if version >= TOPIC_IDS_VERSION else topic.name
+    return Route(key, message.acks, message.timeout_ms, pack, len(frame) - 4, head, tail)

@@ -146,7 +146,7 @@ class ApiSpec:
 
 _TABLE: Final = (
     # key, name, first and last version, first flexible version
-    (ApiKey.PRODUCE, "Produce", 0, 11, 9),
+    (ApiKey.PRODUCE, "Produce", 0, 13, 9),
     (ApiKey.FETCH, "Fetch", 0, 17, 12),
     (ApiKey.LIST_OFFSETS, "ListOffsets", 0, 9, 6),
     (ApiKey.METADATA, "Metadata", 0, 12, 9),
@@ -172,9 +172,9 @@ _TABLE: Final = (
     (ApiKey.OFFSET_FOR_LEADER_EPOCH, "OffsetForLeaderEpoch", 0, 4, 4),
     (ApiKey.ADD_PARTITIONS_TO_TXN, "AddPartitionsToTxn", 0, 5, 3),
     (ApiKey.ADD_OFFSETS_TO_TXN, "AddOffsetsToTxn", 0, 4, 3),
-    (ApiKey.END_TXN, "EndTxn", 0, 4, 3),
-    (ApiKey.WRITE_TXN_MARKERS, "WriteTxnMarkers", 0, 1, 1),
-    (ApiKey.TXN_OFFSET_COMMIT, "TxnOffsetCommit", 0, 4, 3),
+    (ApiKey.END_TXN, "EndTxn", 0, 5, 3),
+    (ApiKey.WRITE_TXN_MARKERS, "WriteTxnMarkers", 0, 2, 1),
+    (ApiKey.TXN_OFFSET_COMMIT, "TxnOffsetCommit", 0, 6, 3),
     (ApiKey.DESCRIBE_ACLS, "DescribeAcls", 0, 3, 2),
     (ApiKey.CREATE_ACLS, "CreateAcls", 0, 3, 2),
     (ApiKey.DELETE_ACLS, "DeleteAcls", 0, 3, 2),
@@ -204,7 +204,7 @@ _TABLE: Final = (
     (ApiKey.DESCRIBE_CLUSTER, "DescribeCluster", 0, 1, 0),
     (ApiKey.DESCRIBE_PRODUCERS, "DescribeProducers", 0, 0, 0),
     (ApiKey.DESCRIBE_TRANSACTIONS, "DescribeTransactions", 0, 0, 0),
-    (ApiKey.LIST_TRANSACTIONS, "ListTransactions", 0, 1, 0),
+    (ApiKey.LIST_TRANSACTIONS, "ListTransactions", 0, 2, 0),
     (ApiKey.ALLOCATE_PRODUCER_IDS, "AllocateProducerIds", 0, 0, 0),
     (ApiKey.CONSUMER_GROUP_HEARTBEAT, "ConsumerGroupHeartbeat", 0, 1, 0),
     (ApiKey.CONSUMER_GROUP_DESCRIBE, "ConsumerGroupDescribe", 0, 1, 0),

@@ -48,7 +48,10 @@ class Leaders:
 class Cluster:
     """One coordinator and the brokers it sends markers to."""
 
-    def __init__(self) -> None:
+    def __init__(self, has_kafka4: bool = False) -> None:
+        self.has_kafka4 = has_kafka4
+        self.markers: list[tuple[int, int, int]] = []
+        """Producer id, epoch and transaction version of every marker that was sent."""
         self.clock = ManualClock()
         self.scheduler = ManualScheduler(self.clock)
         self.log = MemoryTopic()
@@ -60,7 +63,7 @@ class Cluster:
 
     def restart(self, epoch: int = 0) -> None:
         config = TransactionConfig()
-        store = TransactionStateManager(self.log, 1, self.clock, config)
+        store = TransactionStateManager(self.log, 1, self.clock, config, has_kafka4=lambda: self.has_kafka4)
         markers = MarkerManager(store, self.leaders, self.transport, self.scheduler, threaded=False)
         self.coordinator = TransactionCoordinator(store, markers, self, self.scheduler, self.clock, config)
         self.coordinator.startup()
@@ -74,6 +77,7 @@ class Cluster:
     def transport(self, broker_id: int, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse:
         markers = []
         for marker in request.markers:
+            self.markers.append((marker.producer_id, marker.producer_epoch, marker.transaction_version))
             topics = []
             for topic in marker.topics:
                 results = []

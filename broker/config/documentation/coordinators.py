@@ -44,6 +44,10 @@ KEYS: dict[str, str] = {
     "that have timed out, in ms.",
     "transaction.remove.expired.transaction.cleanup.interval.ms": "How often the coordinator removes expired "
     "transactional IDs, in ms.",
+    "add.partitions.to.txn.retry.backoff.max.ms": "How long the broker retries adding a partition to a transaction of "
+    "version 2 while the previous transaction is still ending. After that the producer retries.",
+    "add.partitions.to.txn.retry.backoff.ms": "The pause between the broker's attempts to add a partition to a "
+    "transaction of version 2.",
     "transaction.partition.verification.enable": "Whether the broker verifies with the coordinator that a partition "
     "is part of the transaction before it accepts a transactional write.",
     "transaction.state.log.load.buffer.size": "Read buffer size for loading transactions from __transaction_state, in "

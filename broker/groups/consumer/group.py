@@ -256,6 +256,8 @@ class ConsumerGroup(GroupBase):
             return ErrorCode.NONE
         if member_id not in self.members:
             return ErrorCode.UNKNOWN_MEMBER_ID
+        if committer.knows_epochs:
+            return self._epoch_error(member_id, epoch)
         # Its answers have no STALE_MEMBER_EPOCH.
         return ErrorCode.NONE if epoch == self.current(member_id).epoch else ErrorCode.ILLEGAL_GENERATION
 

@@ -112,6 +112,9 @@ class OffsetService:
     ) -> None:
         """TxnOffsetCommit; the offsets take effect with the transaction's commit marker."""
         error = self._owned.status_error(committer.group_id)
+        is_member = committer.knows_epochs and committer.generation_id >= 0
+        if error is ErrorCode.NONE and is_member and self._owned.find(committer.group_id) is None:
+            error = ErrorCode.GROUP_ID_NOT_FOUND
         group = self._owned.ensure(committer.group_id) if error is ErrorCode.NONE else None
         if group is None:
             callback(dict.fromkeys(offsets, ErrorCode.NOT_COORDINATOR if error is ErrorCode.NONE else error))

@@ -1,8 +1,8 @@
-"""Produce (key 0, versions 0 to 11): append record batches to partitions."""
+"""Produce (key 0, versions 0 to 13): append record batches to partitions."""
 
 from __future__ import annotations
 
-from odradek.network.protocol.fields import Buffer, array, int16, int32, int64, records, string, struct
+from odradek.network.protocol.fields import Buffer, array, int16, int32, int64, records, string, struct, uuid
 from odradek.network.protocol.message import Request, Response, Struct
 
 
@@ -12,11 +12,12 @@ class PartitionProduceData(Struct):
 
 
 class TopicProduceData(Struct):
-    name: str = string()
+    name: str = string("0-12", ignorable=True)
+    topic_id: bytes = uuid("13+", ignorable=True)
     partition_data: list[PartitionProduceData] = array(PartitionProduceData)
 
 
-class ProduceRequest(Request, key=0, versions=(0, 11), flexible=9):
+class ProduceRequest(Request, key=0, versions=(0, 13), flexible=9):
     transactional_id: str | None = string("3+", nullable="3+", default=None)
     acks: int = int16()
     timeout_ms: int = int32()
@@ -45,7 +46,8 @@ class PartitionProduceResponse(Struct):
 
 
 class TopicProduceResponse(Struct):
-    name: str = string()
+    name: str = string("0-12", ignorable=True)
+    topic_id: bytes = uuid("13+", ignorable=True)
     partition_responses: list[PartitionProduceResponse] = array(PartitionProduceResponse)
 
 
@@ -56,7 +58,7 @@ class NodeEndpoint(Struct):
     rack: str | None = string("10+", nullable="10+", default=None)
 
 
-class ProduceResponse(Response, key=0, versions=(0, 11), flexible=9):
+class ProduceResponse(Response, key=0, versions=(0, 13), flexible=9):
     responses: list[TopicProduceResponse] = array(TopicProduceResponse)
     throttle_time_ms: int = int32("1+", ignorable=True)
     node_endpoints: list[NodeEndpoint] = array(NodeEndpoint, "10+", tag=0)

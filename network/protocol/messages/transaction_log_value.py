@@ -19,3 +19,6 @@ class TransactionLogValue(StoredPayload, versions=(0, 1), flexible=1):
     transaction_partitions: list[PartitionsSchema] | None = array(PartitionsSchema, nullable="0+")
     transaction_last_update_timestamp_ms: int = int64()
     transaction_start_timestamp_ms: int = int64()
+    previous_producer_id: int = int64("1+", default=-1, ignorable=True, tag=0)
+    next_producer_id: int = int64("1+", default=-1, ignorable=True, tag=1)
+    client_transaction_version: int = int16("1+", ignorable=True, tag=2)

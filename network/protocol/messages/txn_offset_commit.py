@@ -1,8 +1,8 @@
-"""TxnOffsetCommit (key 28, versions 0 to 4): commit group offsets as part of a transaction."""
+"""TxnOffsetCommit (key 28, versions 0 to 6): commit group offsets as part of a transaction."""
 
 from __future__ import annotations
 
-from odradek.network.protocol.fields import array, int16, int32, int64, string
+from odradek.network.protocol.fields import array, int16, int32, int64, string, uuid
 from odradek.network.protocol.message import Request, Response, Struct
 
 
@@ -14,11 +14,12 @@ class TxnOffsetCommitRequestPartition(Struct):
 
 
 class TxnOffsetCommitRequestTopic(Struct):
-    name: str = string()
+    name: str = string("0-5", ignorable=True)
+    topic_id: bytes = uuid("6+", ignorable=True)
     partitions: list[TxnOffsetCommitRequestPartition] = array(TxnOffsetCommitRequestPartition)
 
 
-class TxnOffsetCommitRequest(Request, key=28, versions=(0, 4), flexible=3):
+class TxnOffsetCommitRequest(Request, key=28, versions=(0, 6), flexible=3):
     transactional_id: str = string()
     group_id: str = string()
     producer_id: int = int64()
@@ -35,10 +36,11 @@ class TxnOffsetCommitResponsePartition(Struct):
 
 
 class TxnOffsetCommitResponseTopic(Struct):
-    name: str = string()
+    name: str = string("0-5", ignorable=True)
+    topic_id: bytes = uuid("6+", ignorable=True)
     partitions: list[TxnOffsetCommitResponsePartition] = array(TxnOffsetCommitResponsePartition)
 
 
-class TxnOffsetCommitResponse(Response, key=28, versions=(0, 4), flexible=3):
+class TxnOffsetCommitResponse(Response, key=28, versions=(0, 6), flexible=3):
     throttle_time_ms: int = int32()
     topics: list[TxnOffsetCommitResponseTopic] = array(TxnOffsetCommitResponseTopic)

@@ -1,8 +1,8 @@
-"""WriteTxnMarkers (key 27, versions 0 to 1): a transaction coordinator has markers written to logs."""
+"""WriteTxnMarkers (key 27, versions 0 to 2): a transaction coordinator has markers written to logs."""
 
 from __future__ import annotations
 
-from odradek.network.protocol.fields import array, boolean, int16, int32, int64, string
+from odradek.network.protocol.fields import array, boolean, int8, int16, int32, int64, string
 from odradek.network.protocol.message import Request, Response, Struct
 
 
@@ -17,9 +17,10 @@ class WritableTxnMarker(Struct):
     transaction_result: bool = boolean()
     topics: list[WritableTxnMarkerTopic] = array(WritableTxnMarkerTopic)
     coordinator_epoch: int = int32()
+    transaction_version: int = int8("2+", ignorable=True)
 
 
-class WriteTxnMarkersRequest(Request, key=27, versions=(0, 1), flexible=1):
+class WriteTxnMarkersRequest(Request, key=27, versions=(0, 2), flexible=1):
     markers: list[WritableTxnMarker] = array(WritableTxnMarker)
 
 
@@ -38,5 +39,5 @@ class WritableTxnMarkerResult(Struct):
     topics: list[WritableTxnMarkerTopicResult] = array(WritableTxnMarkerTopicResult)
 
 
-class WriteTxnMarkersResponse(Response, key=27, versions=(0, 1), flexible=1):
+class WriteTxnMarkersResponse(Response, key=27, versions=(0, 2), flexible=1):
     markers: list[WritableTxnMarkerResult] = array(WritableTxnMarkerResult)

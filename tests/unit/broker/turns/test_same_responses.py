@@ -1,5 +1,6 @@
 """A broker with group handlers responds, byte for byte, as one that handles each request by itself."""
 
+import hashlib
 from random import Random
 
 import pytest
@@ -13,7 +14,8 @@ from odradek.network.protocol.messages.offset_commit import (
 )
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from tests.support.wire import batch
+from tests.support.kafka4 import KAFKA4
+from tests.support.wire import batch, produce_request
 from tests.unit.broker.turns.driven import driven_broker
 
 TOPICS = ("a", "b" * 126, "c" * 200)
@@ -23,7 +25,10 @@ CLIENTS = 6
 @pytest.fixture(scope="module")
 def brokers(tmp_path_factory):
     directory = tmp_path_factory.mktemp("turns")
-    with driven_broker(directory / "grouped") as one, driven_broker(directory / "alone", has_groups=False) as other:
+    with (
+        driven_broker(directory / "grouped", KAFKA4) as one,
+        driven_broker(directory / "alone", KAFKA4, has_groups=False) as other,
+    ):
         for broker in (one, other):
             for topic in TOPICS:
                 broker.create_topic(topic, CLIENTS)
@@ -34,6 +39,17 @@ def a_topic(random):
     return random.choice(TOPICS) if random.random() < 0.9 else random.choice(("unknown", "__consumer_offsets", "é"))
 
 
+def stand_in(topic):
+    """In place of the topic's id, which differs between the brokers."""
+    return hashlib.sha256(topic.encode()).digest()[:16]
+
+
+def swap_ids(broker, frame, *, to_broker):
+    for topic, topic_id in broker.context.metadata_cache.snapshot.topic_ids.items():
+        frame = frame.replace(stand_in(topic), topic_id) if to_broker else frame.replace(topic_id, stand_in(topic))
+    return frame
+
+
 def produce(random, number):
     """Each client has its own partitions: the order among the requests of a turn is the broker's choice."""
 
@@ -42,12 +58,16 @@ def produce(random, number):
         records = batch(values, timestamps=[1_700_000_000_000] * len(values)) if random.random() < 0.97 else None
         index = number if random.random() < 0.95 else 99
         return TopicProduceData(
-            name=a_topic(random), partition_data=[PartitionProduceData(index=index, records=records)]
+            name=(name := a_topic(random)),
+            topic_id=stand_in(name),
+            partition_data=[PartitionProduceData(index=index, records=records)],
         )
 
     topics = [topic() for _ in range(random.choice((1, 1, 1, 1, 2)))]
     acks = random.choice((1, 1, -1, -1, 2))
-    return ProduceRequest(acks=acks, timeout_ms=1000, topic_data=topics), random.choice((3, 5, 7, 7, 8, 9, 11, 11))
+    return ProduceRequest(acks=acks, timeout_ms=1000, topic_data=topics), random.choice(
+        (3, 5, 7, 7, 8, 9, 11, 12, 13, 13)
+    )
 
 
 def commit(random, number):
@@ -86,13 +106,13 @@ def run(brokers, random, make, damage):
             message, version = last[number]
             frame = bytearray(encode_request(RequestHeader(message.API_KEY, version, correlation_id, "c"), message))
             damage(random, frame)
-            for client in pair:
-                client.send_frame(frame)
+            for broker, client in zip(brokers, pair, strict=True):
+                client.send_frame(swap_ids(broker, frame, to_broker=True))
         for side, broker in enumerate(brokers):
             broker.turn(*(pair[side] for pair in clients))
         for number, (grouped, alone) in enumerate(clients):
-            frame = grouped.frame()
-            assert frame == alone.frame(), last[number]
+            frame = swap_ids(brokers[0], grouped.frame(), to_broker=False)
+            assert frame == swap_ids(brokers[1], alone.frame(), to_broker=False), last[number]
             compared += bool(frame)
             if not frame:
                 clients[number] = [broker.client() for broker in brokers]
@@ -122,6 +142,30 @@ def test_produce_and_fetch(brokers, seed):
     assert run(brokers, Random(seed), produce, damage_the_end) > 250
     assert run(brokers, Random(seed), fetch, cut_or_extend) > 250
     assert brokers[0].partition("a", 0).log.log_end_offset > 0
+
+
+@pytest.mark.parametrize("version", [11, 12, 13])
+def test_a_repeated_produce_is_not_decoded(brokers, version, monkeypatch):
+    broker = brokers[0]
+    request = produce_request("a", batch([b"x"]))
+    request.topic_data[0].topic_id = broker.context.metadata_cache.topic_id("a")
+    first = broker.call(request, version).responses[0].partition_responses[0]
+    monkeypatch.setattr(ProduceRequest, "decode_from", None)
+    second = broker.call(request, version).responses[0].partition_responses[0]
+    assert (second.error_code, second.base_offset) == (0, first.base_offset + 1)
+
+
+def test_produce_12_and_13_need_the_feature_in_a_group_too(tmp_path):
+    with driven_broker(tmp_path) as broker:
+        broker.create_topic("a")
+        request = produce_request("a", batch([b"x"]))
+        request.topic_data[0].topic_id = broker.context.metadata_cache.topic_id("a")
+        for version in (12, 13):
+            client = broker.client()
+            client.send(request, version)
+            broker.turn(client)
+            assert client.frame() == b""
+        assert broker.partition("a").log.log_end_offset == 0
 
 
 @pytest.mark.parametrize("seed", range(3))
