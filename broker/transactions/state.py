@@ -344,7 +344,10 @@ class TransactionMetadata:
             valid = same_producer and to.partitions >= self.partitions
         elif state in PREPARED:
             epoch = self._bumped_epoch if to.transaction_version >= TRANSACTION_VERSION_2 else self.producer_epoch
-            valid = (to.producer_id, to.producer_epoch, to.partitions) == (self.producer_id, epoch, self.partitions)
+            valid = (to.producer_id, to.producer_epoch) == (
+                self.producer_id,
+                epoch,
+            ) and to.partitions == self.partitions
         elif state in COMPLETED:
             valid = (to.producer_id, to.producer_epoch) == _following_producer(self) and not to.partitions
         else:

@@ -115,7 +115,7 @@ class ProduceGroups:
             key = route[0], index
             target = found.get(key)
             if target is None:
-                if (target := self._find_group(groups, route[0], index)) is None:
+                if (target := self._new_group(groups, route[0], index)) is None:
                     others.append(request)
                     continue
                 found[key] = target
@@ -128,7 +128,7 @@ class ProduceGroups:
             group.append(Append(records, route[1] == -1, (request, route)))
         return others, denied
 
-    def _find_group(self, groups: Groups, name_or_id: str | bytes, index: int) -> tuple[str, list[Append]] | None:
+    def _new_group(self, groups: Groups, name_or_id: str | bytes, index: int) -> tuple[str, list[Append]] | None:
         """The topic's name and the partition's group; None if it is not here, or if an append to it may take long."""
         broker = self._broker
         snapshot = broker.metadata_cache.snapshot
