@@ -41,34 +41,21 @@ class Append:
     `last_offset`; otherwise it is the error, or the details of an append that may have done more.
     """
 
-    __slots__ = (
-        "first_offset",
-        "guard",
-        "last_offset",
-        "needs_all_replicas",
-        "outcome",
-        "records",
-        "sender",
-        "transaction_version",
-    )
+    __slots__ = ("first_offset", "guard", "last_offset", "needs_all_replicas", "outcome", "records", "sender")
 
     first_offset: int
     last_offset: int
+    transaction_version = 0
+    """Set only in a `MarkerAppend`."""
 
     def __init__(
-        self,
-        records: Any,
-        needs_all_replicas: bool,
-        sender: Any = None,
-        guard: VerificationGuard | None = None,
-        transaction_version: int = 0,
+        self, records: Any, needs_all_replicas: bool, sender: Any = None, guard: VerificationGuard | None = None
     ) -> None:
-        """`sender` is the caller's, to find the request again. `transaction_version` is that of a marker."""
+        """`sender` is the caller's, to find the request again."""
         self.records = records
         self.needs_all_replicas = needs_all_replicas
         self.sender = sender
         self.guard = guard
-        self.transaction_version = transaction_version
         self.outcome: LogAppendInfo | Exception | None = None
 
     def info(self, log_start_offset: int, leader_epoch: int) -> LogAppendInfo:
@@ -80,6 +67,16 @@ class Append:
             self.first_offset, last, RecordBatch(self.records).max_timestamp, last, -1, log_start_offset, leader_epoch,
             len(self.records),
         )  # fmt: skip
+
+
+class MarkerAppend(Append):
+    """A transaction marker whose coordinator has named its transaction version."""
+
+    __slots__ = ("transaction_version",)
+
+    def __init__(self, records: Any, needs_all_replicas: bool, transaction_version: int) -> None:
+        super().__init__(records, needs_all_replicas)
+        self.transaction_version = transaction_version
 
 
 def append_group(log: PartitionLog, appends: Sequence[Append], leader_epoch: int, origin: AppendOrigin) -> int:

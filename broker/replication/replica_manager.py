@@ -39,7 +39,7 @@ from odradek.broker.replication.waiting.delayed_delete_records import DelayedDel
 from odradek.broker.replication.waiting.delayed_fetch import DelayedFetch, FetchCallback, Standby
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
-from odradek.log.group_appends import Append
+from odradek.log.group_appends import Append, MarkerAppend
 from odradek.log.management.manager import LogManager
 from odradek.log.partition_log import PartitionLog
 from odradek.log.producer_entry import VerificationGuard
@@ -271,8 +271,12 @@ class ReplicaManager:
                 results[tp] = PartitionAppendResult(refused)
                 self.metrics.append_failed(tp.topic, refused, len(records))
                 continue
-            guard = None if guards is None else guards.get(tp)
-            append = Append(records, required_acks == ALL_REPLICAS, None, guard, transaction_version)
+            if transaction_version:
+                append: Append = MarkerAppend(records, required_acks == ALL_REPLICAS, transaction_version)
+            else:
+                append = Append(
+                    records, required_acks == ALL_REPLICAS, None, None if guards is None else guards.get(tp)
+                )
             _, log_start_offset = appender.append(tp, [append], origin)
             results[tp] = appender.result(tp, append, log_start_offset)
         appender.acknowledge(timeout_ms, required_acks, results, callback)

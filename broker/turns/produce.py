@@ -105,42 +105,54 @@ class ProduceGroups:
         parse, authorizer = self._parse, self._broker.authorizer
         checks = not authorizer.allows_everything
         others, denied = [], []
-        found: dict[tuple[str | bytes, int], tuple[str, list[Append]]] = {}
+        found: dict[tuple[str | bytes, int], list[Append]] = {}  # a partition's group, by topic name and by topic id
+        names: dict[bytes, str] = {}
         for request in requests:
             parsed = parse(request)
             if parsed is None:
                 others.append(request)
                 continue
             route, index, records = parsed
-            key = route[0], index
-            target = found.get(key)
-            if target is None:
-                if (target := self._new_group(groups, route[0], index)) is None:
+            topic = route[0]
+            group = found.get((topic, index))
+            if group is None:
+                if type(topic) is str:
+                    group = self._new_group(groups, topic, index)
+                else:
+                    group = self._group_of_id(groups, names, topic, index)
+                if group is None:
                     others.append(request)
                     continue
-                found[key] = target
-            topic, group = target
+                found[topic, index] = group
             if checks:
+                name = topic if isinstance(topic, str) else names[topic]
                 request.connection.api_key = request.header.api_key
-                if not authorizer.authorize(request.connection, Operation.WRITE, ResourceType.TOPIC, topic):
-                    denied.append((request, TopicPartition(topic, index)))
+                if not authorizer.authorize(request.connection, Operation.WRITE, ResourceType.TOPIC, name):
+                    denied.append((request, TopicPartition(name, index)))
                     continue
             group.append(Append(records, route[1] == -1, (request, route)))
         return others, denied
 
-    def _new_group(self, groups: Groups, name_or_id: str | bytes, index: int) -> tuple[str, list[Append]] | None:
-        """The topic's name and the partition's group; None if it is not here, or if an append to it may take long."""
+    def _new_group(self, groups: Groups, topic: str, index: int) -> list[Append] | None:
+        """None if the partition is not here, or if an append to it may take long."""
         broker = self._broker
-        snapshot = broker.metadata_cache.snapshot
-        topic = name_or_id if isinstance(name_or_id, str) else snapshot.topic_names.get(name_or_id, "")
         log = broker.replica_manager.partitions.log_of(topic, index)
         if log is None or not is_quick_to_append(log.local.config):
             return None
-        if index not in snapshot.topics.get(topic, ()):
+        if index not in broker.metadata_cache.snapshot.topics.get(topic, ()):
             return None
-        if isinstance(name_or_id, bytes) and (topic in INTERNAL_TOPICS or is_other_topic(log, name_or_id)):
+        return groups.setdefault(log.local.topic_partition, [])
+
+    def _group_of_id(self, groups: Groups, names: dict[bytes, str], topic_id: Any, index: int) -> list[Append] | None:
+        """`_new_group` for a topic id, whose name is added to `names`."""
+        broker = self._broker
+        topic = broker.metadata_cache.snapshot.topic_names.get(topic_id)
+        if topic is None or topic in INTERNAL_TOPICS:
             return None
-        return topic, groups.setdefault(log.local.topic_partition, [])
+        if is_other_topic(broker.replica_manager.partitions.log_of(topic, index), topic_id):
+            return None
+        names[topic_id] = topic
+        return self._new_group(groups, topic, index)
 
     def _group_decoded(self, requests: list[Request], groups: Groups) -> tuple[list[_Decoded], list[Request]]:
         """Add the batches of requests without a route. Returns these, and the requests that are declined."""

@@ -32,7 +32,7 @@ _FLEXIBLE: Final = ProduceRequest.FLEXIBLE_VERSION
 # Position of the (last) byte of the topic name's length; the prefix ends so many bytes after that, plus its value.
 _FLEXIBLE_LAYOUT: Final = 8, 1
 _FIXED_LAYOUT: Final = 13, 5
-_PREFIX_WITH_ID: Final = 8 + TOPIC_ID_BYTES + 1
+_ID_LAYOUT: Final = 0, 8 + TOPIC_ID_BYTES + 1  # no name: the byte is that of the null transactional id, which is 0
 _INDEX_AND_LENGTH: Final = Struct(">ii").unpack_from
 _INDEX_AND_VARINT: Final = Struct(">iBB").unpack_from
 _BATCH_START: Final = Struct(">8xi4xb4xh").unpack_from  # length, magic, attributes
@@ -61,8 +61,9 @@ class ProduceRoutes:
     def __init__(self, is_served: Callable[[int], bool] = lambda version: True) -> None:
         """A version that `is_served` once must stay so."""
         self._is_served = is_served
-        self._routes: dict[int, dict[bytes, Route | None]] = {
-            version: {} for version in range(_FIRST_VERSION, _LAST_VERSION + 1)
+        self._versions: dict[int, tuple[dict[bytes, Route | None], bool, int, int]] = {
+            version: ({}, version >= _FLEXIBLE, *_layout(version))
+            for version in range(_FIRST_VERSION, _LAST_VERSION + 1)
         }
 
     def parse(self, request: Request) -> tuple[Route, int, bytes] | None:
@@ -71,16 +72,16 @@ class ProduceRoutes:
         None unless it has exactly one uncompressed, non-transactional batch of format 2 and no tagged fields.
         """
         frame, at, version = request.frame, request.body_offset, request.header.api_version
-        routes = self._routes.get(version)
+        if version not in self._versions:
+            return None
+        routes, is_flexible, name_at, behind = self._versions[version]
         if type(frame) is not bytes:
             frame = bytes(frame)
         size = len(frame)
-        is_flexible = version >= _FLEXIBLE
-        name_at, behind = _FLEXIBLE_LAYOUT if is_flexible else _FIXED_LAYOUT
         name_at += at
-        if routes is None or name_at >= size:
+        if name_at >= size:
             return None
-        end = at + _PREFIX_WITH_ID if version >= TOPIC_IDS_VERSION else name_at + frame[name_at] + behind
+        end = name_at + frame[name_at] + behind
         try:
             route = routes[frame[at:end]]
         except KeyError:
@@ -103,6 +104,12 @@ class ProduceRoutes:
         if length < 61 or _BATCH_START(frame, start) != (length - 12, 2, 0):
             return None
         return route, index, frame[start : start + length]
+
+
+def _layout(version: int) -> tuple[int, int]:
+    if version >= TOPIC_IDS_VERSION:
+        return _ID_LAYOUT
+    return _FLEXIBLE_LAYOUT if version >= _FLEXIBLE else _FIXED_LAYOUT
 
 
 def _learn(routes: dict[bytes, Route | None], request: Request, prefix: bytes) -> Route | None:
