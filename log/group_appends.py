@@ -45,6 +45,8 @@ class Append:
 
     first_offset: int
     last_offset: int
+    transaction_version = 0
+    """Set only in a `MarkerAppend`."""
 
     def __init__(
         self, records: Any, needs_all_replicas: bool, sender: Any = None, guard: VerificationGuard | None = None
@@ -65,6 +67,16 @@ class Append:
             self.first_offset, last, RecordBatch(self.records).max_timestamp, last, -1, log_start_offset, leader_epoch,
             len(self.records),
         )  # fmt: skip
+
+
+class MarkerAppend(Append):
+    """A transaction marker whose coordinator has named its transaction version."""
+
+    __slots__ = ("transaction_version",)
+
+    def __init__(self, records: Any, needs_all_replicas: bool, transaction_version: int) -> None:
+        super().__init__(records, needs_all_replicas)
+        self.transaction_version = transaction_version
 
 
 def append_group(log: PartitionLog, appends: Sequence[Append], leader_epoch: int, origin: AppendOrigin) -> int:
@@ -88,7 +100,9 @@ def append_group(log: PartitionLog, appends: Sequence[Append], leader_epoch: int
 
 def _append_alone(log: PartitionLog, append: Append, leader_epoch: int, origin: AppendOrigin) -> None:
     try:
-        info = append.outcome = append_as_leader(log, append.records, leader_epoch, origin, append.guard)
+        info = append.outcome = append_as_leader(
+            log, append.records, leader_epoch, origin, append.guard, append.transaction_version
+        )
         append.first_offset, append.last_offset = info.first_offset, info.last_offset
     except Exception as error:
         append.outcome = error
