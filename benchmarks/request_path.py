@@ -111,7 +111,9 @@ class DrivenConnection:
             table,
             writer,
             broker.socket_server.request_channel,
-            Dispatcher(broker.context, handlers_for(broker.config)).handle,
+            Dispatcher(
+                broker.context, handlers_for(broker.config, has_kafka4=broker.context.features.has_kafka4)
+            ).handle,
             inline=inline or inline_rule(broker.context),
             memory_pool=None,
             clock=CLOCK,

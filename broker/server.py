@@ -26,7 +26,7 @@ from odradek.broker.assembly.inline_apis import inline_rule
 from odradek.broker.assembly.reconfiguration import Reconfiguration
 from odradek.broker.assembly.replication import make_replica_manager
 from odradek.broker.assembly.sasl import make_sasl
-from odradek.broker.assembly.telemetry import listen_for_subscriptions, make_telemetry
+from odradek.broker.assembly.telemetry import expire_subscription_changes, listen_for_subscriptions, make_telemetry
 from odradek.broker.assembly.tokens import expire_tokens_on_election, listen_for_tokens, make_tokens
 from odradek.broker.assembly.topics import make_topic_admin, make_zk_admin
 from odradek.broker.assembly.transactions import Transactions
@@ -484,7 +484,9 @@ class BrokerServer:
         self._parts.add("topic administration", topics.shutdown)
         context.auto_topic_creation = AutoTopicCreation(config, topics, self.clock, lambda: context.is_controller)
         trial = ListenerTrial(self.listener_security)
-        context.config_admin = ConfigAdmin(config, self.passwords, self.zk, context.zk_admin, trial)
+        context.config_admin = ConfigAdmin(
+            config, self.passwords, self.zk, context.zk_admin, trial, lambda: context.features.has_kafka4
+        )
         own = f"brokers/{config.broker_id}"
         PasswordRotation(
             self.passwords, partial(self.zk.config, own), partial(context.zk_admin.change_configs, own), self.scheduler
@@ -539,6 +541,8 @@ class BrokerServer:
         if context.telemetry is not None:
             subscriptions = listen_for_subscriptions(context, context.telemetry, self.scheduler)
             self._parts.add("client metrics listener", subscriptions.close)
+        else:
+            expire_subscription_changes(context, self.scheduler)
         groups = listen_for_group_configs(context, reconfiguration)
         if groups is not None:
             self._parts.add("group config listener", groups.close)

@@ -153,6 +153,7 @@ class ControllerRequests:
             for topic in request.topics
             for item in topic.partitions
         }
+        allow_change = request.allow_replication_factor_change
 
         def answer(results: dict[TopicPartition, PartitionError]) -> None:
             topics: dict[str, ReassignableTopicResponse] = {}
@@ -165,12 +166,16 @@ class ControllerRequests:
                         error_message=result.message or (None if result.ok else result.code.message),
                     )
                 )
-            callback(AlterPartitionReassignmentsResponse(error_message="", responses=list(topics.values())))
+            callback(
+                AlterPartitionReassignmentsResponse(
+                    allow_replication_factor_change=allow_change, error_message="", responses=list(topics.values())
+                )
+            )
 
         self._request(
             "ApiPartitionReassignment",
             ControllerState.ALTER_PARTITION_REASSIGNMENT,
-            lambda: self._reassignment.from_api(targets),
+            lambda: self._reassignment.from_api(targets, allow_replication_factor_change=allow_change),
             answer,
             lambda code: callback(AlterPartitionReassignmentsResponse(error_code=code, error_message=code.message)),
         )

@@ -61,12 +61,16 @@ class Reassignment:
 
     # -- requests ------------------------------------------------------------------------------------------------------
 
-    def from_api(self, targets: Targets) -> dict[TopicPartition, PartitionError]:
+    def from_api(
+        self, targets: Targets, *, allow_replication_factor_change: bool = True
+    ) -> dict[TopicPartition, PartitionError]:
         """AlterPartitionReassignments: the outcome of each partition. The newest request wins, also over the znode."""
         results: dict[TopicPartition, PartitionError] = {}
         accepted: dict[TopicPartition, ReplicaAssignment] = {}
         for partition, target in targets.items():
             error = None if target is None else self._validate(partition, target)
+            if error is None and target is not None and not allow_replication_factor_change:
+                error = self._replication_factor_error(partition, target)
             if error is not None:
                 results[partition] = error
                 continue
@@ -158,6 +162,15 @@ class Reassignment:
                 f"live broker list: {sorted(live)}"
             )
         return None
+
+    def _replication_factor_error(self, partition: TopicPartition, target: Sequence[int]) -> PartitionError | None:
+        """During a reassignment, the replication factor is that of its target. An unknown partition has none."""
+        current = len(self._core.context.assignment(partition).target)
+        if current in (0, len(target)):
+            return None
+        return PartitionError(
+            ErrorCode.INVALID_REPLICATION_FACTOR, f"The replication factor is changed from {current} to {len(target)}"
+        )
 
     def _next_assignment(self, partition: TopicPartition, target: Sequence[int] | None) -> ReplicaAssignment | None:
         current = self._core.context.assignment(partition)

@@ -16,6 +16,7 @@ EARLIEST_TIMESTAMP = -2
 MAX_TIMESTAMP = -3  # where the largest timestamp is
 EARLIEST_LOCAL_TIMESTAMP = -4
 LATEST_TIERED_TIMESTAMP = -5
+EARLIEST_PENDING_UPLOAD_TIMESTAMP = -6
 
 
 def fetch_offset_by_timestamp(log: PartitionLog, timestamp: int) -> TimestampAndOffset | None:
@@ -34,7 +35,7 @@ def _by_timestamp(log: PartitionLog, timestamp: int) -> TimestampAndOffset | Non
         return TimestampAndOffset(-1, start, epoch)
     if timestamp == LATEST_TIMESTAMP:
         return TimestampAndOffset(-1, log.log_end_offset, log.latest_epoch)
-    if timestamp == LATEST_TIERED_TIMESTAMP:
+    if timestamp in (LATEST_TIERED_TIMESTAMP, EARLIEST_PENDING_UPLOAD_TIMESTAMP):
         return TimestampAndOffset(-1, -1)
     if timestamp == MAX_TIMESTAMP:
         return _max_timestamp(log)

@@ -5,10 +5,11 @@ A resource's overrides are always replaced as a whole; an incremental change rea
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.broker.config.broker_keys import BROKER_KEYS
+from odradek.broker.config.client_metrics_keys import check_value_types, without_empty_match
 from odradek.broker.config.dynamic_checks import CheckListener, validate_default, validate_own
 from odradek.broker.config.group_keys import validate_group_overrides
 from odradek.broker.config.keys import ConfigError, ConfigType, ForbiddenConfigError
@@ -48,7 +49,9 @@ class ConfigAdmin:
         zk: ZkClient,
         admin: AdminZkClient,
         check_listener: CheckListener,
+        has_kafka4: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._has_kafka4 = has_kafka4
         self._config = config
         self._check_listener = check_listener
         self._passwords = passwords
@@ -128,7 +131,7 @@ class ConfigAdmin:
     @property
     def serves_client_metrics(self) -> bool:
         """Whether there are subscriptions to client metrics: in ZooKeeper mode Kafka does not know them."""
-        return self._config.get_bool("odradek.client.telemetry.enable")
+        return self._has_kafka4() or self._config.get_bool("odradek.client.telemetry.enable")
 
     def apply_plain(self, resource_type: int, name: str, operations: Sequence[Operation]) -> dict[str, str]:
         """The overrides of a group or of a subscription to client metrics that result from incremental operations.
@@ -158,8 +161,15 @@ class ConfigAdmin:
     def write_client_metrics(self, name: str, overrides: Mapping[str, str], *, validate_only: bool) -> None:
         """Without overrides there is no such subscription any more."""
         _check_name(CLIENT_METRICS_RESOURCE, name)
+        checked = overrides
+        if self._has_kafka4():
+            checked = without_empty_match(overrides)
+            try:
+                check_value_types(overrides)
+            except ConfigError as error:
+                raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from None
         try:
-            Subscription.of(overrides)
+            Subscription.of(checked)
         except MatchError as error:
             raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from None
         except ConfigError as error:

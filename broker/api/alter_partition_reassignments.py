@@ -1,6 +1,8 @@
-"""AlterPartitionReassignments (key 45, version 0): give partitions other replicas, or stop doing so.
+"""AlterPartitionReassignments (key 45, versions 0-1): give partitions other replicas, or stop doing so.
 
 Answered by the active controller once the reassignment is accepted; it then goes on in the background.
+
+Versions: 1 the request may forbid changes of the replication factor (KIP-860).
 """
 
 from __future__ import annotations
@@ -39,7 +41,7 @@ def _error_form(
     )
 
 
-@api(ApiKey.ALTER_PARTITION_REASSIGNMENTS, versions=(0, 0), error_form=_error_form)
+@api(ApiKey.ALTER_PARTITION_REASSIGNMENTS, versions=(0, 1), kafka4_from=1, error_form=_error_form)
 def handle(call: Call[AlterPartitionReassignmentsRequest]) -> None:
     require_cluster(call, Operation.ALTER)
     call.broker.controller.alter_partition_reassignments(call.request, call.respond)

@@ -1,11 +1,12 @@
-"""ApiVersions (key 18, versions 0-4): what this broker serves.
+"""ApiVersions (key 18, versions 0-5): what this broker serves.
 
-Answers from the handler table, in ascending order of keys, so nothing unbuilt is advertised. A version above 4 is
-answered in version 0 with UNSUPPORTED_VERSION and the one range a client needs to try again. From version 3 the client
-names its software, which is remembered with the connection.
+Answers from the handler table, in ascending order of keys, so nothing unbuilt is advertised. A version that is not
+served is answered in version 0 with UNSUPPORTED_VERSION and the one range a client needs to try again. From version 3
+the client names its software, which is remembered with the connection.
 
 Versions: 1 throttle time; 2 a throttled client waits by itself (KIP-219); 3 flexible, the client's software (KIP-511)
-and features (KIP-584); 4 features whose lowest level is 0.
+and features (KIP-584); 4 features whose lowest level is 0; 5 the cluster and node that the client expects, and
+REBOOTSTRAP_REQUIRED if it has reached another (KIP-1242).
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ if TYPE_CHECKING:
 _SOFTWARE = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 
 
-@api(ApiKey.API_VERSIONS, versions=(0, 4))
+@api(ApiKey.API_VERSIONS, versions=(0, 5), kafka4_from=5)
 def handle(call: Call[ApiVersionsRequest | None]) -> ApiVersionsResponse:
     return answer(call.broker, call.connection, call.version, call.request)
 
@@ -41,8 +42,8 @@ def answer(
     broker: BrokerContext, connection: ConnectionInfo, version: int, request: ApiVersionsRequest | None
 ) -> ApiVersionsResponse:
     """Also for a client that has not authenticated yet. Raises `ApiError`."""
-    if request is None:  # a version this broker does not know; the network layer answers it as version 0
-        low, high = broker.served_versions[ApiKey.API_VERSIONS]
+    low, high = broker.served_versions[ApiKey.API_VERSIONS]
+    if request is None or version > high:  # the network layer sends this error in version 0
         return ApiVersionsResponse(
             error_code=ErrorCode.UNSUPPORTED_VERSION,
             api_keys=[ApiVersion(api_key=ApiKey.API_VERSIONS, min_version=low, max_version=high)],
@@ -51,6 +52,7 @@ def answer(
         for text in (request.client_software_name, request.client_software_version):
             if _SOFTWARE.fullmatch(text) is None:
                 raise ApiError(ErrorCode.INVALID_REQUEST)
+        _check_destination(broker, request)
         connection.software_name = request.client_software_name
         connection.software_version = request.client_software_version
     features = broker.features
@@ -70,3 +72,14 @@ def answer(
             for name, level in sorted(levels.items())
         ],
     )
+
+
+def _check_destination(broker: BrokerContext, request: ApiVersionsRequest) -> None:
+    """Raises `ApiError` unless the client names this cluster and this node, or neither a cluster nor a node."""
+    if (request.cluster_id is None) != (request.node_id == -1):
+        raise ApiError(ErrorCode.INVALID_REQUEST)
+    if request.cluster_id is not None and (request.cluster_id, request.node_id) != (
+        broker.cluster_id,
+        broker.broker_id,
+    ):
+        raise ApiError(ErrorCode.REBOOTSTRAP_REQUIRED)

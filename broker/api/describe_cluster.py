@@ -1,6 +1,7 @@
-"""DescribeCluster (key 60, versions 0-1): the brokers of the cluster and its controller.
+"""DescribeCluster (key 60, versions 0-2): the brokers of the cluster and its controller.
 
-Versions: 1 whether brokers or controllers are asked for, of which a broker knows brokers only (KIP-919).
+Versions: 1 whether brokers or controllers are asked for, of which a broker knows brokers only (KIP-919); 2 fenced
+brokers on request (KIP-1073): there are none, as a broker's registration ends with its ZooKeeper session.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from odradek.network.protocol.messages.describe_cluster import (
 _BROKERS, _CONTROLLERS = 1, 2
 
 
-@api(ApiKey.DESCRIBE_CLUSTER, versions=(0, 1), needs_brokers=True)
+@api(ApiKey.DESCRIBE_CLUSTER, versions=(0, 2), kafka4_from=2, needs_brokers=True)
 def handle(call: Call[DescribeClusterRequest]) -> DescribeClusterResponse:
     request, broker = call.request, call.broker
     if request.endpoint_type == _CONTROLLERS:

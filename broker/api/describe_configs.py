@@ -17,7 +17,13 @@ from odradek.broker.admin.configs import (
     LOGGER_RESOURCE,
     TOPIC_RESOURCE,
 )
-from odradek.broker.config.view import ConfigEntry, Source, client_metrics_entries, logger_entries
+from odradek.broker.config.view import (
+    ConfigEntry,
+    Source,
+    all_client_metrics_entries,
+    client_metrics_entries,
+    logger_entries,
+)
 from odradek.broker.requests.config_resources import failure_of
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
@@ -107,7 +113,8 @@ def _entries(call: Call[DescribeConfigsRequest], resource: DescribeConfigsResour
     if name == "":
         raise ApiError(ErrorCode.INVALID_REQUEST, "Client metrics subscription name must not be empty")
     if broker.config_admin.serves_client_metrics:
-        return client_metrics_entries(broker.config_admin.stored(CLIENT_METRICS_RESOURCE, name))
+        entries_of = all_client_metrics_entries if broker.features.has_kafka4 else client_metrics_entries
+        return entries_of(broker.config_admin.stored(CLIENT_METRICS_RESOURCE, name))
     raise ApiError(ErrorCode.INVALID_REQUEST, "Config type client-metrics is only supported on KRaft clusters")
 
 

@@ -1,7 +1,8 @@
-"""DescribeLogDirs (key 35, versions 0-4): what each log directory of this broker holds.
+"""DescribeLogDirs (key 35, versions 0-5): what each log directory of this broker holds.
 
 Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible; 3 a top-level error: not to be authorized is no
-longer an empty answer; 4 total and usable bytes of each directory (KIP-827).
+longer an empty answer; 4 total and usable bytes of each directory (KIP-827); 5 whether a directory is cordoned,
+which none is here (KIP-1066).
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from odradek.network.protocol.messages.describe_log_dirs import (
 )
 
 
-@api(ApiKey.DESCRIBE_LOG_DIRS, versions=(0, 4))
+@api(ApiKey.DESCRIBE_LOG_DIRS, versions=(0, 5), kafka4_from=5)
 def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     broker = call.broker
     if not broker.authorizer.authorize(call.connection, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME):

@@ -1,4 +1,4 @@
-"""Fetch (key 1, versions 0-17): read record batches, by consumers and by followers.
+"""Fetch (key 1, versions 0-18): read record batches, by consumers and by followers.
 
 Answers at once when there are `min_bytes`, an error, a divergence or a preferred replica to report, else waits for up
 to `max_wait_ms`. Sessions (version 7 and later) leave out what has not changed. Partitions are named by topic id from
@@ -11,7 +11,7 @@ Versions: 1 throttle time; 2 record format 1; 3 max_bytes of the whole answer, i
 (KIP-320); 10 zstd (KIP-110); 11 rack and preferred read replica (KIP-392); 12 flexible, last fetched epoch, divergence
 and current leader (KIP-595); 13 topic ids (KIP-516); 14 OFFSET_MOVED_TO_TIERED_STORAGE, which never occurs here;
 15 replica state in place of the replica id (KIP-903); 16 the current leader's endpoint (KIP-951); 17 the replica's
-directory id.
+directory id; 18 the replica's high watermark, which only KRaft's metadata log uses (KIP-1166).
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ def _error_form(call: Call[FetchRequest], code: ErrorCode, message: str | None) 
     return FetchResponse(responses=topics)
 
 
-@api(ApiKey.FETCH, versions=(0, 17), error_form=_error_form)
+@api(ApiKey.FETCH, versions=(0, 18), kafka4_from=18, error_form=_error_form)
 def handle(call: Call[FetchRequest]) -> FetchResponse | None:
     request, broker, version = call.request, call.broker, call.header.api_version
     replica_id = request.replica_state.replica_id if version >= 15 else request.replica_id

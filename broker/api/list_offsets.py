@@ -1,11 +1,13 @@
-"""ListOffsets (key 2, versions 0-9): offsets by time, and the two ends of a partition.
+"""ListOffsets (key 2, versions 0-11): offsets by time, and the two ends of a partition.
 
 Timestamps below zero are special: -1 latest, -2 earliest, -3 (version 7) the record with the largest timestamp,
--4 (version 8) the earliest local offset, -5 (version 9) the last tiered one. Version 0 answers segment base offsets.
+-4 (version 8) the earliest local offset, -5 (version 9) the last tiered one, -6 (version 11) the first one that
+awaits its upload. Without tiered storage the last two are always -1. Version 0 answers segment base offsets.
 
 Versions: 1 one timestamp and offset in place of many offsets; 2 isolation level and throttle time; 3 a throttled client
 waits by itself (KIP-219); 4 leader epochs (KIP-320); 5 OFFSET_NOT_AVAILABLE while a new leader does not know its high
-watermark yet; 6 flexible; 7-9 the special timestamps above.
+watermark yet; 6 flexible; 7-9 the special timestamps above; 10 a timeout for lookups in tiered storage (KIP-1075);
+11 timestamp -6 (KIP-1023).
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsTopicResponse,
 )
 
-_LOWEST_TIMESTAMP = {9: -5, 8: -4, 7: -3}
+_LOWEST_TIMESTAMP = {11: -6, 10: -5, 9: -5, 8: -4, 7: -3}
 
 
 def _error_form(call: Call[ListOffsetsRequest], code: ErrorCode, message: str | None) -> ListOffsetsResponse:
@@ -44,7 +46,7 @@ def _error_form(call: Call[ListOffsetsRequest], code: ErrorCode, message: str | 
     )
 
 
-@api(ApiKey.LIST_OFFSETS, versions=(0, 9), error_form=_error_form)
+@api(ApiKey.LIST_OFFSETS, versions=(0, 11), kafka4_from=10, error_form=_error_form)
 def handle(call: Call[ListOffsetsRequest]) -> ListOffsetsResponse:
     request = call.request
     seen: set[tuple[str, int]] = set()

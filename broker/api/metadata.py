@@ -1,4 +1,4 @@
-"""Metadata (key 3, versions 0-12): brokers, topics, partitions and their leaders.
+"""Metadata (key 3, versions 0-13): brokers, topics, partitions and their leaders.
 
 In version 0 an empty topic list means all topics; from version 1 a null list does, and an empty one means none.
 Version 12 may ask by topic id. Missing topics are created if the broker and the request allow it, and are then
@@ -8,7 +8,8 @@ are not there come last, ids first.
 Versions: 1 controller, racks and internal topics, null in place of an empty list for all; 2 cluster id; 3 throttle
 time; 4 whether to create topics; 5 offline replicas (KIP-112); 6 LISTENER_NOT_FOUND for a leader without the listener
 that is asked on, and a throttled client waits by itself (KIP-219); 7 leader epochs (KIP-320); 8 authorized operations
-(KIP-430); 9 flexible; 10 topic ids in the answer (KIP-516); 11 those of the cluster no longer; 12 topics by id.
+(KIP-430); 9 flexible; 10 topic ids in the answer (KIP-516); 11 those of the cluster no longer; 12 topics by id;
+13 a top-level error (KIP-1102).
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ def _error_form(call: Call[MetadataRequest], code: ErrorCode, message: str | Non
         MetadataResponseTopic(error_code=code, name=topic.name or "", topic_id=topic.topic_id)
         for topic in call.request.topics or ()
     ]
-    return MetadataResponse(topics=topics)
+    return MetadataResponse(topics=topics, error_code=code)
 
 
 def creates_topics_of(broker: BrokerContext, request: MetadataRequest) -> bool:
@@ -55,7 +56,7 @@ def creates_topics_of(broker: BrokerContext, request: MetadataRequest) -> bool:
     return any(topic.name is not None and topic.name not in known for topic in request.topics or ())
 
 
-@api(ApiKey.METADATA, versions=(0, 12), error_form=_error_form, needs_brokers=True)
+@api(ApiKey.METADATA, versions=(0, 13), kafka4_from=13, error_form=_error_form, needs_brokers=True)
 def handle(call: Call[MetadataRequest]) -> MetadataResponse:
     request, broker, version = call.request, call.broker, call.version
     snapshot = broker.metadata_cache.snapshot

@@ -1,13 +1,17 @@
-"""OffsetCommit (key 8, versions 0-9): store a group's offsets.
+"""OffsetCommit (key 8, versions 0-10): store a group's offsets.
 
 Answered when `__consumer_offsets` has them with the required acknowledgements. Version 0 keeps them in ZooKeeper.
 
 Versions: 1 Kafka keeps the offsets, the member, its generation, and a timestamp a partition; 2 a retention time;
 3 throttle time; 4 a throttled client waits by itself (KIP-219); 5 no retention time any more (KIP-211); 6 leader epochs
-(KIP-320); 7 static members (KIP-345); 8 flexible; 9 errors of the consumer protocol's members (KIP-848).
+(KIP-320); 7 static members (KIP-345); 8 flexible; 9 errors of the consumer protocol's members (KIP-848);
+10 topic ids instead of names (KIP-848).
 """
 
 from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
 
 from odradek.broker.groups.offsets.commits import Offsets, Results
 from odradek.broker.groups.offsets.committer import Committer
@@ -21,6 +25,7 @@ from odradek.broker.requests.group_checks import (
     sort_out,
 )
 from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.topic_ids import fill_in_names
 from odradek.broker.security.authorization import Operation
 from odradek.log.config import MAX_INT64
 from odradek.network.protocol.api import ApiKey
@@ -28,28 +33,42 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
     OffsetCommitResponse,
     OffsetCommitResponsePartition,
     OffsetCommitResponseTopic,
 )
+from odradek.network.protocol.uuids import ZERO_UUID
+
+FIRST_VERSION_WITH_TOPIC_IDS: Final = 10
 
 
 def _error_form(call: Call[OffsetCommitRequest], code: ErrorCode, message: str | None) -> OffsetCommitResponse:
+    if call.version >= FIRST_VERSION_WITH_TOPIC_IDS:
+        return OffsetCommitResponse(topics=[uniform_result(topic, code) for topic in call.request.topics])
     everything = {name: code for name, _ in partitions_of(call.request.topics)}
     return response_of(everything)
 
 
-@api(ApiKey.OFFSET_COMMIT, versions=(0, 9), error_form=_error_form)
+@api(ApiKey.OFFSET_COMMIT, versions=(0, 10), kafka4_from=10, error_form=_error_form)
 def handle(call: Call[OffsetCommitRequest]) -> None:
     request = call.request
     require_group(call, Operation.READ, request.group_id)
     require_static_members(call, request.group_instance_id)
     now = call.broker.clock.wall_ms()
-    accepted, refused = sort_out(call, request.topics)
+    snapshot = call.broker.metadata_cache.snapshot
+    topics = request.topics
+    unknown: list[OffsetCommitRequestTopic] = []
+    if call.version >= FIRST_VERSION_WITH_TOPIC_IDS:
+        topics, unknown = fill_in_names(topics, snapshot.topic_names)
+    accepted, refused = sort_out(call, topics)
     offsets: Offsets = {name: _value(call, partition, now) for name, partition in accepted.items()}
 
     def respond(results: Results) -> None:
-        call.respond(response_of({**refused, **results}))
+        response = response_of({**refused, **results}, snapshot.topic_ids)
+        if unknown:
+            response.topics[:0] = [uniform_result(topic, ErrorCode.UNKNOWN_TOPIC_ID) for topic in unknown]
+        call.respond(response)
 
     if not offsets:
         respond({})
@@ -79,12 +98,23 @@ def _value(call: Call[OffsetCommitRequest], partition: OffsetCommitRequestPartit
     )
 
 
-def response_of(results: Results) -> OffsetCommitResponse:
-    """Each topic and each partition once, whatever the request repeats."""
+def uniform_result(topic: OffsetCommitRequestTopic, code: ErrorCode) -> OffsetCommitResponseTopic:
+    """The same error code for every partition that the request lists for the topic."""
+    partitions = [
+        OffsetCommitResponsePartition(partition_index=each.partition_index, error_code=code)
+        for each in topic.partitions
+    ]
+    return OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id, partitions=partitions)
+
+
+def response_of(results: Results, topic_ids: Mapping[str, bytes] | None = None) -> OffsetCommitResponse:
+    """Each topic and each partition once, whatever the request repeats. Version 10 needs `topic_ids`."""
+    ids = topic_ids or {}
     return OffsetCommitResponse(
         topics=[
             OffsetCommitResponseTopic(
                 name=topic,
+                topic_id=ids.get(topic, ZERO_UUID),
                 partitions=[
                     OffsetCommitResponsePartition(partition_index=index, error_code=error)
                     for index, error in partitions

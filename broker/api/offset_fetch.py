@@ -1,10 +1,11 @@
-"""OffsetFetch (key 9, versions 0-9): read a group's offsets.
+"""OffsetFetch (key 9, versions 0-10): read a group's offsets.
 
 Version 0 reads ZooKeeper.
 
 Versions: 1 Kafka keeps the offsets; 2 null for all, and a top-level error; 3 throttle time; 4 a throttled client waits
 by itself (KIP-219); 5 leader epochs (KIP-320); 6 flexible; 7 stable offsets only (KIP-447); 8 many groups, each with
-its own error (KIP-709); 9 member id and epoch, which groups of the consumer protocol check (KIP-848).
+its own error (KIP-709); 9 member id and epoch, which groups of the consumer protocol check (KIP-848); 10 topic ids
+instead of names (KIP-848).
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from odradek.broker.groups.offsets.service import FetchedOffset
 from odradek.broker.groups.offsets.zookeeper import fetch_from_zookeeper
 from odradek.broker.requests.group_checks import by_topic, may, partition_error, require_group
 from odradek.broker.requests.registry import Call, api
+from odradek.broker.requests.topic_ids import fill_in_names
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
@@ -24,6 +26,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
+    OffsetFetchRequestTopics,
     OffsetFetchResponse,
     OffsetFetchResponseGroup,
     OffsetFetchResponsePartition,
@@ -34,6 +37,7 @@ from odradek.network.protocol.messages.offset_fetch import (
 
 _Found = dict[TopicPartition, FetchedOffset]
 _DENIED = FetchedOffset(OffsetAndMetadata(-1), ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+_UNKNOWN_ID = FetchedOffset(OffsetAndMetadata(-1), ErrorCode.UNKNOWN_TOPIC_ID)
 
 
 def _error_form(call: Call[OffsetFetchRequest], code: ErrorCode, message: str | None) -> OffsetFetchResponse:
@@ -48,7 +52,7 @@ def _error_form(call: Call[OffsetFetchRequest], code: ErrorCode, message: str | 
     return OffsetFetchResponse(topics=_topics(dict.fromkeys(_wanted(request) or (), failed)))
 
 
-@api(ApiKey.OFFSET_FETCH, versions=(0, 9), error_form=_error_form)
+@api(ApiKey.OFFSET_FETCH, versions=(0, 10), kafka4_from=10, error_form=_error_form)
 def handle(call: Call[OffsetFetchRequest]) -> OffsetFetchResponse:
     request, version = call.request, call.version
     if version >= 8:
@@ -71,21 +75,30 @@ def _wanted(request: OffsetFetchRequest) -> list[TopicPartition] | None:
 
 
 def _group(call: Call[OffsetFetchRequest], group: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup:
+    snapshot, by_id = call.broker.metadata_cache.snapshot, call.version >= 10
     wanted = None
-    if group.topics is not None:
-        wanted = [TopicPartition(topic.name, index) for topic in group.topics for index in topic.partition_indexes]
+    unknown: list[OffsetFetchRequestTopics] = []
+    if (asked := group.topics) is not None:
+        if by_id:
+            asked, unknown = fill_in_names(asked, snapshot.topic_names)
+        wanted = [TopicPartition(topic.name, index) for topic in asked for index in topic.partition_indexes]
     error, found = _fetch(call, group.group_id, wanted, group.member_id, group.member_epoch)
-    return OffsetFetchResponseGroup(
-        group_id=group.group_id,
-        error_code=error,
-        topics=[
-            OffsetFetchResponseTopics(
-                name=topic,
-                partitions=[OffsetFetchResponsePartitions(**_fields(*each)) for each in partitions],
-            )
-            for topic, partitions in by_topic(found)
-        ],
-    )
+    topics = [
+        _group_topic(name, snapshot.topic_id(name), partitions)
+        for name, partitions in by_topic(found)
+        if not by_id or name in snapshot.topic_ids  # a deleted topic has no id to list its offsets under
+    ]
+    if error is ErrorCode.NONE:
+        topics.extend(
+            _group_topic("", topic.topic_id, [(index, _UNKNOWN_ID) for index in topic.partition_indexes])
+            for topic in unknown
+        )
+    return OffsetFetchResponseGroup(group_id=group.group_id, error_code=error, topics=topics)
+
+
+def _group_topic(name: str, topic_id: bytes, partitions: list[tuple[int, FetchedOffset]]) -> OffsetFetchResponseTopics:
+    results = [OffsetFetchResponsePartitions(**_fields(*each)) for each in partitions]
+    return OffsetFetchResponseTopics(name=name, topic_id=topic_id, partitions=results)
 
 
 def _fetch(

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from odradek.broker.config.change_listener import ConfigListener
 from odradek.broker.telemetry.telemetry import ClientTelemetry, is_enabled
 from odradek.controller.zk import paths
+from odradek.controller.zk.change_listener import CHANGE_EXPIRATION_MS, ChangeListener
 
 if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
@@ -48,3 +49,15 @@ def listen_for_subscriptions(
     listener.start()
     scheduler.schedule("client-telemetry-expiry", telemetry.expire, _EXPIRY_CHECK_MS, _EXPIRY_CHECK_MS)
     return listener
+
+
+def expire_subscription_changes(context: BrokerContext, scheduler: Scheduler) -> None:
+    """With the `kafka4` feature, subscriptions can change although no broker listens and removes the notifications."""
+    path, prefix = paths.CLIENT_METRICS_CONFIG_CHANGES, paths.CONFIG_CHANGE_PREFIX
+    notifications = ChangeListener(context.zk, path, prefix, lambda _: None, context.clock, context.workers)
+
+    def expire() -> None:
+        if context.features.has_kafka4:
+            notifications.run()
+
+    scheduler.schedule("client-metrics-change-expiry", expire, CHANGE_EXPIRATION_MS, CHANGE_EXPIRATION_MS)

@@ -153,8 +153,7 @@ class ControllerChannel:
 def _negotiate(connection: Connection) -> dict[int, tuple[int, int]]:
     """Ask for the versions that the other side serves."""
     request = ApiVersionsRequest(client_software_name=SOFTWARE_NAME, client_software_version=VERSION)
-    version = API[ApiKey.API_VERSIONS].max_version
-    response = connection.call(request, version)
+    response = connection.call(request, 4)  # the newest that a controller serves without the kafka4 feature
     if response.error_code == ErrorCode.UNSUPPORTED_VERSION:
         response = connection.call(request, 0)
     return {entry.api_key: (entry.min_version, entry.max_version) for entry in response.api_keys}

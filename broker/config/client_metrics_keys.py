@@ -42,3 +42,17 @@ def parse_subscription(overrides: Mapping[str, str]) -> tuple[list[str], int, li
     # A match that is there is checked even when it is empty, as in Kafka.
     match: list[str] = parse_value(CLIENT_METRICS_KEYS[MATCH], overrides[MATCH]) or [""] if MATCH in overrides else []
     return metrics, interval_ms, match
+
+
+def check_value_types(overrides: Mapping[str, str]) -> None:
+    """Kafka 4's check of the known keys: raises `ConfigError` for a value of the wrong type or an empty list item."""
+    for name, key in CLIENT_METRICS_KEYS.items():
+        if name in overrides:
+            value = parse_value(key, overrides[name])
+            if key.type is ConfigType.LIST and "" in value:
+                raise ConfigError(f"Configuration '{name}' values must not be empty.")
+
+
+def without_empty_match(overrides: Mapping[str, str]) -> dict[str, str]:
+    """Since Kafka 4 an empty `match` means the same as none."""
+    return {name: text for name, text in overrides.items() if name != MATCH or text.strip()}

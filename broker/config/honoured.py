@@ -121,7 +121,7 @@ NOT_HONOURED: dict[str, Unkept] = {
         controller.quorum.election.backoff.max.ms controller.quorum.election.timeout.ms
         controller.quorum.fetch.timeout.ms controller.quorum.request.timeout.ms controller.quorum.retry.backoff.ms
         controller.quorum.voters early.start.listeners eligible.leader.replicas.enable
-        initial.broker.registration.timeout.ms log.dir.failure.timeout.ms max.request.partition.size.limit
+        initial.broker.registration.timeout.ms log.dir.failure.timeout.ms
         metadata.log.dir metadata.log.max.record.bytes.between.snapshots metadata.log.max.snapshot.interval.ms
         metadata.log.segment.bytes metadata.log.segment.min.bytes metadata.log.segment.ms
         metadata.max.idle.interval.ms metadata.max.retention.bytes metadata.max.retention.ms

@@ -9,9 +9,10 @@ from typing import Any
 
 from odradek.broker.config import documentation, loggers
 from odradek.broker.config.broker_keys import BROKER_KEYS, synonyms_of
+from odradek.broker.config.client_metrics_keys import CLIENT_METRICS_KEYS
 from odradek.broker.config.group_keys import GROUP_KEYS, group_defaults
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys import ConfigKey, UpdateMode, shown, to_text
+from odradek.broker.config.keys import ConfigKey, ConfigType, UpdateMode, shown, to_text
 from odradek.broker.config.topic_config import topic_defaults
 from odradek.broker.config.topic_keys import TOPIC_KEYS
 from odradek.network.config_providers import has_placeholder
@@ -190,3 +191,17 @@ def logger_entries() -> list[ConfigEntry]:
 def client_metrics_entries(stored: Mapping[str, str]) -> list[ConfigEntry]:
     """What is set for a subscription; Kafka tells neither types nor defaults."""
     return [ConfigEntry(name, value, Source.CLIENT_METRICS, documentation="") for name, value in sorted(stored.items())]
+
+
+def all_client_metrics_entries(stored: Mapping[str, str]) -> list[ConfigEntry]:
+    """Every config of a subscription, with types and defaults, as Kafka 4 describes it."""
+    entries = []
+    for name, key in CLIENT_METRICS_KEYS.items():
+        value = shown(key, stored[name]) if name in stored else key.default
+        if value and key.type is ConfigType.LIST:
+            value = ",".join(dict.fromkeys(value.split(",")))
+        source = Source.CLIENT_METRICS if name in stored else Source.DEFAULT
+        synonyms = [Synonym(name, value, source)] if name in stored else []
+        text = documentation.CLIENT_METRICS[name]
+        entries.append(ConfigEntry(name, value, source, type=int(key.type), synonyms=synonyms, documentation=text))
+    return entries

@@ -137,6 +137,8 @@ class ApiHandler:
     """Answers from what the broker knows of the live brokers, so not before it has been told (`start_gate`)."""
     kafka4_from: int | None = None
     """The first version that is served only with the `kafka4` feature."""
+    enabled_by_kafka4: bool = False
+    """With the `kafka4` feature the API is served whatever `enabled` says."""
 
 
 HANDLERS: dict[int, ApiHandler] = {}
@@ -151,13 +153,14 @@ def api(
     enabled: Condition | None = None,
     needs_brokers: bool = False,
     kafka4_from: int | None = None,
+    enabled_by_kafka4: bool = False,
 ) -> Callable[[Callable[[Call[Any]], Any]], Callable[[Call[Any]], Any]]:
     """Register the decorated function as the handler of `key` for the inclusive range `versions`.
 
     `error_form(call, code, message)` builds the answer for a request that failed as a whole; without it a response
     with only its top-level error fields set is sent, or, where the API has none, the connection is closed. `limit`
     may lower the highest version by the broker's settings; an API that is not `enabled` by them is not served.
-    `needs_brokers`, `kafka4_from`: see `ApiHandler`.
+    `needs_brokers`, `kafka4_from`, `enabled_by_kafka4`: see `ApiHandler`.
     """
 
     def register(handle: Callable[[Call[Any]], Any]) -> Callable[[Call[Any]], Any]:
@@ -168,8 +171,9 @@ def api(
             raise ValueError(f"{key.name} has no versions {versions}")
         form = error_form or _top_level_error
         HANDLERS[int(key)] = ApiHandler(
-            int(key), spec.name, versions[0], versions[1], handle, form, limit, enabled, needs_brokers, kafka4_from
-        )
+            int(key), spec.name, versions[0], versions[1], handle, form, limit, enabled, needs_brokers, kafka4_from,
+            enabled_by_kafka4,
+        )  # fmt: skip
         return handle
 
     return register
@@ -182,7 +186,8 @@ def handlers_for(config: KafkaConfig, *, has_kafka4: bool = False) -> dict[int, 
         highest = row.max_version if row.limit is None else min(row.max_version, row.limit(config))
         if row.kafka4_from is not None and not has_kafka4:
             highest = min(highest, row.kafka4_from - 1)
-        if highest >= row.min_version and (row.enabled is None or row.enabled(config)):
+        is_enabled = row.enabled is None or row.enabled(config) or (has_kafka4 and row.enabled_by_kafka4)
+        if highest >= row.min_version and is_enabled:
             table[key] = replace(row, max_version=highest)
     return table
 

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from odradek.broker.config.client_metrics_keys import DEFAULT_INTERVAL_MS, parse_subscription
+from odradek.broker.config.client_metrics_keys import DEFAULT_INTERVAL_MS, parse_subscription, without_empty_match
 from odradek.broker.telemetry.match import Match, matches, parse_match
 from odradek.log.records.checksum import crc32c
 
@@ -57,7 +57,7 @@ class Subscriptions:
         """The full set of a resource's overrides; none at all removes it. Raises `ConfigError`."""
         with self._lock:
             if overrides:
-                self._by_name[name] = Subscription.of(overrides)
+                self._by_name[name] = Subscription.of(without_empty_match(overrides))
             elif self._by_name.pop(name, None) is None:
                 return
             self.version += 1

@@ -16,6 +16,11 @@ def has_quotas(broker: BrokerContext) -> bool:
     return quotas.produce.is_active or quotas.request.is_active
 
 
+def is_served(request: Request, broker: BrokerContext) -> bool:
+    """Whether the broker serves the request's version now. If not, the dispatcher has to refuse it."""
+    return request.header.api_version <= broker.served_versions[request.header.api_key][1]
+
+
 def call_of(request: Request, broker: BrokerContext) -> Call[Any]:
     """A call for a request that needs a response of its own, encoded the general way."""
     request.connection.api_key = request.header.api_key

@@ -17,7 +17,7 @@ from odradek.broker.fetching.fetch_session import PartitionKey, Wanted
 from odradek.broker.replication.results import FetchPartitionData, LogReadResult
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.turns.calls import call_of, note_waiting
+from odradek.broker.turns.calls import call_of, is_served, note_waiting
 from odradek.broker.turns.fetch_shapes import FIRST_VERSION, FetchShape, is_simple
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
@@ -99,6 +99,8 @@ class FetchGroups:
         try:
             message: FetchRequest = request.message
             if request.header.api_version < FIRST_VERSION or not is_simple(message):
+                return None, None
+            if not is_served(request, self._broker):
                 return None, None
             if message.session_epoch > 0 and self._broker.fetch_manager.size_of(message.session_id) != 1:
                 return None, None

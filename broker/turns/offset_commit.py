@@ -6,6 +6,7 @@ without one, and all on a broker with a request quota, are declined and go to `b
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
@@ -15,7 +16,7 @@ from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.turns.calls import call_of, note_waiting
+from odradek.broker.turns.calls import call_of, is_served, note_waiting
 from odradek.broker.turns.commit_shapes import CommitShape
 from odradek.log.config import MAX_INT64
 from odradek.network.protocol.api import ApiKey
@@ -40,14 +41,20 @@ class OffsetCommitGroups:
         if broker.quotas.request.is_active:
             return requests
         now_ms, partition_of = broker.clock.wall_ms(), broker.group_coordinator.owned.partition_of
-        known, checks = broker.metadata_cache.snapshot.topics, not broker.authorizer.allows_everything
+        snapshot = broker.metadata_cache.snapshot
+        known, ids, checks = snapshot.topics, snapshot.topic_ids, not broker.authorizer.allows_everything
         groups: dict[int, list[Commit]] = {}
         declined, taken = [], []
         for request in requests:
             shape: CommitShape | None = request.connection.repeated.get(_OFFSET_COMMIT)
-            numbers = None if shape is None else shape.offsets_in(request)
+            numbers = None
+            if shape is not None:
+                numbers = shape.offsets_in(request)
+                for name, topic_id in shape.topic_ids:
+                    if ids.get(name) != topic_id:  # deleted, and perhaps created again
+                        numbers = None
             if numbers is None:
-                shape, numbers = self._learn(request)
+                shape, numbers = self._learn(request, snapshot.topic_names)
             if shape is None or numbers is None:
                 declined.append(request)
                 continue
@@ -76,8 +83,10 @@ class OffsetCommitGroups:
             broker.action_queue.run()
         return declined
 
-    def _learn(self, request: Request) -> tuple[CommitShape | None, tuple[int, ...] | None]:
-        shape = CommitShape.of(request) if request.size <= MAX_COMMIT_BYTES else None
+    def _learn(self, request: Request, names: Mapping[bytes, str]) -> tuple[CommitShape | None, tuple[int, ...] | None]:
+        if request.size > MAX_COMMIT_BYTES or not is_served(request, self._broker):
+            return None, None
+        shape = CommitShape.of(request, names)
         if shape is None:
             return None, None
         if shape.committer.group_instance_id is not None and not self._broker.config.version.at_least("2.3-IV0"):
@@ -105,7 +114,7 @@ class OffsetCommitGroups:
 
     def _respond(self, request: Request, shape: CommitShape, refused: Results, results: Results) -> None:
         if refused or any(results.values()):
-            call_of(request, self._broker).respond(response_of({**refused, **results}))
+            call_of(request, self._broker).respond(response_of({**refused, **results}, dict(shape.topic_ids)))
             return
         frame = shape.response_size + request.header.correlation_id.to_bytes(4, signed=True) + shape.response_body
         request.responder.respond_group([request], [frame], shape.error_codes)

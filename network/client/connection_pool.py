@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.network.client.cluster_metadata import BrokerAddress
 from odradek.network.client.connection import Connection, ConnectionFailed, RequestTimedOut, SocketWrapper
-from odradek.network.protocol.api import API
+from odradek.network.protocol.api import API, ApiKey
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.version import SOFTWARE_NAME, VERSION
@@ -25,6 +25,13 @@ KNOWN_ADDRESSES = 1024
 
 _FIRST_ASKED = 3
 _ANSWERED_ALWAYS = 0
+_DEFAULT_MAX_VERSIONS: dict[int, int] = {
+    ApiKey.METADATA: 12,  # 13 promises to return to the bootstrap servers on request
+    ApiKey.OFFSET_COMMIT: 9,  # 10 takes topic ids instead of names
+    ApiKey.OFFSET_FETCH: 9,  # likewise
+    ApiKey.LIST_CLIENT_METRICS_RESOURCES: 0,  # in 1 an empty request lists every type of resource
+}
+"""Later versions change what a request means, so a caller has to ask for them with `max_version`."""
 
 VersionRange = tuple[int, int]
 Versions = dict[int, VersionRange]
@@ -198,7 +205,9 @@ def choose_version(api_key: int, served: Versions, max_version: int | None = Non
     if api_key not in served:
         raise UnsupportedVersion(f"the broker does not support {spec.name}")
     low, high = served[api_key]
-    newest = spec.max_version if max_version is None else min(spec.max_version, max_version)
+    if max_version is None:
+        max_version = _DEFAULT_MAX_VERSIONS.get(api_key, spec.max_version)
+    newest = min(spec.max_version, max_version)
     version = min(high, newest)
     if version < max(low, spec.min_version):
         raise UnsupportedVersion(

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, encode_response_parts
 from odradek.network.server.file_range import release_message
 
@@ -178,8 +179,10 @@ class Request:
             return
         self.error_codes = self.spec.error_codes(response)
         header = self.header
-        if header.api_key == _API_VERSIONS and not self.spec.serves(header.api_version):
-            # A version that we do not know is answered in the first one.
+        if header.api_key == _API_VERSIONS and (
+            not self.spec.serves(header.api_version) or ErrorCode.UNSUPPORTED_VERSION in self.error_codes
+        ):
+            # A version that we do not serve is answered in the first one.
             header = RequestHeader(header.api_key, 0, header.correlation_id)
         try:
             parts = encode_response_parts(header, response)

@@ -12,6 +12,7 @@ from odradek.broker.security.authorization import SUPPORTED_OPERATIONS
 from odradek.network.protocol.api import API, ApiKey
 from tests.support.acl_matrix import ASKS, RESOURCES, Ask, callers, versions_of
 from tests.support.secured import World
+from tests.support.versions import versions_without_kafka4
 
 # Not offered by Kafka in ZooKeeper mode: client telemetry, and what a controller of KRaft is sent.
 NOT_OFFERED = {
@@ -25,7 +26,8 @@ NOT_OFFERED = {
 def test_every_api_is_asked(secured: World) -> None:
     for kind, offered in secured.highest.items():
         assert {ask.api for ask in ASKS} >= offered.keys() - NOT_OFFERED, kind
-    assert {int(ask.api) for ask in ASKS} | {int(key) for key in NOT_OFFERED} == API.keys()
+    before_kafka4 = {key for key in API if versions_without_kafka4(key)}
+    assert {int(ask.api) for ask in ASKS} | {int(key) for key in NOT_OFFERED} == before_kafka4
     assert set(RESOURCES) <= SUPPORTED_OPERATIONS.keys()
 
 

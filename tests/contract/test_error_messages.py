@@ -20,6 +20,7 @@ from odradek.network.protocol.messages.metadata import MetadataRequest
 from tests.support import wire
 from tests.support.cluster import Broker, Cluster, Kind, running_cluster
 from tests.support.error_cases import CASES, COMPACTED, EMPTY, EXISTING, LIMITED, Case
+from tests.support.versions import versions_without_kafka4
 
 MESSAGE = "error_message"
 
@@ -50,15 +51,14 @@ WITH_MESSAGE = {ApiKey(key) for key, spec in API.items() if has_message(spec.res
 VERSIONS = [
     (case, version)
     for case in CASES
-    for version in range(max(case.first, API[case.api].min_version), min(case.last, API[case.api].max_version) + 1)
+    for version in versions_without_kafka4(case.api)
+    if case.first <= version <= case.last
 ]
 
 
 def test_no_api_is_left_out() -> None:
     covered = {(case.api, version) for case, version in VERSIONS}
-    everything = {
-        (api, version) for api in WITH_MESSAGE for version in range(API[api].min_version, API[api].max_version + 1)
-    }
+    everything = {(api, version) for api in WITH_MESSAGE for version in versions_without_kafka4(api)}
     # Produce below version 3 carries other formats of records, and has no message. Apache Kafka 3.9 lacks the others.
     newer = {(ApiKey.CONSUMER_GROUP_HEARTBEAT, 1), (ApiKey.CONSUMER_GROUP_DESCRIBE, 1)}
     assert everything - covered == {(ApiKey.PRODUCE, version) for version in range(3)} | newer

@@ -39,6 +39,7 @@ from tests.support.metrics_page import metrics_page, reason_for_none
 from tests.support.paths import ROOT
 from tests.support.prerequisites import require
 from tests.support.transactions import transactional_producer
+from tests.support.versions import versions_without_kafka4
 
 TOPIC = "load"
 PAGE = ROOT / "docs" / "metrics.md"
@@ -213,7 +214,7 @@ def wrong_requests(cluster: Cluster) -> None:
     for name, configs in ((EXISTING, {}), (EMPTY, {}), (LIMITED, {"max.message.bytes": "1000"})):
         wire.create_topic(cluster, name, configs=configs)
     for case in WRONG:
-        version = min(case.last, API[case.api].max_version)
+        version = min(case.last, versions_without_kafka4(case.api)[-1])
         wire.call(cluster.brokers[0], case.make(version), version)
 
 

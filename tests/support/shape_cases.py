@@ -39,6 +39,7 @@ from odradek.network.protocol.messages.list_transactions import ListTransactions
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.support import wire
 from tests.support.cluster import Broker
+from tests.support.versions import versions_without_kafka4
 
 WAIT_MS = 15_000
 UNKNOWN_ID = bytes(range(1, 17))
@@ -70,7 +71,7 @@ def case(name: str, first: int = 0, last: int | None = None, *, ordered: bool = 
 
     def put(make: Make) -> Make:
         key = next(key for key, spec in API.items() if spec.name == name.split(" ")[0])
-        end = API[key].max_version if last is None else last
+        end = versions_without_kafka4(key)[-1] if last is None else last
         CASES.append(Case(name, make, range(max(first, API[key].min_version), end + 1), ordered))
         return make
 

@@ -77,5 +77,5 @@ KEYS: dict[str, str] = {
     "unclean leader election, in ms.",
     "unstable.api.versions.enable": "Whether unstable API versions are enabled.",
     "unstable.feature.versions.enable": "Whether unstable feature versions are enabled.",
-    "max.request.partition.size.limit": "KRaft: maximum number of partitions in a DescribeTopicPartitions response.",
+    "max.request.partition.size.limit": "Maximum number of partitions in a DescribeTopicPartitions response.",
 }

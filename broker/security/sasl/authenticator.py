@@ -174,7 +174,7 @@ class SaslAuthenticator:
         known, answer = self._settings.answer_versions(self._info, header, message)
         if known:
             self._state = State.HANDSHAKE
-        if message is None:
+        if message is None or getattr(answer, "error_code", 0) == ErrorCode.UNSUPPORTED_VERSION:
             header = RequestHeader(header.api_key, 0, header.correlation_id)
         return encode_response_parts(header, answer)
 

@@ -1,8 +1,8 @@
-"""AlterPartitionReassignments (key 45, version 0): start, change or cancel reassignments."""
+"""AlterPartitionReassignments (key 45, versions 0 to 1): start, change or cancel reassignments."""
 
 from __future__ import annotations
 
-from odradek.network.protocol.fields import array, int16, int32, string
+from odradek.network.protocol.fields import array, boolean, int16, int32, string
 from odradek.network.protocol.message import Request, Response, Struct
 
 
@@ -16,8 +16,9 @@ class ReassignableTopic(Struct):
     partitions: list[ReassignablePartition] = array(ReassignablePartition)
 
 
-class AlterPartitionReassignmentsRequest(Request, key=45, versions=(0, 0), flexible=0):
+class AlterPartitionReassignmentsRequest(Request, key=45, versions=(0, 1), flexible=0):
     timeout_ms: int = int32(default=60000)
+    allow_replication_factor_change: bool = boolean("1+", default=True)
     topics: list[ReassignableTopic] = array(ReassignableTopic)
 
 
@@ -32,8 +33,9 @@ class ReassignableTopicResponse(Struct):
     partitions: list[ReassignablePartitionResponse] = array(ReassignablePartitionResponse)
 
 
-class AlterPartitionReassignmentsResponse(Response, key=45, versions=(0, 0), flexible=0):
+class AlterPartitionReassignmentsResponse(Response, key=45, versions=(0, 1), flexible=0):
     throttle_time_ms: int = int32()
+    allow_replication_factor_change: bool = boolean("1+", default=True, ignorable=True)
     error_code: int = int16()
     error_message: str | None = string(nullable="0+")
     responses: list[ReassignableTopicResponse] = array(ReassignableTopicResponse)

@@ -1,4 +1,4 @@
-"""ApiVersions (key 18, versions 0 to 4): which requests a broker serves, in which versions."""
+"""ApiVersions (key 18, versions 0 to 5): which requests a broker serves, in which versions."""
 
 from __future__ import annotations
 
@@ -6,9 +6,11 @@ from odradek.network.protocol.fields import array, boolean, int16, int32, int64,
 from odradek.network.protocol.message import Request, Response, Struct
 
 
-class ApiVersionsRequest(Request, key=18, versions=(0, 4), flexible=3):
+class ApiVersionsRequest(Request, key=18, versions=(0, 5), flexible=3):
     client_software_name: str = string("3+", ignorable=True)
     client_software_version: str = string("3+", ignorable=True)
+    cluster_id: str | None = string("5+", nullable="5+", default=None, ignorable=True)
+    node_id: int = int32("5+", default=-1, ignorable=True)
 
 
 class ApiVersion(Struct):
@@ -29,7 +31,7 @@ class FinalizedFeatureKey(Struct):
     min_version_level: int = int16("3+")
 
 
-class ApiVersionsResponse(Response, key=18, versions=(0, 4), flexible=3):
+class ApiVersionsResponse(Response, key=18, versions=(0, 5), flexible=3):
     error_code: int = int16()
     api_keys: list[ApiVersion] = array(ApiVersion)
     throttle_time_ms: int = int32("1+", ignorable=True)

@@ -1,4 +1,4 @@
-"""DescribeCluster (key 60, versions 0 to 1): cluster id, controller and brokers."""
+"""DescribeCluster (key 60, versions 0 to 2): cluster id, controller and brokers."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ from odradek.network.protocol.fields import array, boolean, int8, int16, int32, 
 from odradek.network.protocol.message import Request, Response, Struct
 
 
-class DescribeClusterRequest(Request, key=60, versions=(0, 1), flexible=0):
+class DescribeClusterRequest(Request, key=60, versions=(0, 2), flexible=0):
     include_cluster_authorized_operations: bool = boolean()
     endpoint_type: int = int8("1+", default=1)
+    include_fenced_brokers: bool = boolean("2+")
 
 
 class DescribeClusterBroker(Struct):
@@ -16,9 +17,10 @@ class DescribeClusterBroker(Struct):
     host: str = string()
     port: int = int32()
     rack: str | None = string(nullable="0+", default=None)
+    is_fenced: bool = boolean("2+")
 
 
-class DescribeClusterResponse(Response, key=60, versions=(0, 1), flexible=0):
+class DescribeClusterResponse(Response, key=60, versions=(0, 2), flexible=0):
     throttle_time_ms: int = int32()
     error_code: int = int16()
     error_message: str | None = string(nullable="0+", default=None)

@@ -1,4 +1,4 @@
-"""DescribeLogDirs (key 35, versions 0 to 4): sizes and replicas of log directories."""
+"""DescribeLogDirs (key 35, versions 0 to 5): sizes and replicas of log directories."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ class DescribableLogDirTopic(Struct):
     partitions: list[int] = array(int32)
 
 
-class DescribeLogDirsRequest(Request, key=35, versions=(0, 4), flexible=2):
+class DescribeLogDirsRequest(Request, key=35, versions=(0, 5), flexible=2):
     topics: list[DescribableLogDirTopic] | None = array(DescribableLogDirTopic, nullable="0+")
 
 
@@ -33,9 +33,10 @@ class DescribeLogDirsResult(Struct):
     topics: list[DescribeLogDirsTopic] = array(DescribeLogDirsTopic)
     total_bytes: int = int64("4+", default=-1, ignorable=True)
     usable_bytes: int = int64("4+", default=-1, ignorable=True)
+    is_cordoned: bool = boolean("5+", ignorable=True)
 
 
-class DescribeLogDirsResponse(Response, key=35, versions=(0, 4), flexible=2):
+class DescribeLogDirsResponse(Response, key=35, versions=(0, 5), flexible=2):
     throttle_time_ms: int = int32()
     error_code: int = int16("3+", ignorable=True)
     results: list[DescribeLogDirsResult] = array(DescribeLogDirsResult)

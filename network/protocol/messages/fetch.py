@@ -1,4 +1,4 @@
-"""Fetch (key 1, versions 0 to 17): read record batches, by consumers and by followers."""
+"""Fetch (key 1, versions 0 to 18): read record batches, by consumers and by followers."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ class FetchPartition(Struct):
     log_start_offset: int = int64("5+", default=-1, ignorable=True)
     partition_max_bytes: int = int32()
     replica_directory_id: bytes = uuid("17+", ignorable=True, tag=0)
+    high_watermark: int = int64("18+", default=0x7FFFFFFFFFFFFFFF, ignorable=True, tag=1)
 
 
 class FetchTopic(Struct):
@@ -33,7 +34,7 @@ class ForgottenTopic(Struct):
     partitions: list[int] = array(int32, "7+")
 
 
-class FetchRequest(Request, key=1, versions=(0, 17), flexible=12):
+class FetchRequest(Request, key=1, versions=(0, 18), flexible=12):
     cluster_id: str | None = string("12+", nullable="12+", default=None, ignorable=True, tag=0)
     replica_id: int = int32("0-14", default=-1)
     replica_state: ReplicaState = struct(ReplicaState, "15+", tag=1)
@@ -97,7 +98,7 @@ class NodeEndpoint(Struct):
     rack: str | None = string("16+", nullable="16+", default=None)
 
 
-class FetchResponse(Response, key=1, versions=(0, 17), flexible=12):
+class FetchResponse(Response, key=1, versions=(0, 18), flexible=12):
     throttle_time_ms: int = int32("1+", ignorable=True)
     error_code: int = int16("7+", ignorable=True)
     session_id: int = int32("7+")

@@ -1,4 +1,4 @@
-"""ListOffsets (key 2, versions 0 to 9): find offsets by timestamp, or the ends of a partition."""
+"""ListOffsets (key 2, versions 0 to 11): find offsets by timestamp, or the ends of a partition."""
 
 from __future__ import annotations
 
@@ -18,10 +18,11 @@ class ListOffsetsTopic(Struct):
     partitions: list[ListOffsetsPartition] = array(ListOffsetsPartition)
 
 
-class ListOffsetsRequest(Request, key=2, versions=(0, 9), flexible=6):
+class ListOffsetsRequest(Request, key=2, versions=(0, 11), flexible=6):
     replica_id: int = int32()
     isolation_level: int = int8("2+")
     topics: list[ListOffsetsTopic] = array(ListOffsetsTopic)
+    timeout_ms: int = int32("10+", ignorable=True)
 
 
 class ListOffsetsPartitionResponse(Struct):
@@ -38,6 +39,6 @@ class ListOffsetsTopicResponse(Struct):
     partitions: list[ListOffsetsPartitionResponse] = array(ListOffsetsPartitionResponse)
 
 
-class ListOffsetsResponse(Response, key=2, versions=(0, 9), flexible=6):
+class ListOffsetsResponse(Response, key=2, versions=(0, 11), flexible=6):
     throttle_time_ms: int = int32("2+", ignorable=True)
     topics: list[ListOffsetsTopicResponse] = array(ListOffsetsTopicResponse)

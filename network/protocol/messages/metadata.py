@@ -1,4 +1,4 @@
-"""Metadata (key 3, versions 0 to 12): brokers, controller, topics and their partitions."""
+"""Metadata (key 3, versions 0 to 13): brokers, controller, topics and their partitions."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ class MetadataRequestTopic(Struct):
     name: str | None = string(nullable="10+")
 
 
-class MetadataRequest(Request, key=3, versions=(0, 12), flexible=9):
+class MetadataRequest(Request, key=3, versions=(0, 13), flexible=9):
     topics: list[MetadataRequestTopic] | None = array(MetadataRequestTopic, nullable="1+")
     allow_auto_topic_creation: bool = boolean("4+", default=True)
     include_cluster_authorized_operations: bool = boolean("8-10")
@@ -44,10 +44,11 @@ class MetadataResponseTopic(Struct):
     topic_authorized_operations: int = int32("8+", default=-2147483648)
 
 
-class MetadataResponse(Response, key=3, versions=(0, 12), flexible=9):
+class MetadataResponse(Response, key=3, versions=(0, 13), flexible=9):
     throttle_time_ms: int = int32("3+", ignorable=True)
     brokers: list[MetadataResponseBroker] = array(MetadataResponseBroker)
     cluster_id: str | None = string("2+", nullable="2+", default=None, ignorable=True)
     controller_id: int = int32("1+", default=-1, ignorable=True)
     topics: list[MetadataResponseTopic] = array(MetadataResponseTopic)
     cluster_authorized_operations: int = int32("8-10", default=-2147483648)
+    error_code: int = int16("13+", ignorable=True)

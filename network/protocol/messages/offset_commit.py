@@ -1,8 +1,8 @@
-"""OffsetCommit (key 8, versions 0 to 9): store the offsets that a group has consumed."""
+"""OffsetCommit (key 8, versions 0 to 10): store the offsets that a group has consumed."""
 
 from __future__ import annotations
 
-from odradek.network.protocol.fields import array, int16, int32, int64, string
+from odradek.network.protocol.fields import array, int16, int32, int64, string, uuid
 from odradek.network.protocol.message import Request, Response, Struct
 
 
@@ -15,11 +15,12 @@ class OffsetCommitRequestPartition(Struct):
 
 
 class OffsetCommitRequestTopic(Struct):
-    name: str = string()
+    name: str = string("0-9", ignorable=True)
+    topic_id: bytes = uuid("10+", ignorable=True)
     partitions: list[OffsetCommitRequestPartition] = array(OffsetCommitRequestPartition)
 
 
-class OffsetCommitRequest(Request, key=8, versions=(0, 9), flexible=8):
+class OffsetCommitRequest(Request, key=8, versions=(0, 10), flexible=8):
     group_id: str = string()
     generation_id_or_member_epoch: int = int32("1+", default=-1, ignorable=True)
     member_id: str = string("1+", ignorable=True)
@@ -34,10 +35,11 @@ class OffsetCommitResponsePartition(Struct):
 
 
 class OffsetCommitResponseTopic(Struct):
-    name: str = string()
+    name: str = string("0-9", ignorable=True)
+    topic_id: bytes = uuid("10+", ignorable=True)
     partitions: list[OffsetCommitResponsePartition] = array(OffsetCommitResponsePartition)
 
 
-class OffsetCommitResponse(Response, key=8, versions=(0, 9), flexible=8):
+class OffsetCommitResponse(Response, key=8, versions=(0, 10), flexible=8):
     throttle_time_ms: int = int32("3+", ignorable=True)
     topics: list[OffsetCommitResponseTopic] = array(OffsetCommitResponseTopic)

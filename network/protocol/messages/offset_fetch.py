@@ -1,8 +1,8 @@
-"""OffsetFetch (key 9, versions 0 to 9): read the offsets that groups have committed."""
+"""OffsetFetch (key 9, versions 0 to 10): read the offsets that groups have committed."""
 
 from __future__ import annotations
 
-from odradek.network.protocol.fields import array, boolean, int16, int32, int64, string
+from odradek.network.protocol.fields import array, boolean, int16, int32, int64, string, uuid
 from odradek.network.protocol.message import Request, Response, Struct
 
 
@@ -12,7 +12,8 @@ class OffsetFetchRequestTopic(Struct):
 
 
 class OffsetFetchRequestTopics(Struct):
-    name: str = string("8+")
+    name: str = string("8-9", ignorable=True)
+    topic_id: bytes = uuid("10+", ignorable=True)
     partition_indexes: list[int] = array(int32, "8+")
 
 
@@ -23,7 +24,7 @@ class OffsetFetchRequestGroup(Struct):
     topics: list[OffsetFetchRequestTopics] | None = array(OffsetFetchRequestTopics, "8+", nullable="8+")
 
 
-class OffsetFetchRequest(Request, key=9, versions=(0, 9), flexible=6):
+class OffsetFetchRequest(Request, key=9, versions=(0, 10), flexible=6):
     group_id: str = string("0-7")
     topics: list[OffsetFetchRequestTopic] | None = array(OffsetFetchRequestTopic, "0-7", nullable="2-7")
     groups: list[OffsetFetchRequestGroup] = array(OffsetFetchRequestGroup, "8+")
@@ -52,7 +53,8 @@ class OffsetFetchResponsePartitions(Struct):
 
 
 class OffsetFetchResponseTopics(Struct):
-    name: str = string("8+")
+    name: str = string("8-9", ignorable=True)
+    topic_id: bytes = uuid("10+", ignorable=True)
     partitions: list[OffsetFetchResponsePartitions] = array(OffsetFetchResponsePartitions, "8+")
 
 
@@ -62,7 +64,7 @@ class OffsetFetchResponseGroup(Struct):
     error_code: int = int16("8+")
 
 
-class OffsetFetchResponse(Response, key=9, versions=(0, 9), flexible=6):
+class OffsetFetchResponse(Response, key=9, versions=(0, 10), flexible=6):
     throttle_time_ms: int = int32("3+", ignorable=True)
     topics: list[OffsetFetchResponseTopic] = array(OffsetFetchResponseTopic, "0-7")
     error_code: int = int16("2-7", ignorable=True)

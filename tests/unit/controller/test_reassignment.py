@@ -40,7 +40,9 @@ def five(make: Make) -> Harness:
     return harness
 
 
-def reassign(harness: Harness, partition: TopicPartition, target: Sequence[int] | None) -> tuple[int, str | None]:
+def reassign(
+    harness: Harness, partition: TopicPartition, target: Sequence[int] | None, **options
+) -> tuple[int, str | None]:
     answers: list[AlterPartitionReassignmentsResponse] = []
     request = AlterPartitionReassignmentsRequest(
         topics=[
@@ -52,7 +54,8 @@ def reassign(harness: Harness, partition: TopicPartition, target: Sequence[int] 
                     )
                 ],
             )
-        ]
+        ],
+        **options,
     )
     harness.controller.alter_partition_reassignments(request, answers.append)
     harness.run_until(lambda: bool(answers), "answer")
@@ -470,3 +473,18 @@ def test_conflicting_write_is_repeated(five: Harness, monkeypatch: pytest.Monkey
     five.run_until(lambda: 2 not in five.context.brokers, "broker failure")
     assert five.leader_isr(tp("t-0")) == (1, (1,), 1)
     assert five.state(tp("t-0")).partition_epoch == 2
+
+
+def test_a_request_may_forbid_a_change_of_the_replication_factor(five):
+    def keeping_the_factor(partition, target):
+        return reassign(five, tp(partition), target, allow_replication_factor_change=False)
+
+    five.create_topic("t", {0: [4, 5]})
+    refused = (ErrorCode.INVALID_REPLICATION_FACTOR, "The replication factor is changed from 2 to 3")
+    assert keeping_the_factor("t-0", [4, 5, 3]) == refused
+    assert assignment(five, tp("t-0")).replicas == (4, 5)
+    assert keeping_the_factor("t-1", [4])[0] == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    assert keeping_the_factor("t-0", [4, 3]) == (0, None)
+    # There are three replicas during the reassignment, but its target counts.
+    assert keeping_the_factor("t-0", [4, 5, 3]) == refused
+    assert keeping_the_factor("t-0", None) == (0, None)

@@ -67,6 +67,8 @@ def test_who_waits() -> None:
     assert waiting == {
         ApiKey.METADATA,
         ApiKey.DESCRIBE_CLUSTER,
+        ApiKey.LIST_CLIENT_METRICS_RESOURCES,
+        ApiKey.DESCRIBE_TOPIC_PARTITIONS,
         ApiKey.FIND_COORDINATOR,
         ApiKey.CREATE_TOPICS,
         ApiKey.CREATE_PARTITIONS,

@@ -1,5 +1,6 @@
 """A broker with group handlers responds, byte for byte, as one that handles each request by itself."""
 
+from functools import partial
 from random import Random
 
 import pytest
@@ -13,21 +14,37 @@ from odradek.network.protocol.messages.offset_commit import (
 )
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from tests.support.kafka4 import KAFKA4
 from tests.support.wire import batch
 from tests.unit.broker.turns.driven import driven_broker
 
 TOPICS = ("a", "b" * 126, "c" * 200)
 CLIENTS = 6
+UNKNOWN_ID = b"?" * 16
 
 
 @pytest.fixture(scope="module")
 def brokers(tmp_path_factory):
     directory = tmp_path_factory.mktemp("turns")
-    with driven_broker(directory / "grouped") as one, driven_broker(directory / "alone", has_groups=False) as other:
+    with (
+        driven_broker(directory / "grouped", KAFKA4) as one,
+        driven_broker(directory / "alone", KAFKA4, has_groups=False) as other,
+    ):
         for broker in (one, other):
             for topic in TOPICS:
                 broker.create_topic(topic, CLIENTS)
         yield one, other
+
+
+def topic_ids(broker):
+    return broker.context.metadata_cache.snapshot.topic_ids
+
+
+def translated(frame, source, target):
+    """The frame with the topic ids of one broker replaced by those of the other."""
+    for name, topic_id in topic_ids(source).items():
+        frame = frame.replace(topic_id, topic_ids(target)[name])
+    return frame
 
 
 def a_topic(random):
@@ -50,8 +67,8 @@ def produce(random, number):
     return ProduceRequest(acks=acks, timeout_ms=1000, topic_data=topics), random.choice((3, 5, 7, 7, 8, 9, 11, 11))
 
 
-def commit(random, number):
-    version = random.choice((2, 5, 7, 7, 8, 9, 9))
+def commit(ids, random, number):
+    version = random.choice((2, 5, 7, 7, 8, 9, 9, 10, 10, 10))
     partitions = [
         OffsetCommitRequestPartition(
             partition_index=index, committed_offset=random.randrange(1 << 40),
@@ -59,20 +76,23 @@ def commit(random, number):
         )
         for index in random.choice(((0,), (0,), (0, 1), (1, 1), (0, 99), ()))
     ]  # fmt: skip
-    topics = [OffsetCommitRequestTopic(name=a_topic(random), partitions=partitions)]
+    names = [a_topic(random) for _ in range(random.choice((1, 1, 1, 2)))]
+    topics = [OffsetCommitRequestTopic(name=n, topic_id=ids.get(n, UNKNOWN_ID), partitions=partitions) for n in names]
     generation, member = random.choice(((-1, ""),) * 5 + ((3, "stranger"),))
     return OffsetCommitRequest(
         group_id=f"group-{number}", generation_id_or_member_epoch=generation, member_id=member, topics=topics
     ), version
 
 
-def fetch(random, number):
+def fetch(ids, random, number):
     partition = FetchPartition(
         partition=random.choice((0, 0, 1, 99)), fetch_offset=random.choice((0, 0, 0, 1, 1 << 30)),
         current_leader_epoch=random.choice((-1, 0, 0, 5)), partition_max_bytes=random.choice((10, 1000, 1 << 20)),
     )  # fmt: skip
-    topics = [FetchTopic(topic=random.choice((*TOPICS, "unknown")), partitions=[partition])]
-    return FetchRequest(min_bytes=1, isolation_level=random.randrange(2), topics=topics), random.choice((10, 11, 12))
+    name = random.choice((*TOPICS, "unknown"))
+    topics = [FetchTopic(topic=name, topic_id=ids.get(name, UNKNOWN_ID), partitions=[partition])]
+    version = random.choice((10, 11, 12, 17, 18))
+    return FetchRequest(min_bytes=1, isolation_level=random.randrange(2), topics=topics), version
 
 
 def run(brokers, random, make, damage):
@@ -86,13 +106,13 @@ def run(brokers, random, make, damage):
             message, version = last[number]
             frame = bytearray(encode_request(RequestHeader(message.API_KEY, version, correlation_id, "c"), message))
             damage(random, frame)
-            for client in pair:
-                client.send_frame(frame)
+            pair[0].send_frame(frame)
+            pair[1].send_frame(translated(frame, *brokers))
         for side, broker in enumerate(brokers):
             broker.turn(*(pair[side] for pair in clients))
         for number, (grouped, alone) in enumerate(clients):
             frame = grouped.frame()
-            assert frame == alone.frame(), last[number]
+            assert translated(frame, *brokers) == alone.frame(), last[number]
             compared += bool(frame)
             if not frame:
                 clients[number] = [broker.client() for broker in brokers]
@@ -120,13 +140,13 @@ def cut_or_extend(random, frame):
 @pytest.mark.parametrize("seed", range(3))
 def test_produce_and_fetch(brokers, seed):
     assert run(brokers, Random(seed), produce, damage_the_end) > 250
-    assert run(brokers, Random(seed), fetch, cut_or_extend) > 250
+    assert run(brokers, Random(seed), partial(fetch, topic_ids(brokers[0])), cut_or_extend) > 250
     assert brokers[0].partition("a", 0).log.log_end_offset > 0
 
 
 @pytest.mark.parametrize("seed", range(3))
 def test_offset_commit(brokers, seed):
-    assert run(brokers, Random(seed), commit, cut_or_extend) > 250
+    assert run(brokers, Random(seed), partial(commit, topic_ids(brokers[0])), cut_or_extend) > 250
     for number in range(CLIENTS):
         grouped, alone = (each.call(OffsetFetchRequest(group_id=f"group-{number}", topics=None), 7) for each in brokers)
         assert grouped == alone
