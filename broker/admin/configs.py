@@ -193,6 +193,10 @@ class ConfigAdmin:
 
     def write_broker(self, name: str, overrides: Mapping[str, str], *, validate_only: bool) -> None:
         path = self.entity_path(BROKER_RESOURCE, name)
+        if self._has_kafka4() and overrides.get("cordoned.log.dirs"):
+            raise ApiError(
+                ErrorCode.INVALID_REQUEST, "cordoned.log.dirs is not supported: every log directory takes new replicas"
+            )
         try:
             if name:
                 validate_own(self.stored(BROKER_RESOURCE, name), overrides, self._config, self._check_listener)

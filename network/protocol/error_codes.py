@@ -24,6 +24,7 @@ _Path = tuple[str, ...]
 _LEFT_OUT: Final[dict[str, set[_Path]]] = {
     "DeleteAcls": {("filter_results", "matching_acls", "error_code")},
     "DescribeUserScramCredentials": {("error_code",)},
+    "Metadata": {("error_code",)},
 }
 # The field at the top counts only where this list is empty.
 _INSTEAD_OF_TOP: Final = {

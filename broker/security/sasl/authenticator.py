@@ -163,7 +163,8 @@ class SaslAuthenticator:
         reason = f"unexpected request {spec.name} while the authentication {self._state.value}"
         if self._state is State.AUTHENTICATE:
             response = spec.response()
-            if hasattr(response, "error_code") and spec.serves(header.api_version):
+            is_old_metadata = spec.key is ApiKey.METADATA and header.api_version < 13  # has no top-level error
+            if hasattr(response, "error_code") and not is_old_metadata and spec.serves(header.api_version):
                 response.error_code = int(ErrorCode.ILLEGAL_SASL_STATE)
                 return _Failure(reason, encode_response_parts(header, response))
         elif spec.key is ApiKey.API_VERSIONS:

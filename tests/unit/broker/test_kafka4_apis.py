@@ -12,7 +12,7 @@ from odradek.broker.turns.commit_shapes import CommitShape
 from odradek.controller.zk import paths
 from odradek.controller.zk.change_listener import CHANGE_EXPIRATION_MS
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.alter_client_quotas import (
     AlterClientQuotasRequest,
     EntityData,
@@ -166,6 +166,11 @@ def test_groups_with_configs_are_listed(broker):
     broker.context.zk_admin.change_configs(paths.group_config("a/b"), {"consumer.session.timeout.ms": "50000"})
     listed = broker.call(ListClientMetricsResourcesRequest(resource_types=[32]), 1).client_metrics_resources
     assert [each.name for each in listed] == ["a/b"]
+
+
+def test_a_log_directory_cannot_be_cordoned(broker):
+    with pytest.raises(ApiError, match=r"cordoned\.log\.dirs is not supported"):
+        broker.context.config_admin.write_broker("1", {"cordoned.log.dirs": "*"}, validate_only=False)
 
 
 def test_a_subscription_with_an_empty_match_applies():

@@ -74,12 +74,12 @@ def test_copies_are_equal() -> None:
 
 
 def test_class_attributes() -> None:
-    assert (FetchRequest.API_KEY, FetchRequest.MIN_VERSION, FetchRequest.MAX_VERSION) == (1, 0, 17)
+    assert (FetchRequest.API_KEY, FetchRequest.MIN_VERSION, FetchRequest.MAX_VERSION) == (1, 0, 18)
     assert FetchRequest.FLEXIBLE_VERSION == 12
     assert OffsetDeleteRequest.FLEXIBLE_VERSION == NEVER
 
 
-@pytest.mark.parametrize("version", [-1, 18, 99])
+@pytest.mark.parametrize("version", [-1, 19, 99])
 def test_versions_that_do_not_exist_are_refused(version: int) -> None:
     with pytest.raises(ProtocolError, match="has no version"):
         FetchRequest().encode(version)
