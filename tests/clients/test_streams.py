@@ -1,4 +1,4 @@
-"""Kafka Streams counts words exactly once on Odradek, is killed, and goes on; with the clients of 3.9.1 and of 4.1.0.
+"""Kafka Streams counts words exactly once on Odradek, is killed, and goes on; with the clients of 3.9.1 and of 4.4.0.
 
 About a minute.
 """
@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Producer
 
-from tests.reference import kafka
+from tests.reference import kafka, kraft
 from tests.support.cluster import Cluster
 from tests.support.polling import eventually
 from tests.support.transactions import read_committed
@@ -52,7 +52,7 @@ def counts(cluster: Cluster, topic: str) -> dict[str, list[int]]:
     return found
 
 
-@pytest.mark.parametrize("version", ["3.9.1", "4.1.0"])
+@pytest.mark.parametrize("version", [kafka.VERSION, kraft.VERSION])
 def test_words_are_counted_once(
     version: str, cluster: Cluster, create_topic: Callable[..., str], tmp_path: Path
 ) -> None:
