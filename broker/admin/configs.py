@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.broker.config.broker_keys import BROKER_KEYS
+from odradek.broker.config.client_metrics_keys import check_value_types, without_empty_match
 from odradek.broker.config.dynamic_checks import CheckListener, validate_default, validate_own
 from odradek.broker.config.group_keys import validate_group_overrides
 from odradek.broker.config.honoured import group_warnings
@@ -136,7 +137,7 @@ class ConfigAdmin:
     @property
     def serves_client_metrics(self) -> bool:
         """Whether there are subscriptions to client metrics: in ZooKeeper mode Kafka does not know them."""
-        return self._config.get_bool("odradek.client.telemetry.enable")
+        return self._has_kafka4() or self._config.get_bool("odradek.client.telemetry.enable")
 
     def apply_plain(self, resource_type: int, name: str, operations: Sequence[Operation]) -> dict[str, str]:
         """The overrides of a group or of a subscription to client metrics that result from incremental operations.
@@ -168,8 +169,15 @@ class ConfigAdmin:
     def write_client_metrics(self, name: str, overrides: Mapping[str, str], *, validate_only: bool) -> None:
         """Without overrides there is no such subscription any more."""
         _check_name(CLIENT_METRICS_RESOURCE, name)
+        checked = overrides
+        if self._has_kafka4():
+            checked = without_empty_match(overrides)
+            try:
+                check_value_types(overrides)
+            except ConfigError as error:
+                raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from None
         try:
-            Subscription.of(overrides)
+            Subscription.of(checked)
         except MatchError as error:
             raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from None
         except ConfigError as error:
@@ -193,6 +201,10 @@ class ConfigAdmin:
 
     def write_broker(self, name: str, overrides: Mapping[str, str], *, validate_only: bool) -> None:
         path = self.entity_path(BROKER_RESOURCE, name)
+        if self._has_kafka4() and overrides.get("cordoned.log.dirs"):
+            raise ApiError(
+                ErrorCode.INVALID_REQUEST, "cordoned.log.dirs is not supported: every log directory takes new replicas"
+            )
         try:
             if name:
                 validate_own(self.stored(BROKER_RESOURCE, name), overrides, self._config, self._check_listener)

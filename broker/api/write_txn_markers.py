@@ -17,7 +17,6 @@ from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
-from odradek.log.producer_entry import TRANSACTION_VERSION_2
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
@@ -94,13 +93,11 @@ def _append(call: Call[WriteTxnMarkersRequest], marker: WritableTxnMarker, finis
             errors[tp] = result.error
         decided = [tp.partition for tp in entries if tp.topic == OFFSETS_TOPIC and errors[tp] is ErrorCode.NONE]
         complete = broker.group_coordinator.on_transaction_completed
-        if decided and marker.transaction_version >= TRANSACTION_VERSION_2:
+        if decided:
             # The response lets the next transaction begin, whose offsets must not be decided with these.
             complete(marker.producer_id, decided, marker.transaction_result, lambda: finish(errors))
-            return
-        if decided:
-            complete(marker.producer_id, decided, marker.transaction_result)
-        finish(errors)
+        else:
+            finish(errors)
 
     broker.replica_manager.append_records(
         broker.config.get_int("request.timeout.ms"),

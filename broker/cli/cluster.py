@@ -108,8 +108,9 @@ def _print_description(facts: dict[str, object]) -> None:
     click.echo(f"Cluster:     {facts['cluster_id']}")
     click.echo(f"Controller:  {'none' if facts['controller'] is None else facts['controller']}")
     click.echo(f"Topics:      {facts['topics']}, and {facts['internal_topics']} internal")
-    click.echo(f"Partitions:  {facts['partitions']}, with {counted(facts['replicas'], 'replica')}")
-    features, brokers = facts["features"], facts["brokers"]
+    features, brokers, replicas = facts["features"], facts["brokers"], facts["replicas"]
+    assert isinstance(replicas, int)
+    click.echo(f"Partitions:  {facts['partitions']}, with {counted(replicas, 'replica')}")
     assert isinstance(features, dict)
     assert isinstance(brokers, list)
     click.echo(f"Features:    {', '.join(f'{name} {levels}' for name, levels in features.items()) or 'none'}\n")

@@ -29,6 +29,10 @@ _DEFAULT_MAX_VERSIONS: dict[int, int] = {
     ApiKey.PRODUCE: 11,  # 12 is for transaction version 2, and 13 takes topic ids instead of names
     ApiKey.END_TXN: 4,  # 5 bumps the producer epoch
     ApiKey.TXN_OFFSET_COMMIT: 4,  # as for Produce
+    ApiKey.METADATA: 12,  # 13 promises to return to the bootstrap servers on request
+    ApiKey.OFFSET_COMMIT: 9,  # 10 takes topic ids instead of names
+    ApiKey.OFFSET_FETCH: 9,  # likewise
+    ApiKey.LIST_CLIENT_METRICS_RESOURCES: 0,  # in 1 an empty request lists every type of resource
 }
 """Later versions change what a request means, so a caller has to ask for them with `max_version`."""
 

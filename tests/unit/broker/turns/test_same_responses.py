@@ -1,6 +1,6 @@
 """A broker with group handlers responds, byte for byte, as one that handles each request by itself."""
 
-import hashlib
+from functools import partial
 from random import Random
 
 import pytest
@@ -20,6 +20,7 @@ from tests.unit.broker.turns.driven import driven_broker
 
 TOPICS = ("a", "b" * 126, "c" * 200)
 CLIENTS = 6
+UNKNOWN_ID = b"?" * 16
 
 
 @pytest.fixture(scope="module")
@@ -35,22 +36,22 @@ def brokers(tmp_path_factory):
         yield one, other
 
 
+def topic_ids(broker):
+    return broker.context.metadata_cache.snapshot.topic_ids
+
+
+def translated(frame, source, target):
+    """The frame with the topic ids of one broker replaced by those of the other."""
+    for name, topic_id in topic_ids(source).items():
+        frame = frame.replace(topic_id, topic_ids(target)[name])
+    return frame
+
+
 def a_topic(random):
     return random.choice(TOPICS) if random.random() < 0.9 else random.choice(("unknown", "__consumer_offsets", "é"))
 
 
-def stand_in(topic):
-    """In place of the topic's id, which differs between the brokers."""
-    return hashlib.sha256(topic.encode()).digest()[:16]
-
-
-def swap_ids(broker, frame, *, to_broker):
-    for topic, topic_id in broker.context.metadata_cache.snapshot.topic_ids.items():
-        frame = frame.replace(stand_in(topic), topic_id) if to_broker else frame.replace(topic_id, stand_in(topic))
-    return frame
-
-
-def produce(random, number):
+def produce(ids, random, number):
     """Each client has its own partitions: the order among the requests of a turn is the broker's choice."""
 
     def topic():
@@ -59,7 +60,7 @@ def produce(random, number):
         index = number if random.random() < 0.95 else 99
         return TopicProduceData(
             name=(name := a_topic(random)),
-            topic_id=stand_in(name),
+            topic_id=ids.get(name, UNKNOWN_ID),
             partition_data=[PartitionProduceData(index=index, records=records)],
         )
 
@@ -70,8 +71,8 @@ def produce(random, number):
     )
 
 
-def commit(random, number):
-    version = random.choice((2, 5, 7, 7, 8, 9, 9))
+def commit(ids, random, number):
+    version = random.choice((2, 5, 7, 7, 8, 9, 9, 10, 10, 10))
     partitions = [
         OffsetCommitRequestPartition(
             partition_index=index, committed_offset=random.randrange(1 << 40),
@@ -79,20 +80,23 @@ def commit(random, number):
         )
         for index in random.choice(((0,), (0,), (0, 1), (1, 1), (0, 99), ()))
     ]  # fmt: skip
-    topics = [OffsetCommitRequestTopic(name=a_topic(random), partitions=partitions)]
+    names = [a_topic(random) for _ in range(random.choice((1, 1, 1, 2)))]
+    topics = [OffsetCommitRequestTopic(name=n, topic_id=ids.get(n, UNKNOWN_ID), partitions=partitions) for n in names]
     generation, member = random.choice(((-1, ""),) * 5 + ((3, "stranger"),))
     return OffsetCommitRequest(
         group_id=f"group-{number}", generation_id_or_member_epoch=generation, member_id=member, topics=topics
     ), version
 
 
-def fetch(random, number):
+def fetch(ids, random, number):
     partition = FetchPartition(
         partition=random.choice((0, 0, 1, 99)), fetch_offset=random.choice((0, 0, 0, 1, 1 << 30)),
         current_leader_epoch=random.choice((-1, 0, 0, 5)), partition_max_bytes=random.choice((10, 1000, 1 << 20)),
     )  # fmt: skip
-    topics = [FetchTopic(topic=random.choice((*TOPICS, "unknown")), partitions=[partition])]
-    return FetchRequest(min_bytes=1, isolation_level=random.randrange(2), topics=topics), random.choice((10, 11, 12))
+    name = random.choice((*TOPICS, "unknown"))
+    topics = [FetchTopic(topic=name, topic_id=ids.get(name, UNKNOWN_ID), partitions=[partition])]
+    version = random.choice((10, 11, 12, 17, 18))
+    return FetchRequest(min_bytes=1, isolation_level=random.randrange(2), topics=topics), version
 
 
 def run(brokers, random, make, damage):
@@ -106,13 +110,13 @@ def run(brokers, random, make, damage):
             message, version = last[number]
             frame = bytearray(encode_request(RequestHeader(message.API_KEY, version, correlation_id, "c"), message))
             damage(random, frame)
-            for broker, client in zip(brokers, pair, strict=True):
-                client.send_frame(swap_ids(broker, frame, to_broker=True))
+            pair[0].send_frame(frame)
+            pair[1].send_frame(translated(frame, *brokers))
         for side, broker in enumerate(brokers):
             broker.turn(*(pair[side] for pair in clients))
         for number, (grouped, alone) in enumerate(clients):
-            frame = swap_ids(brokers[0], grouped.frame(), to_broker=False)
-            assert frame == swap_ids(brokers[1], alone.frame(), to_broker=False), last[number]
+            frame = grouped.frame()
+            assert translated(frame, *brokers) == alone.frame(), last[number]
             compared += bool(frame)
             if not frame:
                 clients[number] = [broker.client() for broker in brokers]
@@ -139,8 +143,8 @@ def cut_or_extend(random, frame):
 
 @pytest.mark.parametrize("seed", range(3))
 def test_produce_and_fetch(brokers, seed):
-    assert run(brokers, Random(seed), produce, damage_the_end) > 250
-    assert run(brokers, Random(seed), fetch, cut_or_extend) > 250
+    assert run(brokers, Random(seed), partial(produce, topic_ids(brokers[0])), damage_the_end) > 250
+    assert run(brokers, Random(seed), partial(fetch, topic_ids(brokers[0])), cut_or_extend) > 250
     assert brokers[0].partition("a", 0).log.log_end_offset > 0
 
 
@@ -170,7 +174,7 @@ def test_produce_12_and_13_need_the_feature_in_a_group_too(tmp_path):
 
 @pytest.mark.parametrize("seed", range(3))
 def test_offset_commit(brokers, seed):
-    assert run(brokers, Random(seed), commit, cut_or_extend) > 250
+    assert run(brokers, Random(seed), partial(commit, topic_ids(brokers[0])), cut_or_extend) > 250
     for number in range(CLIENTS):
         grouped, alone = (each.call(OffsetFetchRequest(group_id=f"group-{number}", topics=None), 7) for each in brokers)
         assert grouped == alone
