@@ -54,6 +54,7 @@ nav:
       - Python: start/python.md
       - Command line: start/command-line.md
       - pytest: start/pytest.md
+      - A work queue: start/work-queue.md
       - Docker Compose: start/compose.md
       - Spark: start/spark.md
   - Command line:
@@ -68,6 +69,7 @@ nav:
       - Replication: concepts/replication.md
       - The controller: concepts/controller.md
       - Consumer groups: concepts/groups.md
+      - Share groups: concepts/share-groups.md
       - Transactions: concepts/transactions.md
       - Durability and delivery: reliability.md
       - Code tour: tour.md
@@ -108,6 +110,7 @@ nav:
       - ACLs: security/acls.md
       - Quotas: security/quotas.md
   - Kafka compatibility:
+      - Kafka 4 features: kafka-4.md
       - Limitations: limitations.md
       - Migration: migration.md
       - Differences: differences.md

@@ -9,8 +9,9 @@ from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from odradek.network.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
+from tests.site.test_site import commands_in
 from tests.support import wire
-from tests.support.cluster import running_cluster
+from tests.support.cluster import ROOT, running_cluster
 from tests.support.commands import run
 from tests.support.kafka4 import KAFKA4, SETTINGS
 from tests.support.polling import eventually
@@ -97,3 +98,13 @@ def test_apache_kafka_blocks_the_feature_and_cannot_return(tmp_path, zookeeper):
         assert features(cluster, "enable", "kafka4", "--force").code == 0
         cluster.brokers[1].fail_to_start()
         assert "kafka4" in cluster.brokers[1].log_tail(400)
+
+
+def test_the_commands_of_the_manual(tmp_path, zookeeper):
+    with running_cluster(["odradek"], tmp_path, f"{zookeeper}/features-manual") as cluster:
+        done = [features(cluster, *line.split()[2:]) for line in commands_in(ROOT / "docs" / "kafka-4.md")]
+        assert [(each.code, each.out.split()[-2:]) for each in done[:2]] == [
+            (0, ["be", "enabled."]),
+            (0, ["Enabled", "kafka4."]),
+        ]
+        assert (done[2].code, "kafka4" in done[2].out, "kafka4" in finalized(cluster.brokers[0])) == (0, True, True)

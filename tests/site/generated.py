@@ -15,6 +15,7 @@ from types import ModuleType
 
 from odradek import cluster, pytest_plugin, testing
 from odradek.broker import api
+from odradek.broker.requests.registry import HANDLERS
 from tests.site import plain_pictures, state_pictures
 from tests.support.paths import ROOT
 
@@ -66,20 +67,22 @@ def apis_page() -> str:
         if head is None:
             continue
         text = _PURPOSES.get(head["name"]) or " ".join(head["text"].split()).rstrip(".") or "-"
-        row = f"| {head['key']} | {head['name']} | {head['versions']} | {text[0].upper() + text[1:]} |"
+        first = HANDLERS[int(head["key"])].kafka4_from
+        newer = "" if first is None else f"{first}+"
+        row = f"| {head['key']} | {head['name']} | {head['versions']} | {newer} | {text[0].upper() + text[1:]} |"
         rows.append((int(head["key"]), row))
     lines = "\n".join(row for _, row in sorted(rows))
     return f"""# Kafka APIs
 
 Written by `python -m tests.site.generated`; do not edit.
 
-A broker supports the APIs of Apache Kafka 3.9.1 in ZooKeeper mode, and two features that are off by default. Until the
-[consumer protocol](concepts/groups.md) is enabled, APIs 68 and 69 are advertised in version 0 and return
-UNSUPPORTED_VERSION. APIs 71, 72 and 74 are advertised only with [client metrics](client-telemetry.md). Each API has a
-module such as `broker/api/list_offsets.py`, whose docstring describes its versions.
+A broker supports the APIs of Apache Kafka 3.9.1 in ZooKeeper mode, and those of 4.4.0 with the
+[`kafka4` feature](kafka-4.md). Without it, the APIs of share groups and of the consumer protocol are advertised but
+return UNSUPPORTED_VERSION. APIs 71 and 72 are advertised only with [client metrics](client-telemetry.md). Each API has
+a module such as `broker/api/list_offsets.py`, whose docstring describes its versions.
 
-| Key | API | Versions | Purpose |
-|---|---|---|---|
+| Key | API | Versions | Need `kafka4` | Purpose |
+|---|---|---|---|---|
 {lines}
 """
 
@@ -89,7 +92,7 @@ def python_page() -> str:
     return f"""# The Python API
 
 Written by `python -m tests.site.generated`; do not edit.
-[Five minutes in Python](start/python.md) is the tutorial.
+[Getting started in Python](start/python.md) is the tutorial.
 
 ## `odradek.Cluster`
 

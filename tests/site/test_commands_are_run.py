@@ -22,6 +22,7 @@ SECURITY = "tests/operations/test_security_page.py::test_from_nothing_to_scram"
 RUN = {
     "README.md": "tests/cluster/test_dev.py::test_a_cluster_comes_up_and_leaves_nothing",
     "docs/client-telemetry.md": REFERENCE,
+    "docs/kafka-4.md": "tests/cluster/test_features.py::test_the_commands_of_the_manual",
     "docs/logging.md": REFERENCE,
     "docs/operations/backup-and-restore.md": GUIDE,
     "docs/operations/growing-and-shrinking.md": GUIDE,
@@ -42,6 +43,7 @@ RUN = {
     "docs/spark-cluster.md": "tests/site/test_commands_are_run.py::test_the_zip_of_the_spark_source",
     "docs/start/command-line.md": "tests/cluster/test_readme.py::test_the_tour",
     "docs/start/spark.md": "tests/site/test_start.py::test_spark",
+    "docs/start/work-queue.md": "tests/site/test_start.py::test_the_work_queue",
     "docs/zookeeper.md": ZOOKEEPER,
 }
 

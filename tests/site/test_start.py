@@ -11,8 +11,10 @@ from pathlib import Path
 import pytest
 
 from odradek import Cluster
+from odradek.broker.dev.processes import ManagedProcess
 from tests.cluster.test_pytest_plugin import run_pytest
 from tests.support.cluster import ROOT, python_environment
+from tests.support.polling import eventually
 
 START = ROOT / "docs" / "start"
 ADDRESS = "127.0.0.1:9092"
@@ -63,3 +65,21 @@ def test_spark(tmp_path: Path) -> None:
         (tmp_path / "count.py").write_text(program.replace(ADDRESS, cluster.bootstrap_servers))
         shown = run([sys.executable, "count.py"], tmp_path)
         assert sum(map(int, re.findall(r"^\|\s*\d+\|\s*(\d+)\|", shown, re.MULTILINE))) == 1000, shown
+
+
+def test_the_work_queue(tmp_path):
+    [commands], [program] = blocks("work-queue.md", "sh"), blocks("work-queue.md", "python")
+    with Cluster(brokers=3) as cluster:
+        variables = {"ODRADEK_BOOTSTRAP_SERVERS": cluster.bootstrap_servers}
+        run([], tmp_path, commands, **variables)
+        command = [sys.executable, "-c", program.replace(ADDRESS, cluster.bootstrap_servers)]
+        worker = ManagedProcess("worker", command, tmp_path / "worker.log")
+        try:
+            eventually(lambda: {"16", "25"} <= set(worker.log_tail().split()), worker.log_tail)
+            eventually(
+                lambda: run([], tmp_path, "odradek consume dlq.jobs --from-beginning -e", **variables).startswith(
+                    "six\n"
+                )
+            )
+        finally:
+            worker.kill()
