@@ -8,6 +8,7 @@ from pathlib import Path
 
 from tests.reference.kraft import running_kraft
 from tests.support.cluster import Cluster, running_cluster
+from tests.support.kafka4 import KAFKA_ONLY
 
 KINDS = ["odradek", "kafka-4"]
 
@@ -37,5 +38,5 @@ def running_consumer_cluster(
         with running_cluster(["odradek"], directory, zookeeper, merged) as cluster:
             yield cluster
     else:
-        with running_kraft(directory, merged) as cluster:
+        with running_kraft(directory, {**KAFKA_ONLY, **merged}) as cluster:
             yield cluster

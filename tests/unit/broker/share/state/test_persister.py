@@ -1,6 +1,5 @@
 """The persister, with a coordinator that is local or behind the real handlers and wire format."""
 
-
 import pytest
 
 from odradek.broker.share import outbox
