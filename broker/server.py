@@ -17,7 +17,7 @@ from functools import partial
 
 from odradek.broker.admin.configs import ConfigAdmin
 from odradek.broker.assembly.configs import GroupConfigListener, listen_for_configs
-from odradek.broker.assembly.features import finalize_initial_features
+from odradek.broker.assembly.features import apply_features, finalize_initial_features, refuse_old_protocol
 from odradek.broker.assembly.group_lag import GroupLagSampler
 from odradek.broker.assembly.groups import make_group_coordinator
 from odradek.broker.assembly.handlers import import_handlers
@@ -26,9 +26,10 @@ from odradek.broker.assembly.inline_apis import inline_rule
 from odradek.broker.assembly.reconfiguration import Reconfiguration
 from odradek.broker.assembly.replication import make_replica_manager
 from odradek.broker.assembly.sasl import make_sasl
+from odradek.broker.assembly.share import LazySharePartitions
 from odradek.broker.assembly.share_groups import BrokerShareServices
 from odradek.broker.assembly.share_state import ShareState
-from odradek.broker.assembly.telemetry import listen_for_subscriptions, make_telemetry
+from odradek.broker.assembly.telemetry import expire_subscription_changes, listen_for_subscriptions, make_telemetry
 from odradek.broker.assembly.tokens import expire_tokens_on_election, listen_for_tokens, make_tokens
 from odradek.broker.assembly.topics import make_topic_admin, make_zk_admin
 from odradek.broker.assembly.transactions import Transactions
@@ -62,7 +63,6 @@ from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher, noted_call
 from odradek.broker.requests.quota_call import QuotaCall
-from odradek.broker.requests.registry import handlers_for
 from odradek.broker.security.acl_authorizer import AclAuthorizer
 from odradek.broker.security.authorizers import OwnAuthorizer, make_authorizer, may_decide_inline
 from odradek.broker.security.certificate_watch import CHECK_DELAY_MS, CHECK_MS, CertificateWatch
@@ -207,7 +207,6 @@ class BrokerServer:
 
         context.metadata_cache = MetadataCache(config.broker_id)
         self.health.add("metadata", metadata_check(context.metadata_cache))
-        context.share_settings = ShareGroupSettings(config)
         register_server_gauges(
             metrics,
             broker_id=config.broker_id,
@@ -366,13 +365,13 @@ class BrokerServer:
         self._parts.add("log manager", self.log_manager.shutdown)
 
     def _follow_features(self) -> None:
-        def publish(features: Features) -> None:
-            self.dispatcher.serve(handlers_for(self.config, has_kafka4=features.has_kafka4))
-            self.context.features = features
-            for listener in self.context.feature_listeners:
-                listener()
+        def on_enabled() -> None:
+            if self.state is BrokerState.RUNNING:
+                self.socket_server.close_negotiated()
 
+        refuse_old_protocol(self.config, self.zk)
         self.dispatcher = Dispatcher(self.context, {})
+        publish = partial(apply_features, self.context, self.dispatcher, on_enabled)
         publish(Features())
         self.feature_listener = FeatureListener(self.zk, publish, _halt, self.clock, self.context.workers)
         if controller_config(self.config).uses_features:
@@ -504,10 +503,12 @@ class BrokerServer:
     def _start_coordinators(self) -> None:
         """The authorizer comes last."""
         context = self.context
+        context.share_settings = ShareGroupSettings(self.config)
+        context.share_partitions = LazySharePartitions(context, self.scheduler)
         share_state = ShareState(context, self.scheduler)
         self._parts.add("share coordinator", share_state.shutdown)
         context.share_coordinator = context.coordinator_hooks[SHARE_TOPIC] = share_state.coordinator
-        context.share_persister = share_state.persister
+        context.share_persister, context.dead_letters = share_state.persister, share_state.dead_letters
         share_services = BrokerShareServices(context)
         self._parts.add("share group look-ups", share_services.shutdown)
         groups = context.group_coordinator = make_group_coordinator(context, share_services)
@@ -517,6 +518,7 @@ class BrokerServer:
         transactions = Transactions(context, self.scheduler)
         self._parts.add("transaction coordinator", transactions.shutdown)
         context.txn_coordinator, context.transaction_verifier = transactions.coordinator, transactions.verifier
+        context.partition_adder = transactions.partition_adder
         context.coordinator_hooks[TRANSACTION_TOPIC] = transactions.coordinator
         self._start_authorizer()
 
@@ -551,6 +553,8 @@ class BrokerServer:
         if context.telemetry is not None:
             subscriptions = listen_for_subscriptions(context, context.telemetry, self.scheduler)
             self._parts.add("client metrics listener", subscriptions.close)
+        else:
+            expire_subscription_changes(context, self.scheduler)
         self._parts.add("group config listener", GroupConfigListener(context, reconfiguration).close)
 
     def client_endpoints(self) -> Sequence[EndPoint]:

@@ -153,6 +153,7 @@ class ControllerRequests:
             for topic in request.topics
             for item in topic.partitions
         }
+        allow_change = request.allow_replication_factor_change
 
         def answer(results: dict[TopicPartition, PartitionError]) -> None:
             topics: dict[str, ReassignableTopicResponse] = {}
@@ -165,12 +166,16 @@ class ControllerRequests:
                         error_message=result.message or (None if result.ok else result.code.message),
                     )
                 )
-            callback(AlterPartitionReassignmentsResponse(error_message="", responses=list(topics.values())))
+            callback(
+                AlterPartitionReassignmentsResponse(
+                    allow_replication_factor_change=allow_change, error_message="", responses=list(topics.values())
+                )
+            )
 
         self._request(
             "ApiPartitionReassignment",
             ControllerState.ALTER_PARTITION_REASSIGNMENT,
-            lambda: self._reassignment.from_api(targets),
+            lambda: self._reassignment.from_api(targets, allow_replication_factor_change=allow_change),
             answer,
             lambda code: callback(AlterPartitionReassignmentsResponse(error_code=code, error_message=code.message)),
         )
@@ -234,10 +239,14 @@ class ControllerRequests:
     def update_features(
         self, request: UpdateFeaturesRequest, version: int, callback: Callable[[UpdateFeaturesResponse], None]
     ) -> None:
-        """Change finalized features. Brokers in ZooKeeper mode support none, so upgrades are refused."""
+        """Change finalized features. From version 2 on, one refusal fails the whole request."""
         updates = [FeatureUpdate.of(item, version) for item in request.feature_updates]
 
         def answer(results: dict[str, PartitionError]) -> None:
+            if version >= 2:
+                failed = next((result for result in results.values() if not result.ok), PartitionError())
+                callback(UpdateFeaturesResponse(error_code=failed.code, error_message=failed.message))
+                return
             callback(
                 UpdateFeaturesResponse(
                     error_message=None,
@@ -251,7 +260,7 @@ class ControllerRequests:
         self._request(
             "UpdateFeatures",
             ControllerState.UPDATE_FEATURES,
-            lambda: self._features.update(updates, request.validate_only),
+            lambda: self._features.update(updates, request.validate_only, all_or_none=version >= 2),
             answer,
             lambda code: callback(UpdateFeaturesResponse(error_code=code, error_message=code.message)),
         )

@@ -25,6 +25,7 @@ COMMANDS = {
     "delete-records": ("odradek.broker.cli.delete_records", "Delete records before an offset."),
     "dev": ("odradek.broker.cli.dev", "Run a local cluster of real processes."),
     "elect-leaders": ("odradek.broker.cli.elect_leaders", "Elect preferred (or unclean) leaders."),
+    "features": ("odradek.broker.cli.features", "Show and enable the features of Kafka 4."),
     "get-offsets": ("odradek.broker.cli.get_offsets", "Show the earliest or latest offsets, or those at a time."),
     "groups": ("odradek.broker.cli.groups", "Inspect consumer groups and change their offsets."),
     "log": ("odradek.broker.cli.log", "Dump and verify files of a data directory."),
@@ -63,11 +64,11 @@ class LazyGroup(click.Group):
 
 
 FIRST_STEPS = """\
-Odradek: a Kafka-compatible message broker. To begin with:
+Odradek: a Kafka-compatible message broker. To get started:
 
-  odradek dev                                 a cluster of three brokers, until Ctrl-C
-  odradek produce TOPIC                       sends it the lines that you type
-  odradek consume TOPIC --from-beginning      shows them
+  odradek dev                                 run three brokers until Ctrl-C
+  odradek produce TOPIC                       send the lines that you type
+  odradek consume TOPIC --from-beginning      print them
 
 odradek --help lists all commands.
 """
@@ -124,7 +125,7 @@ def _show(error: click.ClickException) -> None:
     if context is not None and (unknown := re.match(r"No such command (['\"])(.*?)\1", text)):
         text = unknown[0] + _suggestion(unknown[2], context)
     text = re.sub(r"\. Did you mean ('[^']*')\?$", r" (did you mean \1?)", text)
-    where = f"; `{context.command_path} --help` shows what it takes" if context is not None else ""
+    where = f"; see `{context.command_path} --help`" if context is not None else ""
     click.echo(f"odradek: {text}{where}", err=True)
 
 

@@ -31,12 +31,15 @@ if TYPE_CHECKING:
     from odradek.broker.security.authorization import Authorizer
     from odradek.broker.security.peers import PeerSecurity
     from odradek.broker.security.tokens.manager import TokenManager
+    from odradek.broker.share.dead_letters import DeadLetterQueue
     from odradek.broker.share.persister import Persister
+    from odradek.broker.share.share_partitions import SharePartitions
     from odradek.broker.share.state.coordinator import ShareCoordinator
     from odradek.broker.telemetry.telemetry import ClientTelemetry
     from odradek.broker.topics.auto_topic_creation import AutoTopicCreation
     from odradek.broker.topics.topic_admin import TopicAdmin
     from odradek.broker.transactions.coordinator import TransactionCoordinator
+    from odradek.broker.transactions.partition_adder import PartitionAdder
     from odradek.broker.transactions.producer_ids import ProducerIdManager
     from odradek.broker.transactions.verifier import TransactionVerifier
     from odradek.controller.controller import Controller
@@ -87,6 +90,8 @@ class BrokerContext:
     producer_ids: ProducerIdManager
     controller: Controller
     group_coordinator: GroupCoordinator
+    share_partitions: Callable[[], SharePartitions]
+    dead_letters: DeadLetterQueue
     share_coordinator: ShareCoordinator
     share_settings: ShareGroupSettings
     share_persister: Persister
@@ -94,6 +99,7 @@ class BrokerContext:
     telemetry: ClientTelemetry | None
     txn_coordinator: TransactionCoordinator
     transaction_verifier: TransactionVerifier
+    partition_adder: PartitionAdder
     cluster_id: str
     broker_id: int
 

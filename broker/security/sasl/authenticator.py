@@ -163,7 +163,8 @@ class SaslAuthenticator:
         reason = f"unexpected request {spec.name} while the authentication {self._state.value}"
         if self._state is State.AUTHENTICATE:
             response = spec.response()
-            if hasattr(response, "error_code") and spec.serves(header.api_version):
+            is_old_metadata = spec.key is ApiKey.METADATA and header.api_version < 13  # has no top-level error
+            if hasattr(response, "error_code") and not is_old_metadata and spec.serves(header.api_version):
                 response.error_code = int(ErrorCode.ILLEGAL_SASL_STATE)
                 return _Failure(reason, encode_response_parts(header, response))
         elif spec.key is ApiKey.API_VERSIONS:
@@ -174,7 +175,7 @@ class SaslAuthenticator:
         known, answer = self._settings.answer_versions(self._info, header, message)
         if known:
             self._state = State.HANDSHAKE
-        if message is None:
+        if message is None or getattr(answer, "error_code", 0) == ErrorCode.UNSUPPORTED_VERSION:
             header = RequestHeader(header.api_key, 0, header.correlation_id)
         return encode_response_parts(header, answer)
 
