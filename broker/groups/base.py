@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from _thread import RLock
 from abc import ABC, abstractmethod
+from collections.abc import Iterable
 from enum import Enum
 from threading import RLock as new_lock
 from typing import ClassVar, NamedTuple, Protocol, Self, TypeVar
@@ -119,6 +120,10 @@ class GroupBase(Group):
     @abstractmethod
     def transactional_commit_error(self, committer: Committer) -> ErrorCode:
         """What TxnOffsetCommit is refused with, or NONE."""
+
+    def allows_late_commit(self, committer: Committer, partitions: Iterable[TopicPartition]) -> bool:
+        """Whether a commit that was refused for its epoch is safe all the same."""
+        return False
 
     @abstractmethod
     def fetch_error(self, member_id: str | None, member_epoch: int) -> ErrorCode:

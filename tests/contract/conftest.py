@@ -65,7 +65,9 @@ def consumer_cluster(
             def loaded() -> bool:
                 groups = [f"warm-{number}" for number in range(20)]
                 return not any(
-                    client.call_coordinator(group, 0, DescribeGroupsRequest(groups=[group])).groups[0].error_code
+                    client.call_coordinator(group, 0, DescribeGroupsRequest(groups=[group]), max_version=5)
+                    .groups[0]
+                    .error_code
                     for group in groups
                 )
 

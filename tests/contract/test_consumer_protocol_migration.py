@@ -1,6 +1,6 @@
 """Groups with members that change their protocol, and members of both protocols in one group (KIP-848).
 
-As Apache Kafka 4.1.0 in KRaft mode does it.
+As Apache Kafka 4.4.0 in KRaft mode does it.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Offsets of groups of the consumer protocol, and groups that change their protocol while nobody is in them.
 
-As Apache Kafka 4.1.0 in KRaft mode does it.
+As Apache Kafka 4.4.0 in KRaft mode does it.
 """
 
 from __future__ import annotations
@@ -94,6 +94,17 @@ def test_members_commit_at_their_epoch(connection: Connection, group: str, membe
     assert commit(connection, group, 8) == E.UNKNOWN_MEMBER_ID
     assert commit(connection, group, 8, member.member_id, member.epoch, version=8) == E.UNSUPPORTED_VERSION
     assert fetch(connection, group) == 7
+
+
+def test_an_older_epoch_commits_partitions_that_the_member_has_held_since(connection: Connection, group: str) -> None:
+    """KIP-1251."""
+    member = RawMember(connection, group, ["one"])
+    old = member.join().member_epoch
+    member.send(old, subscribed_topic_names=["one", "two"])
+    assert (member.epoch, len(member.owned)) == (old + 1, 8)
+    assert commit(connection, group, 7, member.member_id, old, topic="one") == E.NONE
+    assert commit(connection, group, 7, member.member_id, old, topic="two") == E.STALE_MEMBER_EPOCH
+    assert commit(connection, group, 7, member.member_id, old, topic="other") == E.STALE_MEMBER_EPOCH
 
 
 def test_fetching_checks_the_epoch_if_there_is_one(connection: Connection, group: str, member: RawMember) -> None:

@@ -144,7 +144,9 @@ def test_messages_are_those_of_apache_kafka(clusters: dict[Kind, Cluster], case:
     for ours, theirs in itertools.zip_longest(answers["odradek"], answers["kafka"]):
         where = f"{case.api.name} v{version} {ours[0]}: {ours[2]!r}, Apache Kafka {theirs[2]!r}"
         assert ours[1] == theirs[1], f"{where}: codes {ours[1]} and {theirs[1]}"
-        if own_words and theirs[2]:
+        if case.api in (ApiKey.CONSUMER_GROUP_HEARTBEAT, ApiKey.CONSUMER_GROUP_DESCRIBE):
+            assert "odradek features enable kafka4" in ours[2], where
+        elif own_words and theirs[2]:
             assert ours[2], where
         else:
             assert ours[2] == theirs[2], where

@@ -1,4 +1,4 @@
-"""Configs of consumer groups (ConfigResource type GROUP): as Apache Kafka 4.1.0 in KRaft mode."""
+"""Configs of consumer groups (ConfigResource type GROUP): as Apache Kafka 4.4.0 in KRaft mode."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ from tests.support.polling import eventually
 
 GROUP = 32
 SESSION, HEARTBEAT = "consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"
-MIN, MAX = "group.consumer.min.", "group.consumer.max."
 DEFAULT_SESSION = str(SESSION_TIMEOUT_MS)
 SET, DELETE, APPEND, SUBTRACT = range(4)
-OVERRIDE, DEFAULT, INT = 8, 5, 3
+OVERRIDE, DEFAULT, INT = 8, 4, 3
+"""The default of a group comes from the broker's file."""
 
 Change = tuple[str, int, str | None]
 
@@ -61,7 +61,10 @@ def shown(connection: Connection, group: str, *keys: str) -> dict[str, tuple[str
     assert result.error_code == 0, result.error_message
     for each in result.configs:
         assert (each.config_type, each.read_only, each.is_sensitive) == (INT, False, False)
-        assert [(it.name, it.value, it.source) for it in each.synonyms] == [(each.name, each.value, each.config_source)]
+        own = [(each.name, OVERRIDE)] if each.config_source == OVERRIDE else []
+        of_broker = [(f"group.{each.name}", DEFAULT), (f"group.{each.name}", 5)]
+        assert [(it.name, it.source) for it in each.synonyms] == own + of_broker
+        assert each.synonyms[0].value == each.value
     return {each.name: (each.value, each.config_source) for each in result.configs}
 
 
@@ -141,10 +144,10 @@ def test_any_name(connection: Connection, name: str) -> None:
 @pytest.mark.parametrize(
     ("change", "text"),
     [
-        ((HEARTBEAT, SET, "50"), f"{HEARTBEAT} must be greater than or equal to {MIN}heartbeat.interval.ms"),
-        ((HEARTBEAT, SET, "20000"), f"{HEARTBEAT} must be less than or equal to {MAX}heartbeat.interval.ms"),
-        ((SESSION, SET, "500"), f"{SESSION} must be greater than or equal to {MIN}session.timeout.ms"),
-        ((SESSION, SET, "70000"), f"{SESSION} must be less than or equal to {MAX}session.timeout.ms"),
+        ((HEARTBEAT, SET, "50"), f"{HEARTBEAT} must be in the range 100 to 15000 inclusive."),
+        ((HEARTBEAT, SET, "20000"), f"{HEARTBEAT} must be in the range 100 to 15000 inclusive."),
+        ((SESSION, SET, "500"), f"{SESSION} must be in the range 1000 to 60000 inclusive."),
+        ((SESSION, SET, "70000"), f"{SESSION} must be in the range 1000 to 60000 inclusive."),
         ((HEARTBEAT, SET, DEFAULT_SESSION), f"{SESSION} must be greater than {HEARTBEAT}"),
         ((SESSION, SET, "abc"), f"Invalid value abc for configuration {SESSION}: Not a number of type INT"),
         ((SESSION, SET, "0"), f"Invalid value 0 for configuration {SESSION}: Value must be at least 1"),

@@ -44,6 +44,10 @@ _HIGHEST = """
 45:0 46:0 47:0 48:1 49:1 50:0 51:0 56:3 57:1 58:0 60:1 61:0 65:0 66:1 67:0 68:0 69:0
 """
 ADVERTISED = {int(key): int(last) for key, _, last in (row.partition(":") for row in _HIGHEST.split())}
+ADVERTISED_TO_REFUSE = {
+    68: (0, 1), 69: (0, 1), 76: (1, 1), 77: (1, 1), 78: (1, 2), 79: (1, 2), 90: (0, 1), 91: (0, 0), 92: (0, 0)
+}  # fmt: skip
+"""What clients of Kafka 4 ask for. Odradek answers with an error that names the `kafka4` feature."""
 
 QUOTAS: dict[str, dict[str, str]] = {
     f"users/{sanitize('al ice')}": {"producer_byte_rate": "1024", "request_percentage": "12.5"},
@@ -88,9 +92,11 @@ def kind_of(cluster: Cluster) -> str:
 
 def test_every_api_of_apache_kafka_is_advertised(broker: Broker) -> None:
     answer = wire.call(broker, ApiVersionsRequest(client_software_name="test", client_software_version="1"), 4)
-    assert {row.api_key: row.max_version for row in answer.api_keys} == ADVERTISED
-    assert [row.api_key for row in answer.api_keys] == sorted(ADVERTISED)
-    assert {row.min_version for row in answer.api_keys} == {0}
+    expected = {key: (0, last) for key, last in ADVERTISED.items()}
+    if broker.kind == "odradek":
+        expected |= ADVERTISED_TO_REFUSE
+    assert {row.api_key: (row.min_version, row.max_version) for row in answer.api_keys} == expected
+    assert [row.api_key for row in answer.api_keys] == sorted(expected)
 
 
 ACL = {"principal": "User:x", "host": "*", "operation": 3, "permission_type": 3}

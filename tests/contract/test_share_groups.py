@@ -158,7 +158,7 @@ def test_new_partitions_start_at_0_and_a_recreated_topic_starts_anew(kafka4, wir
     ask(wire, DeleteTopicsRequest(topic_names=[name], timeout_ms=TIMEOUT_MS), 5)
     member.wait_for(0)
     assert offsets(wire, group) == {}
-    create_topic(kafka4, name, partitions=2)
+    eventually(lambda: create_topic(kafka4, name, partitions=2), "the end of the deletion", ignoring=AssertionError)
     assert member.wait_for(2).owned.isdisjoint(old)
     assert offsets(wire, group) == {(name, 0): NOT_STARTED, (name, 1): NOT_STARTED}
 

@@ -89,6 +89,7 @@ class Coordinator:
         log: MemoryTopic | None = None,
         clock: ManualClock | None = None,
         consumer_config: ConsumerGroupConfig | None = None,
+        share_services=None,
         **settings: int,
     ) -> None:
         self.clock = clock or ManualClock()
@@ -106,6 +107,7 @@ class Coordinator:
             consumer_config,
             topics=lambda: self.topics,
             new_id=self._next_id,
+            share_services=share_services,
         )
         self.owned = self.core.owned
         self.topics = Topics()

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from odradek.broker.groups.consumer.assignors.spec import Partitions
+from odradek.broker.groups.consumer.assignors.spec import Partitions, TopicIdPartition
 from odradek.broker.groups.consumer.group import ConsumerGroup
 from odradek.broker.groups.consumer.model import (
     ClassicProtocols,
@@ -168,8 +168,8 @@ class SetCurrent:
             member_epoch=it.epoch,
             previous_member_epoch=it.previous_epoch,
             state=it.state,
-            assigned_partitions=_held(it.assigned),
-            partitions_pending_revocation=_held(it.revoking),
+            assigned_partitions=_held(it, it.assigned),
+            partitions_pending_revocation=_held(it, it.revoking),
         )
         return key, value.encode_versioned(VALUE_VERSION)
 
@@ -199,9 +199,13 @@ def decode(version: int, second: str, value: bytes) -> Change:
     return _DECODERS[version](second, value)
 
 
-def _held(partitions: Partitions) -> list[current_value.TopicPartitions]:
+def _held(current: CurrentAssignment, partitions: Partitions) -> list[current_value.TopicPartitions]:
     return [
-        current_value.TopicPartitions(topic_id=topic_id, partitions=numbers)
+        current_value.TopicPartitions(
+            topic_id=topic_id,
+            partitions=numbers,
+            assignment_epochs=[max(current.assigned_at(TopicIdPartition(topic_id, number)), 0) for number in numbers],
+        )
         for topic_id, numbers in by_topic(partitions).items()
     ]
 
@@ -259,6 +263,11 @@ def _decode_current(member_id: str, value: bytes) -> Change:
             MemberState(stored.state) if known else MemberState.UNKNOWN,
             from_topics(stored.assigned_partitions),
             from_topics(stored.partitions_pending_revocation),
+            {
+                TopicIdPartition(topic.topic_id, number): epoch
+                for topic in (*stored.assigned_partitions, *stored.partitions_pending_revocation)
+                for number, epoch in zip(topic.partitions, topic.assignment_epochs or (), strict=False)
+            },
         ),
     )
 

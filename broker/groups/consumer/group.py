@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from odradek.broker.groups.base import Group, GroupBase, GroupOverview, GroupType
 from odradek.broker.groups.consumer.assignors.spec import NO_PARTITIONS, Partitions, TopicIdPartition
@@ -233,6 +233,20 @@ class ConsumerGroup(GroupBase, EpochGroup):
             return self._epoch_error(member_id, epoch)
         # Its answers have no STALE_MEMBER_EPOCH.
         return ErrorCode.NONE if epoch == self.current(member_id).epoch else ErrorCode.ILLEGAL_GENERATION
+
+    def allows_late_commit(self, committer: Committer, partitions: Iterable[TopicPartition]) -> bool:
+        """It is if the member has held every partition since that epoch (KIP-1251)."""
+        current = self.current(committer.member_id)
+
+        def is_held_since(partition: TopicPartition) -> bool:
+            topic = self.topics.get(partition.topic)
+            if topic is None:
+                return False
+            by_id = TopicIdPartition(topic.topic_id, partition.partition)
+            return self.owners.get(by_id) == committer.member_id and current.assigned_at(by_id) <= epoch
+
+        epoch = committer.generation_id
+        return 0 < epoch < current.epoch and all(map(is_held_since, partitions))
 
     def fetch_error(self, member_id: str | None, member_epoch: int) -> ErrorCode:
         """Without member and epoch anybody may fetch."""

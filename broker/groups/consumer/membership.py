@@ -53,12 +53,10 @@ def enter(
 ) -> str | None:
     """Somebody joins with epoch 0: as a new member, once more, or in the place of a static member that went.
 
-    Returns the member id that was replaced. Raises FENCED_MEMBER_EPOCH, and UNRELEASED_INSTANCE_ID while the
-    instance's member has not left.
+    Returns the member id that was replaced. Raises UNRELEASED_INSTANCE_ID while the instance's member has not left.
+    `owned` does not matter: whoever joins owns nothing.
     """
     if instance_id is None:
-        if member_id in group.members:
-            check_epoch(group.current(member_id), 0, owned)
         return None
     known = group.static_members.get(instance_id)
     if known is None:

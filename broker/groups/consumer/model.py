@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import NamedTuple, Protocol
 
@@ -57,6 +57,12 @@ class CurrentAssignment:
     state: MemberState = MemberState.STABLE
     assigned: Partitions = NO_PARTITIONS
     revoking: Partitions = NO_PARTITIONS
+    assignment_epochs: Mapping[TopicIdPartition, int] = field(default_factory=dict, compare=False)
+    """For partitions that the member got before `epoch`: the epoch at which it got them (KIP-1251)."""
+
+    def assigned_at(self, partition: TopicIdPartition) -> int:
+        """The epoch since which the member holds one of its partitions."""
+        return self.assignment_epochs.get(partition, self.epoch)
 
     @property
     def held(self) -> Partitions:

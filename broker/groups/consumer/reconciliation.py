@@ -81,4 +81,7 @@ def _changed(
     current: CurrentAssignment, epoch: int, state: MemberState, assigned: Partitions, revoking: Partitions
 ) -> CurrentAssignment:
     same = (epoch, state, assigned, revoking) == (current.epoch, current.state, current.assigned, current.revoking)
-    return current if same else CurrentAssignment(epoch, current.epoch, state, assigned, revoking)
+    if same:
+        return current
+    since = {partition: current.assigned_at(partition) for partition in current.assigned & (assigned | revoking)}
+    return CurrentAssignment(epoch, current.epoch, state, assigned, revoking, since)

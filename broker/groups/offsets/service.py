@@ -15,6 +15,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
 _NO_OFFSET = OffsetAndMetadata(-1)
+_WRONG_EPOCH = (ErrorCode.STALE_MEMBER_EPOCH, ErrorCode.ILLEGAL_GENERATION)
 
 
 class FetchedOffset(NamedTuple):
@@ -77,7 +78,7 @@ class OffsetService:
             for group, commit in admitted:
                 committer, offsets, callback = commit
                 error = group.commit_error(committer)
-                if error:
+                if error and not (error in _WRONG_EPOCH and group.allows_late_commit(committer, offsets)):
                     refused.append((commit, error))
                     continue
                 if committer.member_id:
@@ -127,7 +128,7 @@ class OffsetService:
             return
         with group.lock:
             error = group.transactional_commit_error(committer)
-            if error is ErrorCode.NONE:
+            if error is ErrorCode.NONE or (error in _WRONG_EPOCH and group.allows_late_commit(committer, offsets)):
                 self._commits.commit(group, offsets, callback, producer)
                 return
         callback(dict.fromkeys(offsets, error))

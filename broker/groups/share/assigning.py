@@ -16,6 +16,8 @@ from odradek.broker.groups.share.ledger import Topics, only
 def refresh_epoch(update: ShareUpdate, cluster: ClusterTopics, *, is_subscription_changed: bool) -> bool:
     """Begin a new epoch if subscriptions, or the partitions that can be assigned, have changed; True if so."""
     group = update.group
+    if not is_subscription_changed and group.seen_layout == cluster.layout_version:
+        return False
     metadata_hash = _hash(_assignable(group, cluster))
     group.seen_layout = cluster.layout_version
     if not is_subscription_changed and metadata_hash == group.metadata_hash:

@@ -124,13 +124,15 @@ class ShareGroupCoordinator:
             if group.is_dead:
                 raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
             self._admit(group, request)
-            update = ShareUpdate(group)
+            update, before = ShareUpdate(group), (group.epoch, group.seen_layout)
             if request.epoch == LEAVE_EPOCH:
                 self._remove(update, request.member_id, "left")
                 result = HeartbeatResult(ErrorCode.NONE, request.member_id, LEAVE_EPOCH)
             else:
                 result = self._advance(update, request)
             self._write(update, lambda error: callback(HeartbeatResult(error) if error else result))
+            if before != (group.epoch, group.seen_layout):
+                self._upkeep.request(group)
 
     def _admit(self, group: ShareGroup, request: ShareHeartbeat) -> None:
         """The epoch before the current one is that of a member that missed an answer."""
@@ -158,10 +160,8 @@ class ShareGroupCoordinator:
         if after != before:
             update.make(SetMember(member_id, after))
         is_changed = after.topics != before.topics
-        if is_changed or group.seen_layout != cluster.layout_version:
-            if assigning.refresh_epoch(update, cluster, is_subscription_changed=is_changed):
-                self._meters.share_rebalances.mark()
-            self._upkeep.request(group)
+        if assigning.refresh_epoch(update, cluster, is_subscription_changed=is_changed):
+            self._meters.share_rebalances.mark()
         assigning.assign(update, cluster, self._clock.wall_ms())
         had = group.current(member_id)
         has = assigning.reconcile(update, member_id)
@@ -179,7 +179,6 @@ class ShareGroupCoordinator:
         self._timers.end(group, member_id)
         assigning.refresh_epoch(update, cluster, is_subscription_changed=True)
         self._meters.share_rebalances.mark()
-        self._upkeep.request(group)
         if not group.members:
             assigning.assign(update, cluster, self._clock.wall_ms())
 
@@ -202,6 +201,7 @@ class ShareGroupCoordinator:
             update = ShareUpdate(group)
             self._remove(update, member_id, "missed its heartbeats")
             self._write(update, lambda _: None)
+            self._upkeep.request(group)
 
     def _watch_all(self, group: ShareGroup) -> None:
         for member_id in group.members:

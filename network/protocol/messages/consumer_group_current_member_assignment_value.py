@@ -9,6 +9,7 @@ from odradek.network.protocol.message import StoredPayload, Struct
 class TopicPartitions(Struct):
     topic_id: bytes = uuid()
     partitions: list[int] = array(int32)
+    assignment_epochs: list[int] | None = array(int32, nullable="0+", default=None, tag=0)
 
 
 class ConsumerGroupCurrentMemberAssignmentValue(StoredPayload, versions=(0, 0), flexible=0):

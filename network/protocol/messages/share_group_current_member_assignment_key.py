@@ -7,5 +7,5 @@ from odradek.network.protocol.message import StoredPayload
 
 
 class ShareGroupCurrentMemberAssignmentKey(StoredPayload, versions=(14, 14)):
-    group_id: str = string("0")
-    member_id: str = string("0")
+    group_id: str = string()
+    member_id: str = string()

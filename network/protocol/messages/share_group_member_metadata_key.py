@@ -7,5 +7,5 @@ from odradek.network.protocol.message import StoredPayload
 
 
 class ShareGroupMemberMetadataKey(StoredPayload, versions=(10, 10)):
-    group_id: str = string("0")
-    member_id: str = string("0")
+    group_id: str = string()
+    member_id: str = string()

@@ -7,4 +7,4 @@ from odradek.network.protocol.message import StoredPayload
 
 
 class ShareGroupMetadataKey(StoredPayload, versions=(11, 11)):
-    group_id: str = string("0")
+    group_id: str = string()

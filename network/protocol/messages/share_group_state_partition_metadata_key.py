@@ -7,4 +7,4 @@ from odradek.network.protocol.message import StoredPayload
 
 
 class ShareGroupStatePartitionMetadataKey(StoredPayload, versions=(15, 15)):
-    group_id: str = string("0")
+    group_id: str = string()

@@ -7,4 +7,4 @@ from odradek.network.protocol.message import StoredPayload
 
 
 class ShareGroupTargetAssignmentMetadataKey(StoredPayload, versions=(12, 12)):
-    group_id: str = string("0")
+    group_id: str = string()

@@ -8,7 +8,7 @@ from odradek.broker.config import documentation, reference_page
 from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.client_metrics_keys import CLIENT_METRICS_KEYS
 from odradek.broker.config.documentation import cluster, coordinators, network, security, storage
-from odradek.broker.config.group_keys import GROUP_KEYS
+from odradek.broker.config.group_keys import ALL_GROUP_KEYS
 from odradek.broker.config.honoured import NOT_HONOURED
 from odradek.broker.config.topic_keys import TOPIC_KEYS
 
@@ -18,7 +18,7 @@ PARTS = (cluster, coordinators, network, security, storage)
 def test_every_key_has_its_text_and_no_text_is_without_a_key() -> None:
     assert documentation.BROKER.keys() == BROKER_KEYS.keys()
     assert documentation.TOPIC.keys() == TOPIC_KEYS.keys()
-    assert documentation.GROUP.keys() == GROUP_KEYS.keys()
+    assert documentation.GROUP.keys() == ALL_GROUP_KEYS.keys()
     assert documentation.CLIENT_METRICS.keys() == CLIENT_METRICS_KEYS.keys()
     for part in PARTS:
         assert not part.KEYS.keys() - BROKER_KEYS.keys()
@@ -58,5 +58,5 @@ def test_the_page_is_what_the_tables_say() -> None:
     """Else: python -m odradek.broker.config.reference_page > docs/configuration.md"""
     written = (Path(__file__).resolve().parents[3] / "docs" / "configuration.md").read_text(encoding="utf-8")
     assert written == reference_page.page()
-    for name in (*BROKER_KEYS, *TOPIC_KEYS, *GROUP_KEYS, *CLIENT_METRICS_KEYS):
+    for name in (*BROKER_KEYS, *TOPIC_KEYS, *ALL_GROUP_KEYS, *CLIENT_METRICS_KEYS):
         assert f"| `{name}` |" in written

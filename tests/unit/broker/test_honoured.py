@@ -11,17 +11,26 @@ from pathlib import Path
 import pytest
 
 from odradek.broker.config.broker_keys import BROKER_KEYS, synonyms_of
-from odradek.broker.config.group_keys import GROUP_KEYS
+from odradek.broker.config.group_keys import ALL_GROUP_KEYS, GROUP_KEYS
 from odradek.broker.config.honoured import NOT_HONOURED, TOPIC_NOT_HONOURED, Unkept, plain_name, warnings
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError, ConfigType, UpdateMode
+from odradek.broker.config.share_group_keys import bounds
 from odradek.broker.config.topic_keys import TOPIC_KEYS
 from odradek.log.config import LogConfig
 
 BASE = {"zookeeper.connect": "127.0.0.1:1", "broker.id": "1"}
 ROOT = Path(__file__).resolve().parents[3]
 PRODUCT = ("broker", "controller", "log", "network", "timer")
-ABOUT_KEYS = {"broker_keys.py", "topic_keys.py", "group_keys.py", "honoured.py", "dynamic.py", "cross_checks.py"}
+ABOUT_KEYS = {
+    "broker_keys.py",
+    "topic_keys.py",
+    "group_keys.py",
+    "share_group_keys.py",
+    "honoured.py",
+    "dynamic.py",
+    "cross_checks.py",
+}
 """Files that name keys without doing what they promise."""
 PROMISES_OF_CHECKS = {"broker.id.generation.enable", "process.roles"}
 """Keys that only say what is refused."""
@@ -92,6 +101,11 @@ def is_read(name: str, reads: Reads) -> bool:
         return True
     if name.startswith("group.consumer.") and any(name.endswith(key.removeprefix("consumer.")) for key in GROUP_KEYS):
         return "group.consumer." in reads.strings
+    for key in ALL_GROUP_KEYS.values():
+        if key.kafka4 and key.type is ConfigType.INT and name in bounds(key):
+            return "bounds" in reads.names
+        if key.kafka4 and name == key.broker_key:
+            return key.name in reads.strings
     if name in reads.handed_on:
         target = reads.handed_on[name]
         return reads.attributes[target] > 0 or target in reads.names
@@ -127,10 +141,10 @@ def other_value(name: str) -> str:
         "ssl.trustmanager.algorithm": "SunX509",
         "auto.include.jmx.reporter": "false",
         "log.message.format.version": "2.8",
-        "group.share.delivery.count.limit": "7",
-        "group.share.max.record.lock.duration.ms": "50000",
-        "group.share.min.record.lock.duration.ms": "20000",
-        "group.share.record.lock.duration.ms": "20000",
+        "group.consumer.assignor.offload.enable": "false",
+        "group.share.assignor.offload.enable": "false",
+        "group.coordinator.cached.buffer.max.bytes": "600000",
+        "share.coordinator.cached.buffer.max.bytes": "600000",
     }
     return special.get(name) or EXAMPLES.get(key.type, "something")
 

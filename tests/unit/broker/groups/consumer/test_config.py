@@ -20,7 +20,7 @@ def test_off_by_default() -> None:
     assert (found.session_timeout_ms, found.heartbeat_interval_ms) == (45_000, 5_000)
     assert list(found.assignors) == ["uniform", "range"]
     assert found.migration_policy is MigrationPolicy.DISABLED
-    assert max_version(config()) == 0
+    assert max_version(config()) == 1
 
 
 def test_on() -> None:
