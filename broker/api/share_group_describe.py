@@ -1,8 +1,6 @@
 """ShareGroupDescribe (key 77, version 1): state and members of share groups (KIP-932).
 
 A group of another type is answered GROUP_ID_NOT_FOUND, as one that does not exist.
-
-Versions: 1 the first stable version.
 """
 
 from __future__ import annotations

@@ -2,8 +2,6 @@
 
 One request joins, changes the subscription, keeps the session, takes partitions, and leaves. A partition is assigned
 only once its state is initialized, so the first answer to a new group has none.
-
-Versions: 1 the first stable version.
 """
 
 from __future__ import annotations
