@@ -257,7 +257,7 @@ class BrokerServer:
             self.dispatcher.handle,
             self.clock,
             self.metrics,
-            inline=inline_rule(self.context) if may_decide_inline(self.config) else NEVER,
+            inline=inline_rule(self.context, self.dispatcher.handle) if may_decide_inline(self.config) else NEVER,
             request_log=self.request_watch.current,
             budget=budget.for_connections(self.log_manager.env.bound, self.clock),
         )

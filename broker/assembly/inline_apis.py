@@ -7,6 +7,8 @@ very many partitions, would stop every connection of the listener.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from odradek.broker.api.metadata import creates_topics_of
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
@@ -16,6 +18,7 @@ from odradek.broker.requests.produce_topics import TOPIC_IDS_VERSION, name_topic
 from odradek.broker.turns.fetch import FetchGroups
 from odradek.broker.turns.offset_commit import MAX_COMMIT_BYTES, OffsetCommitGroups
 from odradek.broker.turns.produce import ProduceGroups, is_quick_to_append
+from odradek.broker.turns.share import ShareGroups
 from odradek.log.config import MAX_INT64
 from odradek.log.records.batch import ATTRIBUTES_OFFSET, HEADER_SIZE, MAGIC_OFFSET
 from odradek.network.protocol.api import ApiKey
@@ -36,7 +39,8 @@ _NOT_INLINE = 0x07 | 0x10  # compressed or transactional
 _AS_IT_IS = ("producer", "uncompressed")
 
 
-def inline_rule(broker: BrokerContext) -> InlineRule:
+def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None = None) -> InlineRule:
+    """With `serve`, the dispatcher's, share fetches and acknowledgements are handled in groups too."""
     compresses_offsets = broker.config.get_int("offsets.topic.compression.codec") != 0
 
     def produce(request: Request) -> bool:
@@ -102,4 +106,6 @@ def inline_rule(broker: BrokerContext) -> InlineRule:
     rule.groups[ApiKey.FETCH] = FetchGroups(broker).handle
     if not compresses_offsets:
         rule.groups[ApiKey.OFFSET_COMMIT] = OffsetCommitGroups(broker).handle
+    if serve is not None:
+        rule.groups[ApiKey.SHARE_FETCH] = rule.groups[ApiKey.SHARE_ACKNOWLEDGE] = ShareGroups(broker, serve).handle
     return rule

@@ -12,6 +12,7 @@ from odradek.broker.share.persister import ShareKey
 from odradek.broker.share.sessions import ShareSessions
 from odradek.broker.share.share_partition import Services
 from odradek.broker.share.share_partitions import SharePartitions
+from odradek.broker.share.state_sync import SharedWrites
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.purgatory import DelayedOperation, Purgatory
@@ -31,10 +32,10 @@ class LazySharePartitions:
         self._partitions: SharePartitions | None = None
 
     def __call__(self) -> SharePartitions:
-        with self._lock:
-            if self._partitions is None:
-                self._partitions = _assemble(self._broker, self._scheduler)
-            return self._partitions
+        if self._partitions is None:
+            with self._lock:
+                self._partitions = self._partitions or _assemble(self._broker, self._scheduler)
+        return self._partitions
 
 
 def _assemble(broker: BrokerContext, scheduler: Scheduler) -> SharePartitions:
@@ -54,6 +55,7 @@ def _assemble(broker: BrokerContext, scheduler: Scheduler) -> SharePartitions:
         broker.share_settings.of,
         ShareMeters(broker.metrics),
         purgatory.check_and_complete,
+        SharedWrites(),
     )
     sessions = ShareSessions(broker.config.get_int("group.share.max.share.sessions"))
     return SharePartitions(partial(_locate, broker), services, sessions, purgatory, broker.metrics)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, TypeVar
@@ -16,6 +17,8 @@ from odradek.broker.share.persister import ShareKey
 from odradek.broker.share.sessions import ShareSession
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
+
+logger = logging.getLogger("broker.requests.share_checks")
 
 S = TypeVar("S")
 Outcomes = dict[ShareKey, ApiError | None]
@@ -78,9 +81,14 @@ def acknowledge(
     lock = threading.Lock()
 
     def finish() -> None:
-        if not session.is_open:
-            partitions.release(session)
-        on_done(outcomes)
+        try:
+            if not session.is_open:
+                partitions.release(session)
+            on_done(outcomes)
+        except Exception:  # the write that calls back has other requests to confirm
+            logger.exception("%s from %s failed", call.header, call.connection.id)
+            if not call.answered:
+                call.close_connection()
 
     def note(key: ShareKey) -> Callable[[ApiError | None], None]:
         def noted(error: ApiError | None) -> None:

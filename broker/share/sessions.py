@@ -57,6 +57,9 @@ class ShareSessions:
         with self._lock:
             return list(self._sessions.values())
 
+    def get(self, group_id: str, member_id: str) -> ShareSession | None:
+        return self._sessions.get((group_id, member_id))
+
     def open(self, group_id: str, member_id: str, connection_id: str) -> ShareSession:
         """Start the member's session, or restart it; the records that it holds stay. Raises ApiError at the limit."""
         with self._lock:

@@ -31,7 +31,7 @@ from odradek.broker.share.persister import (
 from odradek.broker.share.record_states import FINAL, Event
 from odradek.broker.share.selection import Selection, is_acquirable, select
 from odradek.broker.share.sessions import ShareSession
-from odradek.broker.share.state_sync import RETRY_MS, StateSync
+from odradek.broker.share.state_sync import RETRY_MS, SharedWrites, StateSync
 from odradek.broker.share.window import AcquisitionLock, Run, Window
 from odradek.log.errors import OffsetOutOfRangeError
 from odradek.log.files.file_range import LogFileRange
@@ -54,6 +54,7 @@ class Services(NamedTuple):
     settings: Callable[[str], ShareSettings]
     meters: ShareMeters
     wake: Callable[[TopicPartition], object]
+    shared_writes: SharedWrites
 
 
 class Limits(NamedTuple):
@@ -224,7 +225,7 @@ class SharePartition:
         else:
             if is_stored:
                 on_done(None)
-        self._sync.run()
+        self._services.shared_writes.run(self._sync)
 
     def release(self, session: ShareSession) -> None:
         """Release all that a session holds."""

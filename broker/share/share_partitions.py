@@ -36,6 +36,7 @@ class SharePartitions:
         metrics: Metrics,
     ) -> None:
         self.sessions = sessions
+        self.shared_writes = services.shared_writes
         self._locate = locate
         self._services = services
         self._purgatory = purgatory

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import logging
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
-from threading import RLock
+from threading import RLock, local
 from typing import Protocol
 
 from odradek.broker.share.persister import UNINITIALIZED, Done, Persister, ShareKey, StateChange, StoredState
@@ -187,3 +188,26 @@ class StateSync:
         for on_done in done:
             on_done(error)
         self.run()
+
+
+class SharedWrites(local):
+    """Lets the acknowledgements that a thread makes within one block share their writes."""
+
+    _postponed: dict[StateSync, None] | None = None
+
+    def run(self, sync: StateSync) -> None:
+        """`StateSync.run`: now, or at the end of this thread's block."""
+        if self._postponed is None:
+            sync.run()
+        else:
+            self._postponed[sync] = None
+
+    @contextmanager
+    def __call__(self) -> Iterator[None]:
+        postponed = self._postponed = dict[StateSync, None]()
+        try:
+            yield
+        finally:
+            self._postponed = None
+            for sync in postponed:
+                sync.run()

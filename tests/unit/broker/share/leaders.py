@@ -15,6 +15,7 @@ from odradek.broker.share.persister import UNINITIALIZED, ShareKey, StateBatch, 
 from odradek.broker.share.sessions import ShareSessions
 from odradek.broker.share.share_partition import Acquired, Limits, Services
 from odradek.broker.share.share_partitions import SharePartitions
+from odradek.broker.share.state_sync import SharedWrites
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import ManualClock
@@ -118,6 +119,7 @@ class Leader:
             lambda group: self.settings,
             ShareMeters(self.metrics),
             self.purgatory.check_and_complete,
+            SharedWrites(),
         )
         self.partitions = SharePartitions(
             lambda key: (TP, self.log), services, ShareSessions(100), self.purgatory, self.metrics

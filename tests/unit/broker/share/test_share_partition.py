@@ -52,6 +52,15 @@ def test_an_acknowledgement_is_confirmed_when_it_is_stored_and_later_ones_share_
     assert (done, store.start, store.complete_count, store.writes - before) == ([[E.NONE]] * 3, 9, 0, 2)
 
 
+def test_the_acknowledgements_of_a_turn_share_a_write():
+    leader, member = holding(9)
+    before = leader.store.writes
+    with leader.partitions.shared_writes():
+        done = [leader.acknowledge(member, (first, first + 2, ACCEPT)) for first in (3, 0, 6)]
+        assert done == [[], [], []]
+    assert (done, leader.store.start, leader.store.writes - before) == ([[E.NONE]] * 3, 9, 1)
+
+
 def test_a_repeated_acknowledgement_is_not_confirmed_before_the_first_is_stored():
     leader, member = holding(3)
     leader.store.is_holding = True

@@ -61,7 +61,7 @@ class Client:
 class DrivenBroker:
     def __init__(self, server, has_groups):
         self.server, self.context = server, server.context
-        rule = inline_rule(server.context)
+        rule = inline_rule(server.context, server.dispatcher.handle)
         self.reader = DrivenConnection(server, rule if has_groups else InlineRule(rule.apis))
         self._clients = []
         self._admin = self.client("User:admin")
