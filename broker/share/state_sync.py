@@ -164,7 +164,9 @@ class StateSync:
 
     def _on_failure(self, error: ApiError) -> None:
         if error.code in _FATAL:
-            logger.info("unloading share partition %s: %s", self._owner, error)
+            # A client can ask again and again for one that was never loaded.
+            level = logging.INFO if self._reads_done else logging.DEBUG
+            logger.log(level, "unloading share partition %s: %s", self._owner, error)
             self.stop(ApiError(_FATAL[error.code], str(error)))
             return
         if not self._is_failing:
