@@ -81,13 +81,12 @@ nav:
       - Container image: image.md
       - Upgrading: operations/upgrading.md
       - Rolling restart and upgrade: operations/rolling-restart.md
-      - Replacing a broker: operations/replacing-a-broker.md
+      - Replacing a broker or its data: operations/replacing-a-broker.md
       - Replacing a disk: operations/replacing-a-disk.md
       - Adding and removing brokers: operations/growing-and-shrinking.md
       - Reassigning partitions: operations/moving-partitions.md
       - Recovering from an unclean shutdown: operations/unclean-shutdown.md
       - ZooKeeper outage or data loss: operations/lost-zookeeper.md
-      - Recovering from lost log directories: operations/lost-data-directory.md
       - Backup and restore: operations/backup-and-restore.md
       - Storage recovery: storage-recovery.md
       - Health checks: health.md

@@ -117,8 +117,9 @@ class Machine:
     def run(self, line: Line) -> str:
         """What the command prints; fails with it for another exit code than those of the line."""
         if line.text.startswith("systemctl "):
-            verb, *_, unit = line.text.split()[1:]
-            self.systemctl(verb, unit)
+            verb, *units = (word for word in line.text.split()[1:] if not word.startswith("--"))
+            for unit in units:
+                self.systemctl(verb, unit)
             return ""
         environment = {
             **os.environ,

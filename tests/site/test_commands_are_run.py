@@ -26,7 +26,6 @@ RUN = {
     "docs/logging.md": REFERENCE,
     "docs/operations/backup-and-restore.md": GUIDE,
     "docs/operations/growing-and-shrinking.md": GUIDE,
-    "docs/operations/lost-data-directory.md": GUIDE,
     "docs/operations/lost-zookeeper.md": GUIDE,
     "docs/operations/moving-partitions.md": GUIDE,
     "docs/operations/replacing-a-broker.md": GUIDE,

@@ -46,7 +46,7 @@ def run(words: list[str], directory: Path, shell_line: str = "", **variables: st
 def test_python(tmp_path: Path) -> None:
     [program] = blocks("python.md", "python")
     shown = run([sys.executable, "-c", program], tmp_path)
-    assert "9 orders, all of them after a broker was lost" in shown
+    assert "Read 9 orders after a broker failure" in shown
 
 
 def test_pytest(tmp_path: Path) -> None:
