@@ -47,7 +47,11 @@ class Mistake:
 
 def page() -> dict[str, Mistake]:
     rows = re.findall(r"^\| (.+?) \| `(.+)` \| (\d|-) \|$", (ROOT / "docs/errors.md").read_text(), re.MULTILINE)
-    return {title: Mistake(title, text, None if code == "-" else int(code)) for title, text, code in rows}
+    return {
+        title: Mistake(title, text, None if code == "-" else int(code))
+        for titles, text, code in rows
+        for title in titles.split("<br>")
+    }
 
 
 @dataclass

@@ -19,9 +19,9 @@ from tests.support.cluster import CLOCK, ROOT, Cluster, python_environment
 TOUR = ROOT / "docs" / "start" / "command-line.md"
 
 
-def programs(page: Path = ROOT / "README.md") -> list[str]:
-    """The Python examples of a page, in order."""
-    return re.findall(r"```python\n(.*?)```", page.read_text(), re.DOTALL)
+def programs() -> list[str]:
+    """The Python examples of the README, in order."""
+    return re.findall(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
 
 
 def test_a_cluster_in_a_program(tmp_path: Path) -> None:
@@ -35,10 +35,8 @@ def test_a_fixture_in_a_test(tmp_path: Path) -> None:
 
 
 def test_the_tour(make_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
-    pytest.importorskip("confluent_kafka")
     cluster = make_cluster(["odradek"] * 3)
     readme = TOUR.read_text()
-    (program,) = programs(TOUR)
     environment = {
         **os.environ,
         **python_environment(),
@@ -47,17 +45,7 @@ def test_the_tour(make_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
         "ODRADEK_DISK_WARNING": "101",
         "ODRADEK_DISK_CRITICAL": "101",
     }
-    shown = subprocess.run(
-        [sys.executable, "-c", program.replace("127.0.0.1:9092", cluster.bootstrap)],
-        capture_output=True,
-        text=True,
-        timeout=150,
-        check=True,
-        cwd=ROOT,
-        env=environment,
-    )
-    assert sorted(line.split(" ", 2)[2] for line in shown.stdout.splitlines()) == ["hello 0", "hello 1", "hello 2"]
-    output = shell(readme.partition("From the shell:\n")[2].partition("kcat,")[0], environment)
+    output = shell(readme.partition("From the shell:\n")[2].partition("## Operate the cluster")[0], environment)
     assert "Created topic orders." in output
     assert "alice\t3 apples" in output
     assert "bob\ta pear" in output
