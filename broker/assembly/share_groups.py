@@ -70,13 +70,15 @@ class BrokerShareServices:
         return self._broker.share_settings.of(group_id)
 
     def find_deleted(self, topics: Mapping[bytes, str], on_done: Callable[[Collection[bytes]], None]) -> None:
-        self._topics.run(lambda: self._deleted(topics), (), on_done)
+        nothing: Collection[bytes] = ()
+        self._topics.run(lambda: self._deleted(topics), nothing, on_done)
 
     def find_end_offsets(
         self, partitions: Collection[TopicPartition], on_done: Callable[[Mapping[TopicPartition, int]], None]
     ) -> None:
         ask = high_watermarks(self._broker, self._peers, lambda: self._leaders.is_stopping, lambda: None)
-        self._leaders.run(lambda: ask(partitions), {}, on_done)
+        nothing: Mapping[TopicPartition, int] = {}
+        self._leaders.run(lambda: ask(partitions), nothing, on_done)
 
     def shutdown(self) -> None:
         """Look-ups that still wait find nothing."""

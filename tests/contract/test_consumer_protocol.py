@@ -121,11 +121,11 @@ def test_version_0_lets_the_coordinator_make_the_id(new_member: NewMember, topic
 
 
 def test_a_member_may_subscribe_to_nothing_and_to_what_is_not_there_yet(
-    first_epoch: int, new_member: NewMember, make_topic: Callable[..., Topic]
+    new_member: NewMember, make_topic: Callable[..., Topic]
 ) -> None:
     name = f"later-{uuid.uuid4().hex[:8]}"
     idle, early = new_member(), new_member(name)
-    assert idle.join().member_epoch == first_epoch
+    assert idle.join().member_epoch == 1
     assignment = early.join().assignment
     assert assignment is not None
     assert assignment.topic_partitions == []

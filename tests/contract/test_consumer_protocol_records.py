@@ -77,7 +77,7 @@ def test_the_loader_reads_what_the_broker_wrote(group: tuple[Any, Path]) -> None
         assert current.epoch == member.member_epoch
         assert (known.classic is None) == (member.member_type == 1)
         for partitions, assignment in (
-            (current.assigned, member.assignment),
+            (current.held, member.assignment),
             (loaded.target(member.member_id), member.target_assignment),
         ):
             shown = {(topic.topic_id, number) for topic in assignment.topic_partitions for number in topic.partitions}
@@ -88,7 +88,12 @@ def test_the_loader_reads_what_the_broker_wrote(group: tuple[Any, Path]) -> None
 def test_kafkas_decoder_reads_what_the_broker_wrote(group: tuple[Any, Path]) -> None:
     described, log = group
     command = kafka.java_command(
-        kafka.require(VERSION), "kafka.tools.DumpLogSegments", "--offsets-decoder", "--files", str(log), tool=True
+        kafka.require(VERSION),
+        "org.apache.kafka.tools.DumpLogSegments",
+        "--offsets-decoder",
+        "--files",
+        str(log),
+        tool=True,
     )
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True)
     # The last value of each key.

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import shutil
+import subprocess
 from collections import Counter
 
 import pytest
 
+from odradek.broker.admin import group_view
+from odradek.broker.groups.records import loader
+from odradek.broker.internal_topic_names import partition_for
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages import incremental_alter_configs as configs
 from odradek.network.protocol.messages import offset_commit, offset_delete, offset_fetch
@@ -19,7 +24,10 @@ from odradek.network.protocol.messages.join_group import JoinGroupRequest, JoinG
 from odradek.network.protocol.messages.leave_group import LeaveGroupRequest
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.network.protocol.messages.sync_group import SyncGroupRequest
+from tests.reference import kafka, kraft
 from tests.support import consumer_member
+from tests.support.batches import iter_batches
+from tests.support.cluster import CLOCK
 from tests.support.polling import eventually
 from tests.support.share_groups import RawShareMember, alter, delete_offsets, describe, offsets
 from tests.support.wire import TIMEOUT_MS, batch, connected, create_topic, fresh_name, produce
@@ -158,7 +166,7 @@ def test_new_partitions_start_at_0_and_a_recreated_topic_starts_anew(kafka4, wir
     ask(wire, DeleteTopicsRequest(topic_names=[name], timeout_ms=TIMEOUT_MS), 5)
     member.wait_for(0)
     assert offsets(wire, group) == {}
-    eventually(lambda: create_topic(kafka4, name, partitions=2), "the end of the deletion", ignoring=AssertionError)
+    eventually(lambda: create_topic(kafka4, name, partitions=2), "the end of the deletion", ignoring=[AssertionError])
     assert member.wait_for(2).owned.isdisjoint(old)
     assert offsets(wire, group) == {(name, 0): NOT_STARTED, (name, 1): NOT_STARTED}
 
@@ -258,6 +266,53 @@ def test_describe_groups_6_reports_missing_groups(wire, group, topic):
         "nope": (E.GROUP_ID_NOT_FOUND, "Dead", "Group nope not found."),
         classic: (0, "Empty", None),
     }
+
+
+def test_our_admin_client_copes_with_describe_groups_6(kafka4, wire, group, topic):
+    consumer_member.RawMember(wire, group, [topic]).join()
+    with kafka4.client() as client:
+        assert not group_view.view(client, "nope").exists
+        assert group_view.view(client, group).group_type == "consumer"
+
+
+@pytest.fixture
+def stored(kafka4, wire, group, topic, tmp_path):
+    """A member with its partitions, and a copy of the log that has its group."""
+    member = RawShareMember(wire, group, topic).wait_for(2)
+    (log,) = kafka4.brokers[0].data.glob(f"__consumer_offsets-{partition_for(group, 3)}/*.log")
+    return member, shutil.copy(log, tmp_path / log.name)
+
+
+def test_our_loader_reads_the_records(stored, group, topic):
+    member, log = stored
+    loaded = loader.load(iter_batches(bytearray(log.read_bytes())), CLOCK).groups[group]
+    assert (loaded.state_name, loaded.epoch, loaded.target_epoch) == ("Stable", 3, 3)
+    assert loaded.members == {member.member_id: (None, "contract", "/127.0.0.1", {topic})}
+    assert loaded.current(member.member_id).assigned == loaded.target(member.member_id) == member.owned
+    assert (loaded.ledger.initializing, list(loaded.ledger.initialized.values())) == ({}, [(topic, {0, 1})])
+
+
+def run_tool(name, *arguments):
+    command = kafka.java_command(kafka.require(kraft.VERSION), name, *arguments, tool=True)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+@pytest.mark.system
+def test_kafkas_decoder_reads_the_records(stored, group, topic):
+    dump = run_tool("org.apache.kafka.tools.DumpLogSegments", "--offsets-decoder", "--files", str(stored[1]))
+    lines = "\n".join(line for line in dump.splitlines() if group in line)
+    assert all(f'"type":"{version}"' in lines for version in range(10, 16))
+    assert f'"topicName":"{topic}","partitions":[0,1]}}],"deletingTopics":[]' in lines
+    assert '"memberEpoch":3,"previousMemberEpoch":2' in lines
+
+
+@pytest.mark.system
+def test_kafka_configs_sets_group_configs(kafka4, wire, group):
+    target = "--bootstrap-server", kafka4.bootstrap, "--entity-type", "groups", "--entity-name", group
+    run_tool("kafka.admin.ConfigCommand", *target, "--alter", "--add-config", "share.auto.offset.reset=earliest")
+    eventually(lambda: shown(wire, GROUP, group)["share.auto.offset.reset"] == ("earliest", 8))
 
 
 def test_group_configs_apply(wire, group, topic):

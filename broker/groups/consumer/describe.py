@@ -14,6 +14,7 @@ class ConsumerMemberDescription(NamedTuple):
     subscription: Subscription
     epoch: int
     assigned: Partitions
+    """With those that it has not given up yet."""
     target: Partitions
     all_topics: frozenset[str]
     """Names of the subscription, those that its regular expression matches included."""
@@ -37,7 +38,7 @@ def describe(group: ConsumerGroup, default_assignor: str) -> ConsumerGroupDescri
                 member_id,
                 subscription,
                 current.epoch,
-                current.assigned,
+                current.held,
                 group.target(member_id),
                 group.topics_of(member_id),
             )

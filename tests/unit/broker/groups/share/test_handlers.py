@@ -94,6 +94,20 @@ def test_permissions(secured, make, version, of_group, of_topic, is_busy):
     assert codes == ([NO_GROUP, NO_TOPIC, E.NONE] if of_topic else [NO_GROUP, E.NONE])
 
 
+def test_share_groups_and_their_rebalances_are_counted(secured):
+    metrics, names = secured.context.metrics, ("kafka.server", "group-coordinator-metrics")
+
+    def counts():
+        by_state = [metrics.value(*names, "share-group-count", state=state) for state in ("Stable", "Empty")]
+        return metrics.value(*names, "group-count", protocol="share"), *by_state
+
+    groups, stable, empty = counts()
+    rebalances = metrics.get(*names, "share-group-rebalance").count
+    secured.call(join("counted"), 1)
+    assert counts() == (groups + 1, stable + 1, empty)
+    assert metrics.get(*names, "share-group-rebalance").count == rebalances + 1
+
+
 def test_all_offsets_are_only_those_of_describable_topics(secured):
     grants = (Operation.DESCRIBE, GROUP, "busy"), (Operation.DESCRIBE, TOPIC, "t")
     found = [each.groups[0] for each in answers(secured, offsets_request("busy"), 1, *grants)]
