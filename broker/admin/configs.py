@@ -12,8 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.client_metrics_keys import check_value_types, without_empty_match
 from odradek.broker.config.dynamic_checks import CheckListener, validate_default, validate_own
-from odradek.broker.config.group_keys import validate_group_overrides
-from odradek.broker.config.honoured import group_warnings
+from odradek.broker.config.group_keys import group_warnings, validate_group_overrides
 from odradek.broker.config.kafka4 import NEEDS_KAFKA4, never
 from odradek.broker.config.keys import ConfigError, ConfigType, ForbiddenConfigError
 from odradek.broker.config.topic_config import validate_topic_overrides

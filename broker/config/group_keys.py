@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
+from odradek.broker.config.honoured import NOT_HONOURED, Unkept
 from odradek.broker.config.kafka4 import check_available
 from odradek.broker.config.keys import ConfigError, ConfigKey, ConfigType, Importance, at_least, parse_value
 from odradek.broker.config.share_group_keys import SHARE_GROUP_KEYS, bounds
@@ -39,6 +40,11 @@ _ASSIGNMENT_KEYS = {
     )
 }
 ALL_GROUP_KEYS = {**GROUP_KEYS, **SHARE_GROUP_KEYS, **_ASSIGNMENT_KEYS}
+GROUP_NOT_HONOURED: dict[str, Unkept] = {
+    name: NOT_HONOURED[key.broker_key] for name, key in ALL_GROUP_KEYS.items() if key.broker_key in NOT_HONOURED
+}
+"""Those whose broker key is not honoured."""
+
 _DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
 
 
@@ -73,3 +79,10 @@ def validate_group_overrides(overrides: Mapping[str, str], config: KafkaConfig, 
             raise ConfigError(f"{names[0]} must be greater than {names[1]}")
     if values.get(_DEAD_LETTER_TOPIC, "").startswith("__"):
         raise ConfigError(f"{_DEAD_LETTER_TOPIC}: DLQ topic name must not start with '__'")
+
+
+def group_warnings(overrides: Mapping[str, str]) -> Iterator[str]:
+    """A line for each of a group's configs that is not honoured."""
+    for name in overrides:
+        if name in GROUP_NOT_HONOURED:
+            yield f"{name} is not honoured: {GROUP_NOT_HONOURED[name].instead}"

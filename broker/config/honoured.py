@@ -13,8 +13,6 @@ from difflib import get_close_matches
 from typing import NamedTuple
 
 from odradek.broker.config.broker_keys import BROKER_KEYS
-from odradek.broker.config.group_keys import ALL_GROUP_KEYS
-from odradek.broker.config.kafka4 import PROTOCOLS
 from odradek.broker.config.keys import ConfigError, parse_value
 from odradek.network.config_providers import has_placeholder, is_provider_key
 from odradek.network.oauth.keys import LOGIN_KEYS
@@ -181,11 +179,6 @@ TOPIC_NOT_HONOURED: dict[str, Unkept] = {
 }
 """The same for the keys of topics."""
 
-GROUP_NOT_HONOURED: dict[str, Unkept] = {
-    name: NOT_HONOURED[key.broker_key] for name, key in ALL_GROUP_KEYS.items() if key.broker_key in NOT_HONOURED
-}
-"""The same for the keys of groups."""
-
 _PROTOCOLS = {"share": _SHARE, "streams": _STREAMS}
 """Items of `group.coordinator.rebalance.protocols` that have no effect."""
 
@@ -241,7 +234,7 @@ def warnings(properties: Mapping[str, str]) -> Iterator[str]:
         if plain in OF_THE_AUTHORIZER:
             if not properties.get("authorizer.class.name", "").strip():
                 yield f"{name} has no effect without authorizer.class.name"
-        elif name == PROTOCOLS:
+        elif name == "group.coordinator.rebalance.protocols":
             listed = parse_value(BROKER_KEYS[name], text)
             yield from (f"{name}: {item} has no effect: {why}" for item, why in _PROTOCOLS.items() if item in listed)
         elif plain.startswith("group.streams."):
@@ -261,13 +254,6 @@ def warnings(properties: Mapping[str, str]) -> Iterator[str]:
             unkept = _unkept(name, text)
             if unkept is not None and not unkept.refused:
                 yield f"{name} is not honoured: {unkept.instead}"
-
-
-def group_warnings(overrides: Mapping[str, str]) -> Iterator[str]:
-    """A line for each of a group's configs that is not honoured."""
-    for name in overrides:
-        if name in GROUP_NOT_HONOURED:
-            yield f"{name} is not honoured: {GROUP_NOT_HONOURED[name].instead}"
 
 
 def unknown_keys(names: Iterable[str]) -> Iterator[str]:

@@ -8,8 +8,8 @@ from odradek.broker.config import documentation
 from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.client_metrics_keys import CLIENT_METRICS_KEYS
 from odradek.broker.config.dynamic_checks import OF_BOTH, OF_LOGINS, OF_NEW_LISTENERS
-from odradek.broker.config.group_keys import ALL_GROUP_KEYS
-from odradek.broker.config.honoured import GROUP_NOT_HONOURED, NOT_HONOURED, TOPIC_NOT_HONOURED, Unkept
+from odradek.broker.config.group_keys import ALL_GROUP_KEYS, GROUP_NOT_HONOURED
+from odradek.broker.config.honoured import NOT_HONOURED, TOPIC_NOT_HONOURED, Unkept
 from odradek.broker.config.kafka4 import KAFKA4_DEFAULTS
 from odradek.broker.config.keys import ConfigKey, UpdateMode
 from odradek.broker.config.topic_keys import TOPIC_KEYS

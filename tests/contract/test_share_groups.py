@@ -311,8 +311,10 @@ def test_kafkas_decoder_reads_the_records(stored, group, topic):
 @pytest.mark.system
 def test_kafka_configs_sets_group_configs(kafka4, wire, group):
     target = "--bootstrap-server", kafka4.bootstrap, "--entity-type", "groups", "--entity-name", group
-    run_tool("kafka.admin.ConfigCommand", *target, "--alter", "--add-config", "share.auto.offset.reset=earliest")
+    tool = "org.apache.kafka.tools.ConfigCommand"
+    run_tool(tool, *target, "--alter", "--add-config", "share.auto.offset.reset=earliest")
     eventually(lambda: shown(wire, GROUP, group)["share.auto.offset.reset"] == ("earliest", 8))
+    assert "share.auto.offset.reset=earliest" in run_tool(tool, *target, "--describe")
 
 
 def test_group_configs_apply(wire, group, topic):

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 
 from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.documentation import cluster, coordinators, network, odradek, security, storage, topics
-from odradek.broker.config.honoured import GROUP_NOT_HONOURED, NOT_HONOURED, TOPIC_NOT_HONOURED, Unkept
+from odradek.broker.config.group_keys import GROUP_NOT_HONOURED
+from odradek.broker.config.honoured import NOT_HONOURED, TOPIC_NOT_HONOURED, Unkept
 from odradek.broker.config.topic_keys import TOPIC_KEYS
 
 

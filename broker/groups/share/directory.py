@@ -45,8 +45,14 @@ class ShareDirectory:
             self._forget(update.group)
 
     def delete(self, group: ShareGroup, done: Done) -> None:
-        """Forget the group and write its tombstones."""
-        self._writer.write_records(group.group_id, [(key, None) for key in group.record_keys()], done)
+        """Write the group's tombstones and only then forget it, so that a successor's records come after them."""
+
+        def written(error: ErrorCode) -> None:
+            with group.lock:
+                self._forget(group)  # the write may end before this method does
+                done(error)
+
+        self._writer.write_records(group.group_id, [(key, None) for key in group.record_keys()], written)
         self._forget(group)
 
     def _forget(self, group: ShareGroup) -> None:

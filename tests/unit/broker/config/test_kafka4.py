@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from odradek.broker.config.group_keys import GROUP_KEYS, validate_group_overrides
-from odradek.broker.config.honoured import group_warnings, warnings
+from odradek.broker.config.group_keys import GROUP_KEYS, group_warnings, validate_group_overrides
+from odradek.broker.config.honoured import warnings
 from odradek.broker.config.kafka4 import MIGRATION_POLICY, PROTOCOLS, consumer_protocol_switch
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
