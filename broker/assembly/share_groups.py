@@ -31,7 +31,8 @@ class _Lookups:
 
     def __init__(self, name: str, broker: BrokerContext) -> None:
         self._executor = ThreadExecutor(name, workers=broker.workers)
-        self._room = threading.BoundedSemaphore(MAX_LOOKUPS)
+        self._lock = threading.Lock()
+        self._unfinished = 0
         self.is_stopping = False
 
     def run(self, look_up: Callable[[], T], nothing: T, on_done: Callable[[T], None]) -> None:
@@ -40,10 +41,14 @@ class _Lookups:
             try:
                 found = nothing if self.is_stopping else look_up()
             finally:
-                self._room.release()
+                with self._lock:
+                    self._unfinished -= 1
                 on_done(found)
 
-        if self._room.acquire(blocking=False):
+        with self._lock:
+            has_room = self._unfinished < MAX_LOOKUPS
+            self._unfinished += has_room
+        if has_room:
             self._executor.submit(work)
         else:
             on_done(nothing)

@@ -61,6 +61,8 @@ def test_no_api_is_left_out() -> None:
     everything = {(api, version) for api in WITH_MESSAGE for version in versions_without_kafka4(api)}
     # Produce below version 3 carries other formats of records, and has no message. Apache Kafka 3.9 lacks the others.
     newer = {(ApiKey.CONSUMER_GROUP_HEARTBEAT, 1), (ApiKey.CONSUMER_GROUP_DESCRIBE, 1)}
+    # These have a message only in the versions of Kafka 4.
+    newer |= {each for each in everything if each[0] in (ApiKey.DESCRIBE_GROUPS, ApiKey.DELETE_GROUPS)}
     assert everything - covered == {(ApiKey.PRODUCE, version) for version in range(3)} | newer
 
 
