@@ -45,6 +45,7 @@ def main() -> int:
     records: Counter[str] = Counter()
     faults: Counter[str] = Counter()
     orders: Counter[str] = Counter()
+    shares: Counter[str] = Counter()
     while True:
         directory = Path(tempfile.mkdtemp(prefix="odradek-campaign-"))
         seconds = min(options.run_seconds, max(10, (until - CLOCK.monotonic_ms()) / 1000))
@@ -62,11 +63,13 @@ def main() -> int:
         records.update(result.acknowledged)
         faults.update(result.faults)
         orders.update(result.orders)
+        shares.update(result.shares)
         if CLOCK.monotonic_ms() >= until:
             break
     print(
         f"{seed - options.seed} runs, {records.total()} records {dict(records)}, {transfers} transfers, "
-        f"{commits} commits, {faults.total()} faults {dict(faults)}, {orders.total()} orders {dict(orders)}"
+        f"{commits} commits, share group {dict(shares)}, "
+        f"{faults.total()} faults {dict(faults)}, {orders.total()} orders {dict(orders)}"
     )
     return 0
 

@@ -18,6 +18,7 @@ from tests.campaign.disks import SmallDisks
 from tests.campaign.network import HUB, Direction, Network
 from tests.campaign.orders import Orders
 from tests.campaign.schedule import Fault, Schedule
+from tests.campaign.share_load import SHARE_TOPICS, ShareLoad
 from tests.campaign.workloads import QUEUES
 from tests.campaign.zookeeper import ZooKeeper
 from tests.support import wire
@@ -43,8 +44,11 @@ class Tools:
 class Faults:
     """Draws them; `happened` counts. After `heal` all brokers run, and every replica is in sync."""
 
-    def __init__(self, cluster: Cluster, zookeeper: ZooKeeper, tools: Tools, seed: int) -> None:
+    def __init__(
+        self, cluster: Cluster, zookeeper: ZooKeeper, tools: Tools, seed: int, shares: ShareLoad | None = None
+    ) -> None:
         self.happened: Counter[str] = Counter()
+        self._shares = shares
         self._rng = random.Random(seed)
         self.orders = Orders(cluster, random.Random(seed + 1))
         self._cluster = cluster
@@ -72,6 +76,8 @@ class Faults:
         until = CLOCK.monotonic_ms() + seconds * 1000
         while CLOCK.monotonic_ms() < until:
             rest = min(until, CLOCK.monotonic_ms() + REST_S * 1000)
+            if self._shares:
+                self._kill_share_brokers(self._shares)
             while CLOCK.monotonic_ms() < rest:
                 self._draw()
                 if self._rng.random() < 0.15:
@@ -88,7 +94,7 @@ class Faults:
             self._go_on(0.1)
         self.orders.finish()
         self._cluster.wait_ready()
-        for topic in (*QUEUES, "__consumer_offsets"):
+        for topic in (*QUEUES, "__consumer_offsets", *(SHARE_TOPICS if self._shares else ())):
             wait_in_sync(self._cluster, topic)
 
     def close(self) -> None:
@@ -150,6 +156,21 @@ class Faults:
     def _kill(self) -> bool:
         broker = self._to_take_away()
         return broker is not None and self._begin("kill", broker, self._killed(broker, torn=False))
+
+    def _kill_share_brokers(self, shares: ShareLoad) -> None:
+        """A leader of the share group's topic and a share coordinator; in one kill if a broker is both."""
+
+        def kill(name: str, among: set[int]) -> None:
+            broker = self._cluster.brokers[self._rng.choice(sorted(among))]
+            self._begin(name, broker, self._killed(broker, torn=False))
+
+        leaders = shares.leaders()
+        if both := leaders & shares.coordinators():
+            kill("kill share leader and coordinator", both)
+        else:
+            kill("kill share leader", leaders)
+            self.heal()
+            kill("kill share coordinator", shares.coordinators())
 
     def _torn(self) -> bool:
         broker = self._to_take_away()

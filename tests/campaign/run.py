@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from odradek.broker.dev.processes import free_ports
@@ -14,7 +14,9 @@ from tests.campaign.clocks import WallClocks
 from tests.campaign.disks import SmallDisks
 from tests.campaign.faults import Faults, Tools
 from tests.campaign.network import HUB, Network
-from tests.campaign.workloads import BANKS, PARTITIONS, QUEUES, Workloads
+from tests.campaign.share_checker import check_shares, count_shares
+from tests.campaign.share_load import SHARE_SETTINGS, ShareLoad
+from tests.campaign.workloads import BANKS, ONCE, PARTITIONS, QUEUES, Workloads
 from tests.campaign.zookeeper import ZooKeeper
 from tests.support.cluster import HOST, Cluster, Kind
 from tests.support.replication import create_topic
@@ -52,13 +54,15 @@ class Result:
     faults: Counter[str]
     orders: Counter[str]
     problems: list[str]
+    shares: Counter[str] = field(default_factory=Counter)
+    """Empty for a run without a share group."""
 
     def __str__(self) -> str:
         brokers = f"{len(self.kinds)} brokers, {self.kinds.count('kafka')} of them Apache Kafka's"
         return (
             f"seed {self.seed}: {brokers}; {self.acknowledged.total()} records acknowledged {dict(self.acknowledged)}, "
             f"held to once {sorted(self.once)}, given up {dict(self.given_up)}; "
-            f"{self.transfers} transfers, {self.commits} commits; "
+            f"{self.transfers} transfers, {self.commits} commits; share group {dict(self.shares)}; "
             f"{self.faults.total()} faults {dict(self.faults)}; {self.orders.total()} orders {dict(self.orders)}; "
             f"{len(self.problems)} problems"
         )
@@ -95,7 +99,7 @@ def run(directory: Path, seed: int, seconds: float, kinds: list[Kind] | None = N
             kinds,
             directory / "cluster",
             f"{zookeeper.server.connect}/campaign",
-            SETTINGS,
+            SETTINGS if "kafka" in kinds else SETTINGS | SHARE_SETTINGS,
             hosts=[network.host(number) for number in range(len(kinds))] if network else (),
         )
         for broker in cluster.brokers:
@@ -123,22 +127,30 @@ def _under_faults(
     rng = random.Random(seed)
     for topic, partitions in (*((queue, PARTITIONS) for queue in QUEUES), *((bank, 2) for bank in BANKS)):
         create_topic(cluster, topic, [rng.sample(range(len(cluster.brokers)), 3) for _ in range(partitions)])
+    kinds = [broker.kind for broker in cluster.brokers]
+    shares = None if "kafka" in kinds else ShareLoad(cluster, ONCE, PARTITIONS, seed)
     workloads = Workloads(cluster, seed)
-    faults = Faults(cluster, zookeeper, tools, seed)
+    faults = Faults(cluster, zookeeper, tools, seed, shares)
     try:
         for load in workloads.loads:
             load.wait_progress(20)
+        if shares:
+            shares.wait_progress()
         faults.strike(seconds, workloads.look)
         history, final = workloads.finish()
+        shared = shares.finish({n: len(final[ONCE, n]) for n in range(PARTITIONS)}) if shares else None
     finally:
+        if shares:
+            shares.close()
         workloads.close()
         faults.close()
-    if problems := check(history, final):
+    if problems := check(history, final) + (check_shares(shared) if shared else []):
         noted = [*history.commits, *history.starts, *history.anew, *history.acknowledged, *history.transfers.items()]
+        noted += shared.deliveries if shared else []
         (directory / "history.txt").write_text("\n".join(map(str, noted)))
     return Result(
         seed,
-        [broker.kind for broker in cluster.brokers],
+        kinds,
         Counter(one.writer for one in history.acknowledged),
         history.once,
         workloads.given_up,
@@ -147,4 +159,5 @@ def _under_faults(
         faults.happened,
         faults.orders.given,
         problems,
+        count_shares(shared) if shared else Counter(),
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import re
 import subprocess
@@ -25,3 +26,11 @@ def test_nothing_is_lost_doubled_or_reordered() -> None:
     assert found
     assert int(found[1]) > 500
     assert int(found[2]) > 0
+    shared = re.search(r"; share group (\{.*?\});", told)
+    assert shared
+    shares = ast.literal_eval(shared[1])
+    assert shares["records"] > 100
+    assert shares["deliveries"] > shares["raw deliveries"] > 0, "both kinds of member received records"
+    assert all(shares[name] > 0 for name in ("accepts", "releases", "rejects", "exhausted", "dead letters"))
+    assert re.search(r"'kill share leader", told)
+    assert re.search(r"'kill share (leader and )?coordinator'", told)

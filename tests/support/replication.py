@@ -404,10 +404,16 @@ def wait_in_sync(
 
 def read_back(cluster: Cluster, topic: str, partitions: int) -> dict[int, list[bytes]]:
     """All values of a topic. Offsets must be without gap."""
+    read = read_messages(cluster, topic, partitions)
+    return {number: [message.value() for message in messages] for number, messages in read.items()}
+
+
+def read_messages(cluster: Cluster, topic: str, partitions: int) -> dict[int, list[Any]]:
+    """As `read_back`, but confluent-kafka's messages."""
     consumer = Consumer(
         {"bootstrap.servers": cluster.bootstrap, "group.id": "check", "enable.auto.commit": False, **QUIET}
     )
-    read: dict[int, list[bytes]] = {number: [] for number in range(partitions)}
+    read: dict[int, list[Any]] = {number: [] for number in range(partitions)}
     try:
         places = [TopicPartition(topic, number, 0) for number in read]
         ends = {place.partition: _end_of(consumer, place) for place in places}
@@ -418,7 +424,7 @@ def read_back(cluster: Cluster, topic: str, partitions: int) -> dict[int, list[b
                 assert message.error() is None, message.error()
                 got = read[message.partition()]  # type: ignore[index]
                 assert message.offset() == len(got)
-                got.append(message.value())  # type: ignore[arg-type]
+                got.append(message)
     finally:
         consumer.close()
     assert {number: len(got) for number, got in read.items()} == ends

@@ -46,27 +46,12 @@ def ranges(answer):
     return [(each.first_offset, each.last_offset, each.delivery_count) for each in answer.acquired_records]
 
 
-class ShareMember:
-    """Joins, waits for partition 0 of the topic, and fetches it over one connection."""
+class ShareSession:
+    """Fetches and acknowledges over one connection, under a new member id."""
 
-    def __init__(self, broker, group, topic):
-        self.group, self.id, self.epoch = group, to_text(new_uuid(SystemChance())), 0
-        self.connection = Connection(broker.host, broker.port, "share", CLOCK, socket_timeout_ms=wire.TIMEOUT_MS)
-        asked = MetadataRequest(topics=[MetadataRequestTopic(name=topic)])
-        self.topic_id = self.connection.call(asked, 12).topics[0].topic_id
-        self._member_epoch = 0
-        eventually(lambda: self._is_assigned(topic), "an assignment")
-
-    def _is_assigned(self, topic):
-        self.connection.call(FindCoordinatorRequest(coordinator_keys=[self.group]), 4)
-        request = ShareGroupHeartbeatRequest(
-            group_id=self.group, member_id=self.id, member_epoch=self._member_epoch, subscribed_topic_names=[topic]
-        )
-        response = self.connection.call(request, 1)
-        if response.error_code:
-            return False
-        self._member_epoch = response.member_epoch
-        return response.assignment is not None and bool(response.assignment.topic_partitions)
+    def __init__(self, connection, group, topic_id):
+        self.connection, self.group, self.topic_id = connection, group, topic_id
+        self.id, self.epoch = to_text(new_uuid(SystemChance())), 0
 
     def _next_epoch(self, epoch):
         if epoch is None:
@@ -105,18 +90,18 @@ class ShareMember:
         """Fetch until there are records, and return their ranges."""
         return eventually(lambda: ranges(self.fetch(max_wait_ms=500, **fields)), "records")
 
-    def acknowledge(self, *acks, epoch=None, **fields):
+    def acknowledge(self, *acks, epoch=None, partition=0, **fields):
         """The error code of the request, or else of the partition."""
         batches = [
             share_acknowledge.AcknowledgementBatch(first_offset=first, last_offset=last, acknowledge_types=types)
             for first, last, *types in acks
         ]
-        partition = share_acknowledge.AcknowledgePartition(acknowledgement_batches=batches)
+        wanted = share_acknowledge.AcknowledgePartition(partition_index=partition, acknowledgement_batches=batches)
         request = share_acknowledge.ShareAcknowledgeRequest(
             group_id=self.group,
             member_id=self.id,
             share_session_epoch=self._next_epoch(epoch),
-            topics=[share_acknowledge.AcknowledgeTopic(topic_id=self.topic_id, partitions=[partition])],
+            topics=[share_acknowledge.AcknowledgeTopic(topic_id=self.topic_id, partitions=[wanted])],
             **fields,
         )
         response = self.connection.call(request, 2)
@@ -124,3 +109,25 @@ class ShareMember:
 
     def close(self):
         self.connection.close()
+
+
+class ShareMember(ShareSession):
+    """Joins, waits for partition 0 of the topic, and fetches it over one connection."""
+
+    def __init__(self, broker, group, topic):
+        connection = Connection(broker.host, broker.port, "share", CLOCK, socket_timeout_ms=wire.TIMEOUT_MS)
+        asked = MetadataRequest(topics=[MetadataRequestTopic(name=topic)])
+        super().__init__(connection, group, connection.call(asked, 12).topics[0].topic_id)
+        self._member_epoch = 0
+        eventually(lambda: self._is_assigned(topic), "an assignment")
+
+    def _is_assigned(self, topic):
+        self.connection.call(FindCoordinatorRequest(coordinator_keys=[self.group]), 4)
+        request = ShareGroupHeartbeatRequest(
+            group_id=self.group, member_id=self.id, member_epoch=self._member_epoch, subscribed_topic_names=[topic]
+        )
+        response = self.connection.call(request, 1)
+        if response.error_code:
+            return False
+        self._member_epoch = response.member_epoch
+        return response.assignment is not None and bool(response.assignment.topic_partitions)
