@@ -35,6 +35,7 @@ from odradek.spark_jobs.options import Partition
 from odradek.spark_jobs.transaction import Transaction, TransactionError
 from odradek.spark_jobs.write_options import WriteOptions
 from odradek.timer.clock import Clock
+from odradek.timer.plurals import counted
 
 QUERY_ID = "sql.streaming.queryId"
 BATCH_ID = "streaming.sql.batchId"
@@ -153,7 +154,8 @@ class Rows:
             )
         if self.records != marker.records:
             raise ReplayError(
-                f"{what} was committed with {marker.records} records but replayed with {self.records}; {_CURE}"
+                f"{what} was committed with {counted(marker.records, 'record')} but replayed with "
+                f"{self.records}; {_CURE}"
             )
         if content and self.checksum != marker.checksum:
             raise ReplayError(
@@ -237,8 +239,8 @@ def commit(client: ClusterClient, clock: Clock, options: WriteOptions, tasks: Se
             _, marker = begin(client, clock, options, place)
             if marker is not None and marker.batch == place.batch:
                 raise ReplayError(
-                    f"batch {place.batch} ({place.write}) is replayed in {len(tasks)} tasks, but task {number} of "
-                    f"{before} was already committed; {_CURE}"
+                    f"batch {place.batch} ({place.write}) is replayed in {counted(len(tasks), 'task')}, "
+                    f"but task {number} of {before} was already committed; {_CURE}"
                 )
         if before != len(tasks):
             assert first.topic is not None

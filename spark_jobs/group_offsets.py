@@ -16,6 +16,7 @@ from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.spark_jobs.options import Partition
 from odradek.timer.clock import Clock
+from odradek.timer.plurals import counted
 
 logger = logging.getLogger("spark_jobs.group_offsets")
 
@@ -76,10 +77,10 @@ class GroupCommits:
         self.failures += 1
         self._not_before_ms = self._clock.monotonic_ms() + PAUSE_MS
         logger.warning(
-            "offset commit to group %s failed (%s); the query continues, %d commits failed so far",
+            "offset commit to group %s failed (%s); the query continues, %s failed so far",
             self._group,
-            ", ".join(f"{why}: {count} partitions" for why, count in refused.items()),
-            self.failures,
+            ", ".join(f"{why}: {counted(count, 'partition')}" for why, count in refused.items()),
+            counted(self.failures, "commit"),
         )
 
     def _send(self, position: Mapping[Partition, int]) -> dict[str, int]:

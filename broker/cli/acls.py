@@ -12,12 +12,12 @@ from odradek.broker.admin.cures import describe
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.output import line, listing, say
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.broker.security.acls import ALL_OPERATIONS, ALLOW, ANY, DENY, LITERAL, MATCH, PREFIXED
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
+from odradek.timer.plurals import counted
 
 F = TypeVar("F", bound=Callable[..., Any])
 

@@ -15,9 +15,9 @@ from odradek.broker.cli.option_types import Milliseconds, Seconds
 from odradek.broker.cli.output import document, line
 from odradek.broker.cli.produce import CODECS
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.network.client.connection_pool import CONNECTIONS_PER_BROKER
 from odradek.timer.clock import SystemClock
+from odradek.timer.plurals import counted
 
 _PRODUCER = {
     "acks": "all",

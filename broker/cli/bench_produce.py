@@ -10,12 +10,12 @@ from odradek.broker.admin.cures import describe
 from odradek.broker.cli.latencies import Latencies
 from odradek.broker.cli.pipeline import Pipeline
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.log.records.compression import codec_named
 from odradek.log.records.record import BatchBuilder
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.timer.clock import Clock
+from odradek.timer.plurals import counted
 
 MB = 1024 * 1024
 _ALPHABET = bytes(range(65, 91))

@@ -13,12 +13,12 @@ from odradek.broker.cli.reassignment_files import names, to_json
 from odradek.broker.cli.reassignments import Ongoing, Replicas, ongoing, replicas_of, settled_replicas
 from odradek.broker.cli.replica_sizes import Sizes, all_sizes, largest_sizes
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_balance import Broker, Placement, Plan, PlanError, drain_plan
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.timer.clock import SystemClock
+from odradek.timer.plurals import counted
 
 # Topics may be created on a broker while it is drained, so it is looked at again; not without end.
 _ROUNDS = 10

@@ -17,11 +17,11 @@ from odradek.broker.cli.output import document
 from odradek.broker.cli.table import escaped, print_table
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.timer.clock import SystemClock
+from odradek.timer.plurals import counted
 
 UNKNOWN = 3
 _LOOK_MS = 500

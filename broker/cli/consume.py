@@ -28,10 +28,10 @@ from odradek.broker.cli.output import is_for_people, item_format, prefer, warn
 from odradek.broker.cli.schema_options import decoders, decoding_options
 from odradek.broker.cli.signals import Interrupts
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.log.records.record import Record
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.timer.clock import SystemClock
+from odradek.timer.plurals import counted
 
 __all__ = ["EARLIEST", "LATEST", "MAX_FETCH_VERSION", "MAX_WAIT_MS", "PARTITION_BYTES", "Reader", "command"]
 

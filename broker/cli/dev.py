@@ -26,8 +26,8 @@ from odradek.broker.dev.stop_request import StopRequest
 from odradek.broker.dev.supervisor import DEFAULT, JAVA, PLAINTEXT, PROTOCOLS, SECURE, Plan, Supervisor
 from odradek.broker.dev.topics import InitialTopic
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.timer.clock import SystemClock
+from odradek.timer.plurals import counted
 
 TOKEN = "ODRADEK_CONTROL_TOKEN"
 _LOOK_MS = 500

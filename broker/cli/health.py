@@ -15,7 +15,6 @@ from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.broker.cli.log_dirs import directories_of
 from odradek.broker.cli.reassignments import ongoing
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
@@ -24,6 +23,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.timer.plurals import counted
 
 _LATEST = -1
 _DEBUGGING_REPLICA = -2

@@ -12,10 +12,10 @@ import click
 from odradek.broker.cli.log_decoders import offsets_decoder, transaction_log_decoder
 from odradek.broker.cli.output import is_for_people, item, line, output_option
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.log.errors import LogError
 from odradek.log.tools.dump import DumpOptions, dump_file, format_item
 from odradek.log.tools.verify import Severity, Verifier, is_log_directory, log_bytes
+from odradek.timer.plurals import counted
 
 DECODERS = {"offsets": offsets_decoder, "transactions": transaction_log_decoder}
 

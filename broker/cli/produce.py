@@ -32,9 +32,9 @@ from odradek.broker.cli.schema_options import encoders, encoding_options
 from odradek.broker.cli.sender import CREATION_TIMEOUT_MS, MAX_BATCH_BYTES, Sender, murmur2, partitions_of
 from odradek.broker.cli.signals import Interrupts
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.log.records.compression import codec_named
 from odradek.timer.clock import SystemClock
+from odradek.timer.plurals import counted
 
 __all__ = [
     "CODECS", "CREATION_TIMEOUT_MS", "MAX_BATCH_BYTES", "MAX_LINE_BYTES", "Sender", "command", "lines", "murmur2",

@@ -33,11 +33,11 @@ from odradek.broker.cli.reassignments import (
 from odradek.broker.cli.replica_sizes import largest_sizes
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_balance import Broker, Placement, PlanError, make_plan
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.timer.clock import SystemClock
+from odradek.timer.plurals import counted
 
 STALLED_MS = 600_000
 DIRECTORIES_MS = 3_600_000

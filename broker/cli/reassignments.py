@@ -10,7 +10,6 @@ from odradek.broker.cli.reassignment_files import by_topic, names
 from odradek.broker.cli.replica_sizes import Sizes, sizes_on
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
@@ -26,6 +25,7 @@ from odradek.network.protocol.messages.list_partition_reassignments import (
     ListPartitionReassignmentsTopics,
 )
 from odradek.timer.clock import Clock
+from odradek.timer.plurals import counted
 
 TIMEOUT_MS = 30_000
 _POLL_MS = 500

@@ -14,7 +14,7 @@ import click
 
 from odradek.broker.cli.client import cluster, servers_option
 from odradek.broker.cli.option_types import Milliseconds
-from odradek.broker.plurals import counted
+from odradek.timer.plurals import counted
 
 GRACE_S = "60"
 """For a controlled shutdown; the same as `stop_grace_period` of the compose files."""

@@ -15,7 +15,6 @@ from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
 from odradek.broker.java_hash import murmur2 as murmur2
 from odradek.broker.java_hash import partition_of_key
-from odradek.broker.plurals import counted
 from odradek.log.records.batch import HEADER_SIZE, NO_SEQUENCE, increment_sequence
 from odradek.log.records.record import BatchBuilder, encode_record
 from odradek.log.records.varint import encode_varint, encode_varlong
@@ -26,6 +25,7 @@ from odradek.network.protocol.messages.metadata import MetadataRequest, Metadata
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.timer.chance import SystemChance
 from odradek.timer.clock import SystemClock
+from odradek.timer.plurals import counted
 
 MAX_BATCH_BYTES = 512 * 1024
 MAX_BUFFERED_BYTES = 8 * 1024 * 1024

@@ -10,8 +10,8 @@ import click
 
 from odradek.broker.cli.profiles import find
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.spark_jobs.jobs import JOBS, RUNNING_CLUSTER, require_spark
+from odradek.timer.plurals import counted
 
 
 class JobGroup(click.Group):

@@ -8,11 +8,11 @@ from collections.abc import Mapping
 from odradek.broker.container import java_options, listeners, settings
 from odradek.broker.container.bitnami_tls import zookeeper_protocol
 from odradek.broker.container.plan import Image, Plan, RefusedError, has_placeholder, items, read_file
-from odradek.broker.plurals import counted
 from odradek.network import config_providers
 from odradek.network.sasl.clients import LOGIN_MODULES
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.java_options import JaasFile
+from odradek.timer.plurals import counted
 
 _DEFAULT_USER, _DEFAULT_PASSWORD = "user", "bitnami"
 _MECHANISMS = "sasl.enabled.mechanisms"

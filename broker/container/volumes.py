@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 from odradek.broker.container import mounted
 from odradek.broker.container.plan import Plan, RefusedError, has_placeholder, items
-from odradek.broker.plurals import counted
 from odradek.log.files.meta_properties import META_PROPERTIES
 from odradek.log.management.log_dir import EMBEDDED_ZOOKEEPER
+from odradek.timer.plurals import counted
 
 OWN = "/var/lib/odradek/data"
 _WURSTMEISTER = "/kafka"

@@ -13,8 +13,8 @@ from pathlib import Path
 
 from odradek.broker.dev.parent import tie
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.timer.chance import SystemChance
+from odradek.timer.plurals import counted
 
 # The command line as a program of its own: by file name, so that a child runs this copy of Odradek.
 ODRADEK = (sys.executable, "-P", str(Path(__file__).absolute().parents[2] / "__main__.py"))

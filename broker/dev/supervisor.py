@@ -16,8 +16,8 @@ from odradek.broker.dev.restarts import Restarts
 from odradek.broker.dev.topics import InitialTopic, ensure_topic
 from odradek.broker.dev.zookeeper import DevZooKeeper, EmbeddedZooKeeper, ZooKeeperServer
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.timer.clock import Clock
+from odradek.timer.plurals import counted
 
 if TYPE_CHECKING:
     from odradek.broker.dev.security import DevSecurity

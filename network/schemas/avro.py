@@ -11,6 +11,7 @@ from odradek.network.schemas.avro_hazards import has_items_without_bytes, larges
 from odradek.network.schemas.avro_tree import SCALARS
 from odradek.network.schemas.errors import RecordError, UnsupportedSchemaError, missing
 from odradek.network.schemas.registry import Schema
+from odradek.timer.plurals import counted
 
 MAX_VALUES_WITHOUT_BYTES = 1_000
 """Values in one record type that is written as nothing."""
@@ -57,7 +58,7 @@ def read_payload(number: int, parsed: Any, payload: bytes, convert: Callable[[An
         raise RecordError(f"schema {number}: {type(error).__name__} {error}".rstrip()) from None
     left = len(payload) - stream.tell()
     if left:
-        raise RecordError(f"schema {number}: {left} bytes are left over after the value")
+        raise RecordError(f"schema {number}: {counted(left, 'byte')} left over after the value")
     return value
 
 

@@ -14,6 +14,7 @@ from odradek.network.json_text import RoundedFloat
 from odradek.network.schemas.avro_times import time_number, time_text
 from odradek.network.schemas.avro_tree import AvroType
 from odradek.network.schemas.decimals import decimal_text
+from odradek.timer.plurals import counted
 
 MAX_DECIMAL_DIGITS = 2000
 """Conversion between bytes and digits takes quadratic time."""
@@ -72,7 +73,7 @@ def scalar_from_json(avro: AvroType, value: Any, *, is_default: bool) -> Any:
     if kind in ("bytes", "fixed") and given is str:
         data = value.encode("latin-1") if is_default else _base64(value)
         if kind == "fixed" and len(data) != avro.attributes["size"]:
-            raise ValueError(f"expected {avro.attributes['size']} bytes, got {len(data)}")
+            raise ValueError(f"expected {counted(avro.attributes['size'], 'byte')}, got {len(data)}")
         return data
     raise ValueError(f"expected {avro.logical or avro.name}, got {shown(value)}")
 

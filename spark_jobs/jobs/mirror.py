@@ -39,6 +39,7 @@ from odradek.spark_jobs.mirror.topics import BROKERS_DEFAULT, bring_topics
 from odradek.spark_jobs.mirror.translation import Stretch, extended, from_json, to_json
 from odradek.spark_jobs.options import EARLIEST, LATEST, Partition, ReadOptions
 from odradek.spark_jobs.position import Position
+from odradek.timer import plurals
 
 CHECKPOINT = "checkpoint"
 TABLES = "offsets"
@@ -156,7 +157,7 @@ class Mirror:
         self.table.add(batch, copied)
         self.totals["batches"] += 1
         self.totals["records"] += records
-        say(f"batch {batch}: {records} records")
+        say(f"batch {batch}: {plurals.counted(records, 'record')}")
         self.bring_groups()
 
     def bring_topics(self, partitions: set[Partition]) -> None:

@@ -17,6 +17,7 @@ from odradek.spark_jobs.connection import open_cluster
 from odradek.spark_jobs.jobs.html import bars, heading, page, paragraph, table
 from odradek.spark_jobs.jobs.output_file import OutputFile
 from odradek.spark_jobs.jobs.session import Launch, cluster_options, say, spark_options
+from odradek.timer.plurals import counted
 
 Sizes = dict[tuple[str, int], int]
 
@@ -61,6 +62,11 @@ def read_cluster(
     return brokers, placements
 
 
+def _summary(plan: Plan) -> str:
+    changes = counted(len(plan.changed), "partition changes", "partitions change")
+    return f"{changes}, {plan.bytes_moved:,} {'byte' if plan.bytes_moved == 1 else 'bytes'} to move"
+
+
 def report(plan: Plan) -> str:
     """Before and after as an HTML page."""
     brokers = sorted(plan.before.keys() | plan.after.keys())
@@ -85,7 +91,7 @@ def report(plan: Plan) -> str:
     return page(
         "Reassignment plan",
         [
-            paragraph(f"{len(plan.changed)} partitions change, {plan.bytes_moved:,} bytes to move."),
+            paragraph(f"{_summary(plan)}."),
             heading("Load of each broker, in percent of the mean"),
             load,
             heading("Preferred leaders"),
@@ -156,7 +162,7 @@ def main(
         plan = make_plan(known, placements, tolerance=tolerance)
     except PlanError as error:
         raise click.ClickException(str(error)) from None
-    say(f"{len(plan.changed)} partitions change, {plan.bytes_moved:,} bytes to move")
+    say(_summary(plan))
     text = json.dumps(plan.to_json(), indent=2)
     if plan_file is None:
         click.echo(text)

@@ -23,6 +23,7 @@ from odradek.spark_jobs.jobs.session import Launch, kafka_options, say, spark_op
 from odradek.spark_jobs.jobs.sizing import fit_shuffle, local_bytes, open_fitted
 from odradek.spark_jobs.jobs.target_topics import ensure_topics
 from odradek.spark_jobs.options import LATEST, Partition, ReadOptions
+from odradek.timer.plurals import counted
 
 # Where the number and the checksum of a group of records stand: by target topic, and partition where it is kept.
 Place = tuple[str, int]
@@ -140,8 +141,8 @@ def _prepare_topics(
     for topic, partition in sorted(places):
         if partition >= existing.get(topic, wanted[topic]):
             raise click.ClickException(
-                f"topic {topic} has {existing[topic]} partitions and the archive has {wanted[topic]}; add partitions, "
-                "or use --by-key"
+                f"topic {topic} has {counted(existing[topic], 'partition')} and the archive has {wanted[topic]}; "
+                "add partitions, or use --by-key"
             )
 
 

@@ -22,6 +22,7 @@ from odradek.spark_jobs.jobs.replicas import compare_replicas
 from odradek.spark_jobs.jobs.session import Launch, say, spark_options
 from odradek.spark_jobs.jobs.sizing import local_bytes, open_fitted
 from odradek.spark_jobs.segment_files import SegmentsError, local_directory, partition_directories
+from odradek.timer.plurals import counted
 
 MAX_FINDINGS_PER_PARTITION = 200
 _POSITION = re.compile(r"^position (\d+)\b")
@@ -42,7 +43,8 @@ def audit_partition(name: str, directories: Sequence[str]) -> Iterator[dict[str,
         if found <= MAX_FINDINGS_PER_PARTITION:
             yield _row(name, each.severity, each.path, each.position, each.offset, each.message)
     if found > MAX_FINDINGS_PER_PARTITION:
-        yield _row(name, "note", "", None, None, f"{found - MAX_FINDINGS_PER_PARTITION} more findings omitted")
+        omitted = counted(found - MAX_FINDINGS_PER_PARTITION, "more finding")
+        yield _row(name, "note", "", None, None, f"{omitted} omitted")
     totals = verifier.totals
     yield {
         **_row(name, "totals", "", None, None, ""),
@@ -100,7 +102,7 @@ def run(spark: Any, paths: Sequence[str]) -> list[dict[str, Any]]:
     """Audit all partitions at or below the paths, which driver and executors can read. Returns all rows."""
     found = partition_directories(paths)
     work = [(str(tp), [str(directory) for directory in places]) for tp, places in sorted(found.items())]
-    say(f"{len(work)} partitions, {sum(len(places) for _, places in work)} replicas")
+    say(f"{counted(len(work), 'partition')}, {counted(sum(len(places) for _, places in work), 'replica')}")
     rdd = spark.sparkContext.parallelize(work, min(len(work), 1000))
     rows: list[dict[str, Any]] = rdd.flatMap(lambda each: list(audit_partition(*each))).collect()
     return rows

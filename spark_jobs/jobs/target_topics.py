@@ -11,6 +11,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.spark_jobs.connection import open_cluster
 from odradek.spark_jobs.jobs.session import say
+from odradek.timer.plurals import counted
 
 BROKER_DEFAULT = -1
 _TIMEOUT_MS = 60_000
@@ -43,5 +44,5 @@ def _create(client: ClusterClient, name: str, partitions: int, configs: Mapping[
     if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
         raise ApiError(ErrorCode.of(result.error_code), f"creating {name}: {result.error_message}")
     if not result.error_code:
-        count = [] if partitions == BROKER_DEFAULT else [f"{partitions} partitions"]
+        count = [] if partitions == BROKER_DEFAULT else [counted(partitions, "partition")]
         say(", ".join([f"created topic {name}", *count, *map("=".join, configs.items())]))

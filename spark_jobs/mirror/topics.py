@@ -14,6 +14,7 @@ from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
+from odradek.timer.plurals import counted
 
 _TOPIC = 2
 _SET = 0
@@ -102,7 +103,7 @@ def _make(
     for result in target.call_controller(CreateTopicsRequest(topics=[wanted], timeout_ms=_TIMEOUT_MS)).topics:
         if result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS:
             _check(result.error_code, result.error_message, name)
-    return [f"{name} was created with {partitions} partitions"]
+    return [f"{name} was created with {counted(partitions, 'partition')}"]
 
 
 def _set_configs(target: ClusterClient, name: str, wanted: Mapping[str, str]) -> list[str]:

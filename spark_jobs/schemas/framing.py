@@ -9,6 +9,7 @@ import numpy.typing as npt
 import pyarrow as pa
 
 from odradek.network.schemas.framing import HEAD, MAX_DEPTH, FrameError, message_path
+from odradek.timer.plurals import counted
 
 __all__ = ["HEAD", "MAX_DEPTH", "FrameError", "Framed", "message_path", "take_apart"]
 
@@ -53,7 +54,8 @@ def take_apart(column: pa.Array) -> Framed:
     wrong[framed] = False
     for row in np.flatnonzero(wrong).tolist():
         if sizes[row] < HEAD:
-            errors[row] = f"the value has {sizes[row]} bytes; the schema registry wire format needs at least {HEAD}"
+            size = counted(int(sizes[row]), "byte")
+            errors[row] = f"the value has {size}; the schema registry wire format needs at least {HEAD}"
         else:
             errors[row] = (
                 f"the value begins with byte {data[edges[row]]}; the schema registry wire format begins with 0"

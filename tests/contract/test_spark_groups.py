@@ -103,7 +103,7 @@ def test_a_topic_that_is_gone_is_counted_and_the_others_are_committed(
     commits = GroupCommits(client, group, ManualClock())
     commits.commit({("gone", 0): 4, (topic, 0): 5, (topic, 1): 7})
     assert (commits.commits, commits.failures) == (0, 1)
-    assert "UNKNOWN_TOPIC_OR_PARTITION: 1 partitions" in caplog.text
+    assert "UNKNOWN_TOPIC_OR_PARTITION: 1 partition)" in caplog.text
     assert seen_by_others(cluster, group, topic) == [5, 7]
 
 
@@ -115,7 +115,7 @@ def test_a_cluster_that_is_away_is_counted(group: str, caplog: pytest.LogCapture
             commits = GroupCommits(client, group, CLOCK)
             commits.commit({("t", 0): 1})
             assert commits.failures == 1
-    assert "the query continues, 1 commits failed so far" in caplog.text
+    assert "the query continues, 1 commit failed so far" in caplog.text
 
 
 @pytest.mark.parametrize("kind", ["odradek", "kafka"])

@@ -173,7 +173,7 @@ def test_an_empty_topic_then_a_restore_to_a_new_one(spark, cluster, tmp_path):
     assert len(admin.list_topics(new, 30).topics[new].partitions) == 4
     (configs,) = admin.describe_configs([ConfigResource("topic", new)]).values()
     assert configs.result(30)["retention.ms"].value == "-1"
-    assert "has 1 partitions and the archive has 4" in invoke(restore, cluster, tmp_path, "--to", small, exit_code=1)[1]
+    assert "has 1 partition and the archive has 4" in invoke(restore, cluster, tmp_path, "--to", small, exit_code=1)[1]
     result, said = invoke(restore, cluster, tmp_path, "--where", "hour = '99'")
     assert result == {"records": 0}
     assert "no archived record matches --where hour = '99'" in said

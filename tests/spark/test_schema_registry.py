@@ -129,7 +129,7 @@ def test_avro_of_two_versions_and_dead_letters(spark: Any, cluster: Cluster, reg
     ]
     assert "begins with byte 112" in told[0]["error"]
     assert "65535" in told[1]["error"]
-    assert "4 bytes are left over" in told[3]["error"]
+    assert "4 bytes left over" in told[3]["error"]
     # The older form, by version; and a record fails the query by its place.
     old = from_schema_registry(frame, registry, subject=f"{topic}-value", version=1, mode="null", into="old")
     with pytest.raises(Exception, match=rf"{topic}-0 offset 1: the value begins with byte 112"):

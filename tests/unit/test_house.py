@@ -34,7 +34,6 @@ SIDEWAYS = {
 """The command line starts the jobs, which run without a broker's code."""
 
 BROKER_ORDER = """
-    plurals
     errors java_hash linear_regex internal_topic_names gauge_family metrics registration stopping stop_signals watchdog
     config logging cluster security quotas replication coordinator fetching share groups transactions topics http
     telemetry admin requests api turns server_settings server_gauges descriptor_budget start_failures

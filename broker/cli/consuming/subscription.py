@@ -6,9 +6,9 @@ import re
 from collections.abc import Sequence
 
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.timer.plurals import counted
 
 Leaders = dict[TopicPartition, int]
 """Partitions with the ids of their leaders; -1 for one that is offline."""

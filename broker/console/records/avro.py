@@ -14,8 +14,8 @@ import struct
 from collections.abc import Callable
 from typing import Any
 
-from odradek.broker.plurals import counted
 from odradek.network.json_text import parse_json
+from odradek.timer.plurals import counted
 
 MAX_DEPTH = 64
 MAX_ITEMS = 100_000

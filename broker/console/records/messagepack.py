@@ -9,7 +9,7 @@ from typing import Any
 
 import msgpack
 
-from odradek.broker.plurals import counted
+from odradek.timer.plurals import counted
 
 MAX_DEPTH = 64
 MAX_ITEMS = 1_000_000

@@ -102,7 +102,7 @@ def test_avro_becomes_the_readers_form() -> None:
         *[None] * 4,
     ]
     assert sorted(errors) == [3, 4, 5]
-    assert "1 bytes are left over" in errors[4]
+    assert "1 byte left over" in errors[4]
     assert "no schema 3" in errors[5]
 
 

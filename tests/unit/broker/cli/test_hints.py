@@ -8,9 +8,9 @@ import pytest
 from odradek.broker.cli import delete_records
 from odradek.broker.cli.offset_import import offsets_of_file
 from odradek.broker.errors import CommandError
-from odradek.broker.plurals import counted
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
+from odradek.timer.plurals import counted
 from tests.support.commands import run
 
 

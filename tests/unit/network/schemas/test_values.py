@@ -250,7 +250,7 @@ def test_values_that_do_not_match(kind, schema, value, reason):
 @pytest.mark.parametrize(
     ("kind", "schema", "payload", "reason"),
     [
-        (AVRO, "int", b"\2\2", "1 bytes are left over"),
+        (AVRO, "int", b"\2\2", "1 byte left over"),
         (AVRO, COLOR, b"\1", "no symbol with index -1"),
         (AVRO, array("int"), b"\xfe" + b"\xff" * 7 + b"\1\2", "EOFError"),
         (AVRO, MONEY, b"\x80\x20" + b"\1" * 2048, "too long"),
