@@ -30,6 +30,11 @@ class Target:
     kind: str
     value: int = 0
 
+    @property
+    def is_relative(self) -> bool:
+        """Whether the new offsets depend on the current ones."""
+        return self.kind in ("to_current", "shift_by")
+
 
 def parse_target(choice: Mapping[str, Any], now_ms: Callable[[], int] = _CLOCK.wall_ms) -> Target:
     """The one option that was given. Raises CommandError for none or several, and for times that cannot be read."""

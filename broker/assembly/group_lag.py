@@ -1,4 +1,4 @@
-"""Connects the consumer group lag to a broker: its coordinator, its partitions, the other brokers and a thread."""
+"""Connects the lag of groups to a broker: its coordinator, its partitions, the other brokers and a thread."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from collections.abc import Callable
 from odradek.broker.assembly.transactions import MetadataLeaders, PeerConnections
 from odradek.broker.groups.high_watermarks import VERSION, LeaderHighWatermarks
 from odradek.broker.groups.lag import LagMeasurement, LagSample
+from odradek.broker.groups.share.lag import ShareLagMeasurement, SummaryReader
 from odradek.broker.http.group_lag import GroupLag
 from odradek.broker.replication.partition import Partition
 from odradek.broker.requests.context import BrokerContext
@@ -30,6 +31,7 @@ class GroupLagSampler:
         self._is_running = is_running
         self._peers = PeerConnections(broker, CLIENT_ID)
         self._never_notified = threading.Condition()
+        self._summaries = SummaryReader(lambda: broker.share_persister, broker.clock, self._pause)
         self.lag: GroupLag = GroupLag(self._take, broker.clock, lambda: self._worker.wake())
         # Not among the broker's workers: a failure to measure must not fail the readiness check.
         self._worker: Worker = Worker("group-lag", self.lag.step, broker.clock, interrupt=self._peers.close)
@@ -43,13 +45,18 @@ class GroupLagSampler:
         if not self._is_running():
             return None
         broker = self._broker
-        return LagMeasurement(
-            broker.group_coordinator.owned.all_groups,
-            high_watermarks(broker, self._peers, lambda: self._worker.is_stopping, self._pause),
-            self._pause,
-            broker.config.get_int("odradek.metrics.group.lag.limit"),
-            partitions=broker.config.get_bool("odradek.metrics.partitions"),
-        ).take()
+        groups = broker.group_coordinator.owned.all_groups
+        ends = high_watermarks(broker, self._peers, lambda: self._worker.is_stopping, self._pause)
+        limit = broker.config.get_int("odradek.metrics.group.lag.limit")
+        partitions = broker.config.get_bool("odradek.metrics.partitions")
+        sample = LagMeasurement(groups, ends, self._pause, limit, partitions=partitions).take()
+        if broker.features.has_kafka4:
+            topic_ids = broker.metadata_cache.snapshot.topic_names
+            shares = ShareLagMeasurement(
+                topic_ids, self._summaries.read, ends, self._pause, limit, partitions=partitions
+            )
+            sample.share = shares.take(groups())
+        return sample
 
     def _pause(self) -> None:
         """Gives the interpreter to the threads that handle requests."""

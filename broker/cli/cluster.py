@@ -113,7 +113,9 @@ def _print_description(facts: dict[str, object]) -> None:
     click.echo(f"Partitions:  {facts['partitions']}, with {counted(replicas, 'replica')}")
     assert isinstance(features, dict)
     assert isinstance(brokers, list)
-    click.echo(f"Features:    {', '.join(f'{name} {levels}' for name, levels in features.items()) or 'none'}\n")
+    # A finalized feature has one level, which brokers report as a range.
+    levels = [f"{name}={text.rpartition('-')[2]}" for name, text in sorted(features.items())]
+    click.echo(f"Features:    {', '.join(levels) or 'none'}\n")
     print_table(
         ["BROKER", "ADDRESS", "RACK", "LEADS", "REPLICAS"],
         [

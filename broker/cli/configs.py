@@ -18,12 +18,14 @@ from odradek.broker.admin.configs import (
 from odradek.broker.admin.cures import describe
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.config_changes import HIDDEN, Value, change, configs_of, quotas_of
+from odradek.broker.cli.config_completion import complete_assignment, complete_key
 from odradek.broker.cli.config_entities import Entity, chosen, entity_options
 from odradek.broker.cli.config_texts import add_config, config_value, key_value, properties
 from odradek.broker.cli.output import line, listing, say
 from odradek.broker.cli.table import escaped
 from odradek.broker.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.messages.list_client_metrics_resources import ListClientMetricsResourcesRequest
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 
@@ -74,13 +76,22 @@ def _all_names(client: ClusterClient, entity: Entity) -> list[str]:
         return [*brokers, ""] if kind.resource == BROKER_RESOURCE else brokers
     if kind.resource == GROUP_RESOURCE:
         listed = [client.call_broker(each, ListGroupsRequest()).groups for each in client.brokers()]
-        return sorted(group.group_id for groups in listed for group in groups)
+        return sorted({group.group_id for groups in listed for group in groups} | _configured_groups(client))
     if kind.resource == CLIENT_METRICS_RESOURCE:
         subscriptions = client.call_any(ListClientMetricsResourcesRequest())
         if subscriptions.error_code:
             raise CommandError(f"{entity}: {describe(subscriptions.error_code, None)}")
         return sorted(each.name for each in subscriptions.client_metrics_resources)
     raise CommandError(f"specify the name of the {kind.singular} with --entity-name", exit_code=2)
+
+
+def _configured_groups(client: ClusterClient) -> set[str]:
+    """A group is often configured before it exists. Brokers without the features of Kafka 4 cannot list those."""
+    try:
+        response = client.call_any(ListClientMetricsResourcesRequest(), max_version=1)
+    except UnsupportedVersion:
+        return set()
+    return {each.name for each in response.client_metrics_resources if each.resource_type == GROUP_RESOURCE}
 
 
 def _facts(entity: str, value: Value) -> dict[str, object]:
@@ -110,7 +121,7 @@ def _print(found: Mapping[str, list[Value]]) -> None:
 
 
 @command.command("set")
-@click.argument("pairs", nargs=-1, metavar="[KEY=VALUE]...")
+@click.argument("pairs", nargs=-1, metavar="[KEY=VALUE]...", shell_complete=complete_assignment)
 @entity_options
 @bootstrap_option
 @click.option(
@@ -147,7 +158,7 @@ def set_(
 
 
 @command.command("delete")
-@click.argument("keys", nargs=-1, metavar="[KEY]...")
+@click.argument("keys", nargs=-1, metavar="[KEY]...", shell_complete=complete_key)
 @entity_options
 @bootstrap_option
 @click.option(

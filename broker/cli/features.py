@@ -6,7 +6,8 @@ import click
 
 from odradek.broker.admin.cures import describe
 from odradek.broker.cli.client import bootstrap_option, cluster
-from odradek.broker.cli.output import rows, say, warn
+from odradek.broker.cli.output import listing, say, warn
+from odradek.broker.cli.table import print_table
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
 from odradek.controller.feature_levels import KAFKA4, lacking_message
@@ -34,7 +35,12 @@ def list_(bootstrap_server: str) -> None:
     with cluster(bootstrap_server) as client:
         responses = _ask_brokers(client)
     is_enabled = any(map(_is_enabled, responses.values()))
-    rows(("FEATURE", "ENABLED", "UNSUPPORTED-BY"), [(KAFKA4, is_enabled, _lacking(responses))])
+    lacking = _lacking(responses)
+    row = (KAFKA4, "yes" if is_enabled else "no", ",".join(map(str, lacking)) or "-")
+    listing(
+        [{"feature": KAFKA4, "enabled": is_enabled, "unsupported_by": lacking}],
+        lambda: print_table(("FEATURE", "ENABLED", "UNSUPPORTED-BY"), [row]),
+    )
 
 
 @command.command("enable")

@@ -1,4 +1,4 @@
-"""``odradek groups``: list and describe consumer groups, move and delete their offsets, delete groups."""
+"""``odradek groups``: list, describe and delete consumer and share groups, and move and delete their offsets."""
 
 from __future__ import annotations
 
@@ -17,11 +17,13 @@ from odradek.broker.admin.group_offsets import (
     new_offsets,
     parse_target,
 )
-from odradek.broker.admin.group_view import GroupView, view
+from odradek.broker.admin.group_view import SHARE, GroupView, view
+from odradek.broker.admin.share_offsets import set_start_offsets
+from odradek.broker.cli import share_groups
 from odradek.broker.cli.client import bootstrap_option, cluster
 from odradek.broker.cli.offset_import import offsets_of_file, within_logs
 from odradek.broker.cli.offsets_csv import Offsets, source_name, to_csv
-from odradek.broker.cli.output import is_for_people, note, prefer, rows, say
+from odradek.broker.cli.output import is_for_people, note, prefer, rows, say, warn
 from odradek.broker.cli.table import escaped
 from odradek.broker.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
@@ -36,27 +38,31 @@ from odradek.network.protocol.messages.offset_delete import (
 )
 
 _STATES = ["Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "Stable", "Dead"]
+_TYPES = ["classic", "consumer", SHARE]
 
 
 @click.group("groups")
 def command() -> None:
-    """Inspect consumer groups and change their offsets."""
+    """Inspect consumer groups and share groups, and change their offsets."""
 
 
 @command.command("list")
 @bootstrap_option
-@click.option("--state", "show_state", is_flag=True, help="Show the state of each group.")
+@click.option("--state", "show_state", is_flag=True, help="Show the type and state of each group.")
 @click.option(
     "--in-state",
     multiple=True,
     type=click.Choice(_STATES, case_sensitive=False),
     help="List only groups in these states.",
 )
-def list_(bootstrap_server: str, show_state: bool, in_state: tuple[str, ...]) -> None:
-    """List all consumer groups."""
+@click.option(
+    "--type", "types", multiple=True, type=click.Choice(_TYPES, case_sensitive=False), help="List only these types."
+)
+def list_(bootstrap_server: str, show_state: bool, in_state: tuple[str, ...], types: tuple[str, ...]) -> None:
+    """List all consumer groups and share groups. Any option adds the type and state to the names."""
     with cluster(bootstrap_server) as client:
-        groups = _list(client, in_state)
-    if show_state or in_state:
+        groups = [group for group in _list(client, in_state) if not types or (group.group_type or "classic") in types]
+    if show_state or in_state or types:
         rows(["GROUP", "TYPE", "STATE"], [[g.group_id, g.group_type, g.group_state] for g in groups])
     else:
         for group in groups:
@@ -70,7 +76,11 @@ def list_(bootstrap_server: str, show_state: bool, in_state: tuple[str, ...]) ->
 @click.option("--state", "show_state", is_flag=True, help="Show coordinator, assignment strategy and state.")
 @click.option("--verbose", is_flag=True, help="With --members: show what each one is assigned.")
 def describe_(groups: tuple[str, ...], bootstrap_server: str, members: bool, show_state: bool, verbose: bool) -> None:
-    """Show the committed offset, end offset, lag and consumer of each partition. Default: all groups."""
+    """Show the committed offset, end offset, lag and consumer of each partition. Default: all groups.
+
+    A share group has a start offset instead, below which all records are finished: accepted, rejected or at their
+    delivery limit. Its lag is the number of unfinished records.
+    """
     missing = []
     with cluster(bootstrap_server) as client:
         wanted = groups or tuple(group.group_id for group in _list(client, ()))
@@ -82,6 +92,8 @@ def describe_(groups: tuple[str, ...], bootstrap_server: str, members: bool, sho
                 _print_state(client, found)
             elif members:
                 _print_members(found, verbose)
+            elif found.is_share:
+                share_groups.print_offsets(client, found)
             else:
                 _print_offsets(client, found)
     if missing:
@@ -118,40 +130,54 @@ def delete(groups: tuple[str, ...], bootstrap_server: str) -> None:
     help="The topic or partitions whose offsets to delete. Repeatable.",
 )
 def delete_offsets(group: str, bootstrap_server: str, topics: tuple[str, ...]) -> None:
-    """Delete the offsets of GROUP for topics that it is not subscribed to."""
+    """Delete the offsets of GROUP for topics that it is not subscribed to.
+
+    A share group must have no members, and its offsets are deleted for whole topics.
+    """
     with cluster(bootstrap_server) as client:
         partitions = as_partitions(client, topics)
-        by_topic: dict[str, list[int]] = {}
-        for partition in partitions:
-            by_topic.setdefault(partition.topic, []).append(partition.partition)
-        request = OffsetDeleteRequest(
-            group_id=group,
-            topics=[
-                OffsetDeleteRequestTopic(
-                    name=name,
-                    partitions=[OffsetDeleteRequestPartition(partition_index=index) for index in indexes],
-                )
-                for name, indexes in by_topic.items()
-            ],
-        )
-        answer = client.call_coordinator(group, GROUP_COORDINATOR, request)
+        delete_of = share_groups.delete_offsets if view(client, group).is_share else _delete_committed
+        errors = delete_of(client, group, partitions)
+    rows(["TOPIC", "PARTITION", "STATUS"], [[*each, errors.get(each, "deleted")] for each in partitions])
+    if errors:
+        raise CommandError("some offsets were not deleted")
+
+
+def _delete_committed(client: ClusterClient, group: str, partitions: list[TopicPartition]) -> dict[TopicPartition, str]:
+    """The error of each partition whose offset was not deleted."""
+    by_topic: dict[str, list[int]] = {}
+    for partition in partitions:
+        by_topic.setdefault(partition.topic, []).append(partition.partition)
+    request = OffsetDeleteRequest(
+        group_id=group,
+        topics=[
+            OffsetDeleteRequestTopic(
+                name=name,
+                partitions=[OffsetDeleteRequestPartition(partition_index=index) for index in indexes],
+            )
+            for name, indexes in by_topic.items()
+        ],
+    )
+    answer = client.call_coordinator(group, GROUP_COORDINATOR, request)
     if answer.error_code:
         raise CommandError(f"{group}: {describe(answer.error_code, None)}")
-    found, failed = [], False
-    for topic in answer.topics:
-        for each in sorted(topic.partitions, key=lambda partition: partition.partition_index):
-            failed = failed or each.error_code != 0
-            status = describe(each.error_code, None) if each.error_code else "deleted"
-            found.append([topic.name, each.partition_index, status])
-    rows(["TOPIC", "PARTITION", "STATUS"], found)
-    if failed:
-        raise CommandError("some offsets were not deleted")
+    return {
+        TopicPartition(topic.name, each.partition_index): describe(each.error_code, None)
+        for topic in answer.topics
+        for each in topic.partitions
+        if each.error_code
+    }
 
 
 @command.command("reset-offsets")
 @click.argument("groups", nargs=-1, metavar="[GROUP]...")
 @bootstrap_option
-@click.option("--all-groups", is_flag=True, help="All groups that have offsets; with --from-file, all in the file.")
+@click.option(
+    "--all-groups", is_flag=True, help="All consumer groups that have offsets; with --from-file, all in the file."
+)
+@click.option(
+    "--share", is_flag=True, help="Make --all-groups select share groups, and create missing groups as share groups."
+)
 @click.option(
     "--topic",
     "topics",
@@ -183,6 +209,7 @@ def reset_offsets(
     groups: tuple[str, ...],
     bootstrap_server: str,
     all_groups: bool,
+    share: bool,
     topics: tuple[str, ...],
     all_topics: bool,
     from_file: str | None,
@@ -195,6 +222,9 @@ def reset_offsets(
 
     --export and --from-file use the CSV format of kafka-consumer-groups: TOPIC,PARTITION,OFFSET for one GROUP, and
     GROUP,TOPIC,PARTITION,OFFSET for several or --all-groups. Offsets can be exported while a group has members.
+
+    In a share group this sets the start offset and discards the delivery state: all records from there on are
+    delivered again, also those that were accepted.
     """
     if (groups and all_groups) or not (groups or all_groups or from_file is not None):
         raise CommandError("specify either GROUP or --all-groups", exit_code=2)
@@ -210,15 +240,16 @@ def reset_offsets(
     wanted = {} if from_file is None else offsets_of_file(from_file, groups)
     where = f" for --topic in {source_name(from_file)}" if from_file is not None and wanted else ""
     with cluster(bootstrap_server) as client:
-        names = list(wanted or dict.fromkeys(groups)) or [each.group_id for each in _list(client, ())]
+        names = list(wanted or dict.fromkeys(groups)) or _all_names(client, share=share)
+        views = [view(client, name) for name in names]
+        _check_resettable(views, share=share, must_be_empty=execute or not export)
+        shares = {each.group_id for each in views if share or each.is_share}
         plan: dict[str, Offsets] = {}
         for group in names:
-            if (execute or not export) and (state := view(client, group).state) not in ("Empty", "Dead"):
-                raise CommandError(f"group {group} is {state}: stop its consumers before you reset its offsets")
             if target is None:
                 found = within_logs(client, group, wanted[group], topics)
             else:
-                found = _planned(client, group, topics, target)
+                found = (share_groups.planned if group in shares else _planned)(client, group, topics, target)
             if found:
                 plan[group] = found
             elif groups:
@@ -226,7 +257,7 @@ def reset_offsets(
         if not plan:
             raise CommandError(f"no group has offsets{where}")
         if execute:
-            _commit_all(client, plan)
+            _commit_all(client, plan, shares)
     if export:
         text = to_csv(plan, with_group=len(groups) != 1)
         click.echo(escaped(text, "\n") if sys.stdout.isatty() else text.encode(), nl=False)
@@ -248,16 +279,34 @@ def _target(choice: dict[str, Any], from_file: str | None, *, only_export: bool)
     return parse_target({**choice, "from_file": from_file})
 
 
+def _all_names(client: ClusterClient, *, share: bool) -> list[str]:
+    """One kind at a time: an exported file does not say which of its groups are share groups."""
+    listed = _list(client, ())
+    names = [each.group_id for each in listed if (each.group_type == SHARE) == share]
+    if not share and len(names) < len(listed):
+        warn("--all-groups leaves out share groups; select them with --all-groups --share")
+    return names
+
+
+def _check_resettable(groups: list[GroupView], *, share: bool, must_be_empty: bool) -> None:
+    for group in groups:
+        name = group.group_id
+        if share and group.exists and not group.is_share:
+            raise CommandError(f"group {name} is not a share group: omit --share")
+        if must_be_empty and group.state not in ("Empty", "Dead"):
+            raise CommandError(f"group {name} is {group.state}: stop its consumers before you reset its offsets")
+
+
 def _planned(client: ClusterClient, group: str, topics: tuple[str, ...], target: Target) -> Offsets:
     committed = committed_offsets(client, group)
     partitions = as_partitions(client, topics) if topics else sorted(committed)
     return new_offsets(client, partitions, committed, target)
 
 
-def _commit_all(client: ClusterClient, plan: dict[str, Offsets]) -> None:
+def _commit_all(client: ClusterClient, plan: dict[str, Offsets], shares: set[str]) -> None:
     for number, (group, offsets) in enumerate(plan.items()):
         try:
-            _commit(client, group, offsets)
+            (set_start_offsets if group in shares else _commit)(client, group, offsets)
         except CommandError as error:
             if len(plan) == 1:
                 raise

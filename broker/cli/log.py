@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from odradek.broker.cli.log_decoders import offsets_decoder, transaction_log_decoder
+from odradek.broker.cli.log_decoders import offsets_decoder, share_state_decoder, transaction_log_decoder
 from odradek.broker.cli.output import is_for_people, item, line, output_option
 from odradek.broker.errors import CommandError
 from odradek.broker.plurals import counted
@@ -17,7 +17,7 @@ from odradek.log.errors import LogError
 from odradek.log.tools.dump import DumpOptions, dump_file, format_item
 from odradek.log.tools.verify import Severity, Verifier, is_log_directory, log_bytes
 
-DECODERS = {"offsets": offsets_decoder, "transactions": transaction_log_decoder}
+DECODERS = {"offsets": offsets_decoder, "transactions": transaction_log_decoder, "share": share_state_decoder}
 
 
 @click.group("log")
@@ -37,6 +37,12 @@ def command() -> None:
     "decoder",
     flag_value="transactions",
     help="Decode the records as those of __transaction_state.",
+)
+@click.option(
+    "--share-group-state-decoder",
+    "decoder",
+    flag_value="share",
+    help="Decode the records as those of __share_group_state.",
 )
 @click.option("--skip-record-metadata", is_flag=True, help="Show only the key and payload of each record.")
 @click.option("--index-sanity-check", is_flag=True, help="Run only the index checks that a broker runs at startup.")

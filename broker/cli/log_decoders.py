@@ -1,12 +1,13 @@
-"""Texts of the records in `__consumer_offsets` and `__transaction_state`, as Kafka's dump tool prints them."""
+"""Texts of the records in the internal topics, as Kafka's dump tool prints them."""
 
 from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any, Protocol
 
+from odradek.broker.cli.typed_records import GROUP_RECORDS, SHARE_STATE_RECORDS, RecordType, as_json
 from odradek.log.records.record import Record
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.message import payload_version
@@ -51,11 +52,32 @@ def offsets_decoder(record: Record) -> tuple[str | None, str | None]:
             data = {"group": GroupMetadataKey.decode_versioned(record.key).group}
             value = _group_value
         else:
-            return f"unknown::version={version}", None
+            return _typed(record, GROUP_RECORDS)
         key = _json({"type": str(version), "data": data})
         if record.value is None:
             return key, DELETE
         return key, _json({"version": str(payload_version(record.value)), "data": value(record.value)})
+    except ProtocolError as error:
+        return f"<unreadable: {error}>", None
+
+
+def share_state_decoder(record: Record) -> tuple[str | None, str | None]:
+    """Key and payload of a record of `__share_group_state`."""
+    return _typed(record, SHARE_STATE_RECORDS)
+
+
+def _typed(record: Record, types: Mapping[int, RecordType]) -> tuple[str | None, str | None]:
+    if record.key is None:
+        return "<NULL>", None
+    try:
+        number = payload_version(record.key)
+        if number not in types:
+            return f"unknown::version={number}", None
+        key = _json({"type": str(number), "data": as_json(types[number].key, record.key)})
+        if record.value is None:
+            return key, DELETE
+        data = as_json(types[number].value, record.value)
+        return key, _json({"version": str(payload_version(record.value)), "data": data})
     except ProtocolError as error:
         return f"<unreadable: {error}>", None
 

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from odradek.controller.controller import Controller
     from odradek.controller.zk.payloads import EndPoint
     from odradek.network.server.socket_server import SocketServer
+    from odradek.timer.purgatory import DelayedOperation, Purgatory
 
 
 class Parts(Protocol):
@@ -91,14 +92,18 @@ def _sampler(parts: Parts) -> Sampler | None:
         return None
     context = parts.context
     delayed = context.replica_manager.delayed
-    purgatories = (
-        delayed.produce,
-        delayed.fetch,
-        delayed.delete_records,
-        delayed.elect_leader,
-        *context.group_coordinator.purgatories,
-        context.topic_admin.purgatory,
-    )
+
+    def purgatories() -> list[Purgatory[DelayedOperation]]:
+        return [
+            delayed.produce,
+            delayed.fetch,
+            *(() if delayed.share_fetch is None else (delayed.share_fetch,)),
+            delayed.delete_records,
+            delayed.elect_leader,
+            *context.group_coordinator.purgatories,
+            context.topic_admin.purgatory,
+        ]
+
     return Sampler(
         Sources(
             context.clock,

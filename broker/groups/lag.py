@@ -48,6 +48,8 @@ class LagSample:
     """Committed offsets that count in a `TopicLag` but are not among its partitions."""
     omitted: int = 0
     """Committed offsets that count nowhere."""
+    share: LagSample | None = None
+    """The same for the share groups, if this broker coordinates any."""
 
 
 _Commits = dict[TopicPartition, int]

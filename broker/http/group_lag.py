@@ -1,4 +1,4 @@
-"""The consumer group lag in `/metrics`, under the names of kafka_exporter, which common dashboards use."""
+"""The lag of groups in `/metrics`. Consumer groups have the names of kafka_exporter, which common dashboards use."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ REST_FACTOR = 4
 _POLL_S = 0.005
 _PREFIX = "kafka_consumergroup_"
 _OWN_PREFIX = "odradek_consumergroup_lag_"
+_LABEL, _SHARE_LABEL = "consumergroup", "sharegroup"
 
 Rows = Iterable[tuple[str, float | None]]
 
@@ -67,29 +68,48 @@ class GroupLag:
 def lag_lines(sample: LagSample, age_ms: int) -> Iterator[str]:
     """A sample in Prometheus' text format."""
     topics = sample.topics
-    members = ((f'{{consumergroup="{quoted(group)}"}}', count) for group, count in sample.members.items())
-    yield from _family(f"{_PREFIX}members", "Members of the group", members)
+    yield from _family(f"{_PREFIX}members", "Members of the group", _members(sample))
     yield from _family(f"{_PREFIX}current_offset", "Committed offset", _partitions(topics, "committed"))
     yield from _family(f"{_PREFIX}lag", "High watermark minus committed offset", _partitions(topics, "lag"))
     yield from _family(f"{_PREFIX}current_offset_sum", "Sum of the committed offsets", _sums(topics, "committed"))
     yield from _family(f"{_PREFIX}lag_sum", "Sum of the lag of the topic's partitions", _sums(topics, "lag"))
     yield from _family(f"{_OWN_PREFIX}age_seconds", "Age of the lag sample", [("", age_ms / 1000)])
-    missing = {"unavailable": sample.unavailable, "summed_only": sample.summed_only, "omitted": sample.omitted}
-    rows = [(f'{{reason="{reason}"}}', count) for reason, count in missing.items()]
+    rows = _missing(sample)
     yield from _family(f"{_OWN_PREFIX}missing_offsets", "Committed offsets without an individual lag series", rows)
+    if sample.share is not None:
+        yield from _share_lines(sample.share)
 
 
-def _labels(topic: TopicLag) -> str:
-    return f'consumergroup="{quoted(topic.group_id)}",topic="{quoted(topic.topic)}"'
+def _share_lines(sample: LagSample) -> Iterator[str]:
+    topics, label = sample.topics, _SHARE_LABEL
+    yield from _family("kafka_sharegroup_members", "Members of the share group", _members(sample, label))
+    yield from _family("kafka_sharegroup_start_offset", "Start offset", _partitions(topics, "committed", label))
+    yield from _family("kafka_sharegroup_lag", "Records that are not finished", _partitions(topics, "lag", label))
+    yield from _family("kafka_sharegroup_lag_sum", "Sum of the lag of the partitions", _sums(topics, "lag", label))
+    rows = _missing(sample)
+    yield from _family("odradek_sharegroup_lag_missing_offsets", "Share partitions without a lag series", rows)
 
 
-def _sums(topics: list[TopicLag], field: str) -> Rows:
-    return ((f"{{{_labels(topic)}}}", getattr(topic, field)) for topic in topics)
+def _members(sample: LagSample, label: str = _LABEL) -> Rows:
+    return ((f'{{{label}="{quoted(group)}"}}', count) for group, count in sample.members.items())
 
 
-def _partitions(topics: list[TopicLag], field: str) -> Rows:
+def _missing(sample: LagSample) -> Rows:
+    missing = {"unavailable": sample.unavailable, "summed_only": sample.summed_only, "omitted": sample.omitted}
+    return [(f'{{reason="{reason}"}}', count) for reason, count in missing.items()]
+
+
+def _labels(topic: TopicLag, label: str) -> str:
+    return f'{label}="{quoted(topic.group_id)}",topic="{quoted(topic.topic)}"'
+
+
+def _sums(topics: list[TopicLag], field: str, label: str = _LABEL) -> Rows:
+    return ((f"{{{_labels(topic, label)}}}", getattr(topic, field)) for topic in topics)
+
+
+def _partitions(topics: list[TopicLag], field: str, label: str = _LABEL) -> Rows:
     for topic in topics:
-        labels = _labels(topic) if topic.partitions else ""
+        labels = _labels(topic, label) if topic.partitions else ""
         for each in topic.partitions:
             yield f'{{{labels},partition="{each.partition}"}}', getattr(each, field)
 

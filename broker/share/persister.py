@@ -68,6 +68,14 @@ class StateSummary(NamedTuple):
     start_offset: int
     complete_count: int
 
+    @property
+    def has_lag(self) -> bool:
+        return UNINITIALIZED not in (self.start_offset, self.complete_count)
+
+    def lag(self, end_offset: int) -> int:
+        """The records below the end offset that are not finished. Needs `has_lag`."""
+        return max(end_offset - self.start_offset - self.complete_count, 0)
+
 
 Done = Callable[[ApiError | None], None]
 """Called with None once the change is replicated, or with the error."""

@@ -137,6 +137,11 @@ ROWS: dict[str, list[Panel]] = {
             ("max by (consumergroup, topic) (kafka_consumergroup_lag_sum)", "{{consumergroup}}: {{topic}}"),
         ),
         graph(
+            "Share group lag",
+            "short",
+            ("max by (sharegroup, topic) (kafka_sharegroup_lag_sum)", "{{sharegroup}}: {{topic}}"),
+        ),
+        graph(
             "ISR changes",
             "cps",
             ("sum(rate(kafka_server_replicamanager_isrshrinks_total[$__rate_interval]))", "shrinks"),

@@ -15,13 +15,14 @@ from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.spark_jobs.mirror.translation import Stretch, translated
 from odradek.spark_jobs.options import Partition
 
-_CONNECT = "connect"  # the protocol type of Kafka Connect's workers, whose groups have no offsets
+_WITHOUT_OFFSETS = ("connect", "share")  # the protocol types of Kafka Connect's workers and of share groups
 _IN_USE = frozenset(
     {
         ErrorCode.UNKNOWN_MEMBER_ID,
         ErrorCode.ILLEGAL_GENERATION,
         ErrorCode.STALE_MEMBER_EPOCH,
         ErrorCode.REBALANCE_IN_PROGRESS,
+        ErrorCode.GROUP_ID_NOT_FOUND,  # the name is that of a share group
     }
 )
 
@@ -33,7 +34,7 @@ def groups_of(client: ClusterClient, pattern: str) -> list[str]:
         answer = client.call_broker(broker, ListGroupsRequest())
         if answer.error_code:
             raise ApiError(ErrorCode.of(answer.error_code), f"groups of broker {broker}")
-        found |= {each.group_id for each in answer.groups if each.protocol_type != _CONNECT}
+        found |= {each.group_id for each in answer.groups if each.protocol_type not in _WITHOUT_OFFSETS}
     return sorted(group for group in found if re.fullmatch(pattern, group))
 
 

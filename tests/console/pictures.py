@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Literal
 
-from confluent_kafka import Producer
+from confluent_kafka import Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient, NewTopic
 from playwright.sync_api import Browser, Page
 
@@ -21,12 +21,14 @@ from odradek.broker.dev.processes import free_ports
 from tests.console.running import console_of, running_browser, running_console
 from tests.console.visit import LAPTOP, PHONE, Visit
 from tests.support.cluster import CLOCK, Cluster
+from tests.support.kafka4 import KAFKA4
 from tests.support.paths import ROOT
 from tests.support.zookeeper_servers import zookeeper_server
 
 IMAGES = ROOT / "docs" / "images"
 LOW = (1280, 580)
 SETTLED_MS = 2_500
+SETTINGS = {**KAFKA4, "share.coordinator.state.topic.num.partitions": "3"}
 CURVE_MS = 20_000
 """For a curve of requests or of throughput that looks like one."""
 Scheme = Literal["light", "dark"]
@@ -36,6 +38,7 @@ PICTURES: list[tuple[str, str, tuple[int, int], Scheme]] = [
     ("console-overview-dark", "/", LAPTOP, "dark"),
     ("console-topic", "/topics/orders", LAPTOP, "light"),
     ("console-group", "/groups/billing", LAPTOP, "light"),
+    ("console-share-group", "/groups/shipping", LAPTOP, "light"),
     ("console-records", RECORD, LAPTOP, "light"),
     ("console-records-dark", RECORD, LAPTOP, "dark"),
     ("console-requests", "/internals/requests", LAPTOP, "light"),
@@ -66,6 +69,29 @@ def writing(cluster: Cluster) -> Iterator[None]:
     finally:
         stop.set()
         thread.join()
+
+
+@contextlib.contextmanager
+def shipping(cluster: Cluster) -> Iterator[None]:
+    """Three workers of a share group take the orders."""
+    stop = threading.Event()
+
+    def work(name: str) -> None:
+        consumer = ShareConsumer({"bootstrap.servers": cluster.bootstrap, "group.id": "shipping", "client.id": name})
+        consumer.subscribe(["orders"])
+        while not stop.wait(0.5):
+            consumer.poll(1)
+        consumer.close()
+
+    threads = [threading.Thread(target=work, args=(f"packer-{number}",)) for number in (1, 2, 3)]
+    for thread in threads:
+        thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        for thread in threads:
+            thread.join()
 
 
 def settle(page: Page, path: str) -> None:
@@ -100,9 +126,10 @@ def main() -> None:
         try:
             server.wait_until_ready(CLOCK)
             with (
-                running_console(Path(folder) / "cluster", server.connect) as cluster,
+                running_console(Path(folder) / "cluster", server.connect, SETTINGS) as cluster,
                 running_browser() as browser,
                 writing(cluster),
+                shipping(cluster),
             ):
                 for each in PICTURES:
                     if each[0] in wanted:

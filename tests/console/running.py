@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -17,7 +17,7 @@ BROKERS = 3
 
 
 @contextmanager
-def running_console(directory: Path, zookeeper: str) -> Iterator[Cluster]:
+def running_console(directory: Path, zookeeper: str, more: Mapping[str, str] | None = None) -> Iterator[Cluster]:
     """Three brokers with a console each; that of broker 0 may change things."""
     ports = free_ports(BROKERS)
     peers = ",".join(f"{number}=http://{HOST}:{port}/console/" for number, port in enumerate(ports))
@@ -28,6 +28,7 @@ def running_console(directory: Path, zookeeper: str) -> Iterator[Cluster]:
         "offsets.topic.num.partitions": "3",
         "transaction.state.log.num.partitions": "3",
         "zookeeper.session.timeout.ms": "6000",
+        **(more or {}),
     }
     with running_cluster(["odradek"] * BROKERS, directory, zookeeper, settings, own) as made:
         fill(made)

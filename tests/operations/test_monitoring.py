@@ -16,9 +16,13 @@ import pytest
 import yaml
 from confluent_kafka import Consumer, KafkaError, Producer
 
+from odradek.broker.admin.share_offsets import set_start_offsets
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.dev.processes import ManagedProcess, free_ports
+from odradek.log.topic_partition import TopicPartition
+from tests.support import wire
 from tests.support.cluster import CLOCK, ROOT, Cluster, running_cluster
+from tests.support.kafka4 import KAFKA4
 from tests.support.prerequisites import require
 
 DOCKER = ROOT / "docker"
@@ -91,9 +95,11 @@ def prometheus(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iter
         ["odradek"] * 3,
         directory,
         f"{zookeeper}/monitoring",
-        {},
+        {**KAFKA4, "share.coordinator.state.topic.num.partitions": "3"},
         {broker: {"odradek.http.port": str(each)} for broker, each in enumerate(http)},
     ) as cluster:
+        with cluster.client() as client:
+            set_start_offsets(client, "workers", {TopicPartition(wire.create_topic(cluster), 0): 0})
         config = _config(http)
         (directory / "prometheus.yml").write_text(yaml.safe_dump(config))
         command = [

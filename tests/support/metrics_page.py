@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable
 
 from tests.support.mbeans import MBean
+from tests.support.paths import ROOT
 
 _CLIENT = "specific to the Java network client"
 _QUOTAS = "throttling uses no queue, and exempt time is not counted"
@@ -38,7 +39,12 @@ def metrics_page(mbeans: Iterable[MBean], page: str) -> str:
         for (name, _), _ in bean.samples():
             cells[f"`{name}`" if name in shown else f"none: {reason_for_none(name)}"] = None
     table = "".join(f"| `{pattern}` | {', '.join(sorted(rows[pattern]))} |\n" for pattern in sorted(rows))
-    return _HEAD + table
+    return _HEAD + table + share_section()
+
+
+def share_section() -> str:
+    """The end of the page is not generated; tests/contract/test_share_metrics.py compares it with a broker."""
+    return "".join((ROOT / "docs" / "metrics.md").read_text(encoding="utf-8").partition("\n## Share groups\n")[1:])
 
 
 _HEAD = """\
@@ -50,7 +56,8 @@ Set `odradek.http.port` to serve Prometheus metrics at `/metrics`, and the [heal
 Names and labels follow the JMX exporter's example rules for Kafka (`kafka-2_0_0.yml`); `...Percent` metrics also have
 Strimzi's names (`..._percent`). Histograms are summaries with a `_sum` and the quantiles 0.5, 0.75, 0.95, 0.98,
 0.99 and 0.999. There are also series for the process (`process_*`), the garbage collector (`python_gc_*`),
-[quotas, replica lag and consumer lag](dashboards.md), and [client metrics](client-telemetry.md).
+[quotas, replica lag and consumer lag](dashboards.md), [share groups](#share-groups), and
+[client metrics](client-telemetry.md).
 
 The table maps the MBeans that Apache Kafka 3.9.1 registers in ZooKeeper mode under a small load to Odradek's series.
 `tests/contract/test_metrics.py` generates it from both brokers.

@@ -122,5 +122,11 @@ class ShareMember:
         response = self.connection.call(request, 2)
         return response.error_code or response.responses[0].partitions[0].error_code
 
+    def leave(self):
+        """Leave the group and disconnect, which releases the member's records."""
+        request = ShareGroupHeartbeatRequest(group_id=self.group, member_id=self.id, member_epoch=-1)
+        assert self.connection.call(request, 1).error_code == 0
+        self.close()
+
     def close(self):
         self.connection.close()

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Any, TypeVar
 
 from odradek.broker.admin.cures import describe
+from odradek.broker.admin.group_view import view
 from odradek.broker.cli.consuming.assignors import ASSIGNORS
 from odradek.broker.dev.polling import wait_until
 from odradek.broker.errors import CommandError
@@ -35,6 +36,7 @@ _REJOIN = (
     ErrorCode.ILLEGAL_GENERATION,
     ErrorCode.UNKNOWN_MEMBER_ID,
 )
+_WRONG_TYPE = (ErrorCode.INCONSISTENT_GROUP_PROTOCOL, ErrorCode.GROUP_ID_NOT_FOUND)
 _ADVICE = {
     ErrorCode.INCONSISTENT_GROUP_PROTOCOL: "its members use neither the range nor the roundrobin assignor",
 }
@@ -138,6 +140,8 @@ class GroupMember:
         )
 
     def _require_rejoin(self, code: int) -> None:
+        if code in _WRONG_TYPE and view(self._client, self.group).is_share:
+            raise CommandError(f"group {self.group} is a share group, which `consume` cannot join: use another --group")
         if code not in _REJOIN:
             raise CommandError(f"group {self.group}: {describe(code, _ADVICE.get(ErrorCode.of(code)))}")
 

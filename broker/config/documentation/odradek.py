@@ -8,12 +8,13 @@ KEYS: dict[str, str] = {
     "in ZooKeeper mode.",
     "odradek.client.telemetry.max.series": "Maximum number of client metric series in /metrics. Further series are "
     "dropped and counted. One client can use up to a tenth of the limit.",
-    "odradek.console.access": "Whom the console at /console/ on odradek.http.port answers: loopback, this machine "
-    "only; any, whoever can reach the port; off, nobody.",
-    "odradek.console.hosts": "Names, besides localhost and addresses, by which browsers may call the console.",
-    "odradek.console.listener": "The listener through which the console asks the cluster. Not set, the first with a "
-    "login by name and password, or the first in plain text where there is no authorizer.",
-    "odradek.console.peers": "Where the consoles of other brokers are, for links to them: ID=URL items.",
+    "odradek.console.access": "Who can use the console at /console/ on odradek.http.port: loopback allows only this "
+    "machine, any allows everyone who can reach the port, and off disables the console.",
+    "odradek.console.hosts": "Host names under which browsers may open the console, besides localhost and IP "
+    "addresses.",
+    "odradek.console.listener": "The listener through which the console connects to the cluster. Default: the first "
+    "listener with password authentication or, without an authorizer, the first plaintext listener.",
+    "odradek.console.peers": "The consoles of other brokers, as a list of ID=URL items. The console links to them.",
     "odradek.console.schema.registry.ca.location": "PEM file with the CA certificates that verify the schema registry. "
     "Default: the system's.",
     "odradek.console.schema.registry.password": "Password for HTTP basic authentication at the schema registry.",
@@ -21,8 +22,8 @@ KEYS: dict[str, str] = {
     "and JSON Schema records; several are separated by commas. Requires the schemas extra.",
     "odradek.console.schema.registry.user": "User name or API key for HTTP basic authentication at the schema "
     "registry.",
-    "odradek.console.write": "Whether the console may change things: create and delete topics, alter configurations, "
-    "produce and delete records, and reset offsets.",
+    "odradek.console.write": "Whether the console can create and delete topics, alter topic configs, produce and "
+    "delete records, and reset offsets.",
     "odradek.http.host": "Address of the HTTP server for metrics, health checks and the console. There is no TLS, and "
     "metrics need no login, so any address other than loopback exposes them to everyone who can reach it.",
     "odradek.http.port": "HTTP port for /metrics, /health/live, /health/ready and /console/; 0 selects a free port. "
@@ -43,8 +44,8 @@ KEYS: dict[str, str] = {
     "one fails to start or dies, the broker converts the records itself. Requires in-memory files (Linux).",
     "odradek.metrics.format": "Output format of /metrics. With jmx-exporter it follows the Prometheus JMX exporter "
     "where that differs from the default, such as 0.50 for the median's quantile label.",
-    "odradek.metrics.group.lag.limit": "The maximum number of series of each consumer group metric in /metrics. "
-    "0 turns consumer group lag off.",
+    "odradek.metrics.group.lag.limit": "The maximum number of series of each consumer group and share group lag "
+    "metric in /metrics. 0 turns these metrics off.",
     "odradek.metrics.partitions": "Whether /metrics includes per-partition series, about ten per partition.",
     "odradek.sasl.login.timeout.ms": "Time allowed for a connection to complete SASL authentication, in ms. The "
     "broker closes the connection within a second after the timeout. With -1 only connections.max.idle.ms applies, as "

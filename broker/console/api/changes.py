@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from odradek.broker.admin.configs import DELETE, SET, TOPIC_RESOURCE
 from odradek.broker.admin.group_offsets import Target, commit_offsets, committed_offsets, new_offsets
 from odradek.broker.admin.group_view import view
+from odradek.broker.admin.share_offsets import progress_of, set_start_offsets, start_offsets
 from odradek.broker.console.api.question import Question, cluster_refused, refused
 from odradek.broker.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
@@ -106,14 +107,17 @@ def reset_offsets(client: ClusterClient, question: Question) -> Any:
     if known is None or known.error is not ErrorCode.NONE:
         raise cluster_refused("The topic does not exist, or you are not authorized to describe it.")
     partitions = [TopicPartition(topic, number) for number in known.partitions]
+    execute = question.number("execute", 0, high=1)
     try:
-        committed = committed_offsets(client, group)
+        committed = start_offsets(progress_of(client, group)) if found.is_share else committed_offsets(client, group)
         if target.kind == "shift_by":
             partitions = [tp for tp in partitions if tp in committed]
         offsets = new_offsets(client, partitions, committed, target)
+        if execute and found.is_share:
+            set_start_offsets(client, group, offsets)
     except CommandError as error:
         raise cluster_refused(str(error)) from None
-    if question.number("execute", 0, high=1):
+    if execute and not found.is_share:
         for code in commit_offsets(client, group, offsets):
             _check(code, None)
     return {"offsets": [[tp.partition, committed.get(tp), offset] for tp, offset in sorted(offsets.items())]}

@@ -1,4 +1,4 @@
-"""The groups that consume a topic: those with a committed offset in it, or a member assigned to it.
+"""The groups that consume a topic: those with a committed offset or a start offset in it, or a member assigned to it.
 
 Kafka has no request for that, so each coordinator is asked about its groups in batches.
 """
@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from odradek.broker.admin.group_view import views_at
+from odradek.broker.admin.group_view import SHARE, views_at
+from odradek.broker.admin.share_offsets import GroupProgress, progress_at, start_offsets, total_lag
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import LATEST, ask_each, offsets
 from odradek.broker.console.api.topics import visible_topic
@@ -40,6 +41,8 @@ class _Consumer:
     state: str
     members: int
     committed: dict[int, int]
+    progress: GroupProgress | None
+    """Of a share group, which has no committed offsets."""
 
 
 def consumers(client: ClusterClient, question: Question) -> Any:
@@ -75,7 +78,13 @@ def consumers(client: ClusterClient, question: Question) -> Any:
 def _consumers_among(
     client: ClusterClient, coordinator: int, groups: list[Any], topic: TopicMetadata
 ) -> Iterator[_Consumer]:
-    committed = _committed(client, coordinator, [group.group_id for group in groups], topic)
+    shares = [group.group_id for group in groups if group.group_type == SHARE]
+    others = [group.group_id for group in groups if group.group_type != SHARE]
+    committed = _committed(client, coordinator, others, topic) if others else {}
+    progress = {
+        name: {tp: each for tp, each in of_group.items() if tp.topic == topic.name}
+        for name, of_group in progress_at(client, coordinator, shares, _TIMEOUT_MS).items()
+    }
     active = {group.group_id: group.group_type for group in groups if group.group_state != "Empty"}
     members = {
         view.group_id: sum(any(tp.topic == topic.name for tp in member.partitions) for member in view.members)
@@ -83,8 +92,8 @@ def _consumers_among(
     }
     for group in groups:
         name = group.group_id
-        if committed.get(name) or members.get(name):
-            yield _Consumer(name, group.group_state, members.get(name, 0), committed.get(name, {}))
+        if committed.get(name) or progress.get(name) or members.get(name):
+            yield _Consumer(name, group.group_state, members.get(name, 0), committed.get(name, {}), progress.get(name))
 
 
 def _committed(
@@ -110,11 +119,9 @@ def _committed(
 
 
 def _row(consumer: _Consumer, ends: dict[int, int]) -> dict[str, Any]:
+    row = {"id": consumer.id, "state": consumer.state, "members": consumer.members}
+    progress = consumer.progress
+    if progress is not None:
+        return row | {"share": True, "partitions": len(start_offsets(progress)), "lag": total_lag(progress)}
     lags = [max(0, ends[number] - offset) for number, offset in consumer.committed.items() if number in ends]
-    return {
-        "id": consumer.id,
-        "state": consumer.state,
-        "members": consumer.members,
-        "partitions": len(consumer.committed),
-        "lag": sum(lags) if lags else None,
-    }
+    return row | {"partitions": len(consumer.committed), "lag": sum(lags) if lags else None}

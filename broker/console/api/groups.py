@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from http import HTTPStatus
 from typing import Any
 
 from odradek.broker.admin.group_offsets import committed_offsets
-from odradek.broker.admin.group_view import view
+from odradek.broker.admin.group_view import GroupView, view
+from odradek.broker.admin.share_offsets import GroupProgress, Progress, progress_of, total_lag
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import LATEST, ask_each, offsets
@@ -19,10 +21,11 @@ from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 
 LAGS_AT_ONCE = 40
 _ASSIGNED_AT_MOST = 2_000
+_ASSIGNED_TO_MEMBER = 100
 
 
 def groups(client: ClusterClient, _question: Question) -> Any:
-    """A row for each group: id, protocol (classic or consumer), state, coordinator."""
+    """A row for each group: id, type (classic, consumer or share), state, coordinator."""
     answers, silent = ask_each(client, client.brokers(), ListGroupsRequest())
     found = {
         each.group_id: [each.group_id, each.group_type or "classic", each.group_state, broker_id]
@@ -34,18 +37,24 @@ def groups(client: ClusterClient, _question: Question) -> Any:
 
 def lags(client: ClusterClient, question: Question) -> Any:
     """Records that each of the named groups has still to read, and in how many partitions; null where that cannot be
-    told."""
+    told. `share` names the share groups among them."""
     names = question.texts("groups", LAGS_AT_ONCE)
+    shares = set(question.texts("share", LAGS_AT_ONCE))
+    found: dict[str, list[int | None] | None] = dict.fromkeys(names)
     committed: dict[str, dict[TopicPartition, int]] = {}
     for name in names:
         try:
-            committed[name] = committed_offsets(client, name)
+            if name in shares:
+                progress = progress_of(client, name)
+                found[name] = [total_lag(progress) if progress else 0, len(progress)]
+            else:
+                committed[name] = committed_offsets(client, name)
         except AuthenticationFailed:
             raise
         except (CommandError, ConnectionFailed, ApiError):
             continue
-    ends = _ends(client, {tp for found in committed.values() for tp in found})
-    return {"lags": {name: _lag(committed[name], ends) if name in committed else None for name in names}}
+    ends = _ends(client, {tp for each in committed.values() for tp in each})
+    return {"lags": found | {name: _lag(each, ends) for name, each in committed.items()}}
 
 
 def group(client: ClusterClient, question: Question) -> Any:
@@ -53,15 +62,21 @@ def group(client: ClusterClient, question: Question) -> Any:
     name = question.text("id")
     try:
         found = view(client, name)
-        committed = committed_offsets(client, name)
+        progress = progress_of(client, name) if found.is_share else {}
+        committed = {} if found.is_share else committed_offsets(client, name)
         coordinator = client.coordinator(name).id
     except CommandError as error:
         raise Problem(HTTPStatus.FORBIDDEN, "group", str(error)) from None
     if not found.exists and not committed:
         raise Problem(HTTPStatus.NOT_FOUND, "group", "There is no such group.")
     owners = {tp: member.member_id for member in found.members for tp in member.partitions}
-    everything = sorted({*committed, *owners})
-    ends = _ends(client, set(everything[:_ASSIGNED_AT_MOST]))
+    everything = sorted({*committed, *progress, *owners})
+    shown = everything[:_ASSIGNED_AT_MOST]
+    ends = _ends(client, set(shown))
+    if found.is_share:
+        rows = _share_rows(found, shown, progress, ends)
+    else:
+        rows = [[tp.topic, tp.partition, committed.get(tp), ends.get(tp), owners.get(tp)] for tp in shown]
     return {
         "id": name,
         "type": found.group_type,
@@ -75,15 +90,25 @@ def group(client: ClusterClient, question: Question) -> Any:
                 "client": member.client_id,
                 "host": member.client_host,
                 "partitions": len(member.partitions),
+                **({"assignment": member.partitions[:_ASSIGNED_TO_MEMBER]} if found.is_share else {}),
             }
             for member in sorted(found.members, key=lambda member: member.member_id)
         ],
-        "offsets": [
-            [tp.topic, tp.partition, committed.get(tp), ends.get(tp), owners.get(tp)]
-            for tp in everything[:_ASSIGNED_AT_MOST]
-        ],
+        "offsets": rows,
         "left_out": max(0, len(everything) - _ASSIGNED_AT_MOST),
     }
+
+
+def _share_rows(
+    found: GroupView, partitions: list[TopicPartition], progress: GroupProgress, ends: dict[TopicPartition, int]
+) -> list[list[Any]]:
+    """Topic, partition, start offset, end offset, number of members, lag and error."""
+    members = Counter(tp for member in found.members for tp in member.partitions)
+    rows = []
+    for tp in partitions:
+        start_offset, lag, error = progress.get(tp, Progress())
+        rows.append([tp.topic, tp.partition, start_offset, ends.get(tp), members[tp], lag, error])
+    return rows
 
 
 def _ends(client: ClusterClient, partitions: set[TopicPartition]) -> dict[TopicPartition, int]:

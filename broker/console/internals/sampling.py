@@ -6,7 +6,7 @@ What is large is walked in slices with a pause after each, as it shares the inte
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -37,7 +37,8 @@ class Sources:
     metrics: MetricsRegistry
     socket_server: SocketServer
     replica_manager: ReplicaManager
-    purgatories: Sequence[Purgatory[DelayedOperation]]
+    purgatories: Callable[[], Sequence[Purgatory[DelayedOperation]]]
+    """Called for each sample: the ShareFetch purgatory is created on first use."""
     trail: ControllerTrail
     requests: RequestWatch
 
@@ -64,7 +65,7 @@ class Sampler:
             "interval": interval,
             "reactor": self._reactor(),
             "requests": sources.requests.take(),
-            "purgatories": [self._purgatory(each) for each in sources.purgatories],
+            "purgatories": [self._purgatory(each) for each in sources.purgatories()],
             "controller": sources.trail.view(),
             "replication": await self._replication(),
         }

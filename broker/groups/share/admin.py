@@ -210,7 +210,7 @@ def _topics_of(partitions: Mapping[ShareKey, TopicPartition]) -> Topics:
 
 
 def _has_lag(summary: StateSummary | ApiError) -> bool:
-    return isinstance(summary, StateSummary) and UNINITIALIZED not in (summary.start_offset, summary.complete_count)
+    return isinstance(summary, StateSummary) and summary.has_lag
 
 
 def _offset(
@@ -225,4 +225,4 @@ def _offset(
         return offset._replace(
             error=ApiError(ErrorCode.LEADER_NOT_AVAILABLE, "the leader did not report an end offset")
         )
-    return offset._replace(lag=max(ends[partition] - summary.start_offset - summary.complete_count, 0))
+    return offset._replace(lag=summary.lag(ends[partition]))

@@ -20,7 +20,6 @@ from odradek.broker.groups.share.admin import ShareGroupAdmin
 from odradek.broker.groups.share.changes import SetCurrent, SetMember, SetTarget, ShareUpdate
 from odradek.broker.groups.share.directory import ShareDirectory
 from odradek.broker.groups.share.group import ShareGroup, ShareGroupState, ShareMember
-from odradek.broker.groups.share.ledger import Topics
 from odradek.broker.groups.share.requests import JOIN_EPOCH, LEAVE_EPOCH, ShareGroupDescription, ShareHeartbeat, check
 from odradek.broker.groups.share.services import ShareServices
 from odradek.broker.groups.share.state_jobs import StateJobs
@@ -87,10 +86,6 @@ class ShareGroupCoordinator:
         self._scheduler.schedule_once("delete-share-state-of-deleted-topics", check_all)
 
     # --- looking ---
-
-    def initialized_partitions(self) -> dict[str, Topics]:
-        """Every share group of this coordinator with the partitions that have state; the values never change."""
-        return {group.group_id: group.ledger.initialized for group in self._directory.all()}
 
     def register_gauges(self, metrics: Metrics) -> None:
         """The number of share groups, in all and by state."""

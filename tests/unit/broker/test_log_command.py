@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from odradek.broker.cli.log import command
-from odradek.broker.cli.log_decoders import offsets_decoder, transaction_log_decoder
+from odradek.broker.cli.log_decoders import offsets_decoder, share_state_decoder, transaction_log_decoder
 from odradek.broker.errors import CommandError
 from odradek.log.records.record import Record
 from odradek.log.tools.dump import DumpOptions, RecordDecoder, dump_file, format_item
@@ -113,8 +113,17 @@ def test_decoders_print_what_kafka_prints(flag: str, decoder: RecordDecoder) -> 
     assert compared > 50
 
 
-@pytest.mark.parametrize("decoder", [offsets_decoder, transaction_log_decoder])
+@pytest.mark.parametrize("decoder", [offsets_decoder, share_state_decoder, transaction_log_decoder])
 def test_decoders_survive_anything(decoder: RecordDecoder) -> None:
-    for key in (None, b"", b"\x00", b"\x00\x00", b"\x00\x01\x00\x05ab", b"\x00\x09", b"\xff\xff\x00"):
+    for key in (
+        None,
+        b"",
+        b"\x00",
+        b"\x00\x00",
+        b"\x00\x01\x00\x05ab",
+        b"\x00\x09",
+        b"\x00\x0b\x00\x01g",
+        b"\xff\xff\x00",
+    ):
         for value in (None, b"", b"\x00\x03\x01"):
             assert decoder(Record(0, 0, key, value))[0] is not None

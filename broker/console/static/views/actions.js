@@ -87,6 +87,7 @@ export function deleteRecords(topic, latest, done) {
 }
 
 const TARGETS = [["to_earliest", "Earliest"], ["to_latest", "Latest"], ["to_offset", "An offset"], ["to_datetime", "A time"], ["shift_by", "Shift by a number of records"]];
+const REDELIVERY = "All records from the new start offset on are delivered again, also those that were accepted. ";
 
 export function resetOffsets(group, latest, done) {
   const topics = [...new Set((latest?.offsets ?? []).map(([topic]) => topic))];
@@ -104,7 +105,7 @@ export function resetOffsets(group, latest, done) {
   let wasShown = "";
   ask({
     title: `Reset offsets of ${group}`, action: "Continue", danger: true,
-    text: "The group must have no members. Continue previews the new offsets; press it again to set them.",
+    text: `The group must have no members. ${latest?.type === "share" ? REDELIVERY : ""}Continue previews the new offsets; press it again to set them.`,
     fields: [
       h("label", null, "Topic", h("input", { name: "topic", required: true, list: "reset-topics", value: topics[0] ?? "" }), h("datalist", { id: "reset-topics" }, topics.map((each) => h("option", { value: each })))),
       h("label", null, "Reset to", target), place, shown,

@@ -5,8 +5,13 @@ import { h } from "../lib/dom.js";
 import { count, plural } from "../lib/format.js";
 import { groupAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
-import { empty, Notices } from "../lib/widgets.js";
+import { empty, Notices, tag } from "../lib/widgets.js";
 import { groupState } from "./groups.js";
+
+function groupName(row) {
+  const link = h("a", { class: "name", href: groupAddress(row.id), title: row.id }, row.id);
+  return row.share ? h("span", { class: "tagged" }, tag("share"), link) : link;
+}
 
 export function consumerTable(life, topic) {
   const notices = new Notices();
@@ -15,7 +20,7 @@ export function consumerTable(life, topic) {
     label: "Consumers", life, key: (row) => row.id, open: (row) => groupAddress(row.id), order: "-lag",
     foot: (rows) => (rows.length ? plural(rows.length, "group") : ""),
     columns: [
-      { key: "id", label: "Group", width: "minmax(0, 3fr)", phoneWidth: "minmax(0, 1.6fr)", cell: (row) => h("a", { class: "name", href: groupAddress(row.id), title: row.id }, row.id) },
+      { key: "id", label: "Group", width: "minmax(0, 3fr)", phoneWidth: "minmax(0, 1.6fr)", cell: groupName },
       { key: "state", label: "State", width: "minmax(120px, 1fr)", phoneWidth: "minmax(0, 1fr)", cell: (row) => groupState(row.state) },
       { key: "members", label: "Members", width: "90px", phone: false, num: true, cell: (row) => count(row.members) },
       { key: "partitions", label: "Committed partitions", width: "160px", phone: false, num: true, cell: (row) => `${count(row.partitions)} of ${count(partitions)}` },

@@ -9,42 +9,84 @@ import { empty, head, Notices, stats } from "../lib/widgets.js";
 import { groupState } from "./groups.js";
 
 export const title = "Group";
+const TYPES = { classic: "classic protocol", consumer: "consumer protocol", share: "share group" };
+
+// What differs between the pages of consumer groups and of share groups.
+const CONSUMER = {
+  offset: "Committed",
+  lag: "records still to read",
+  noMembers: "Its offsets are kept; a consumer with this group.id resumes from them.",
+  noOffsets: ["This group has committed no offsets", "They appear here as soon as one of its members commits."],
+  memberColumns: [],
+  readers: { key: "owner", label: "Consumer", width: "minmax(0, 1.2fr)", phone: false, cell: (row) => row.owner ?? h("span", { class: "faint" }, "unassigned") },
+  rows(group) {
+    const names = new Map(group.members.map((member) => [member.id, member.client]));
+    return group.offsets.map(([topic, partition, offset, end, owner]) => ({
+      topic, partition, offset, end, owner: names.get(owner) ?? owner, lag: offset === null || end === null ? null : Math.max(0, end - offset),
+    }));
+  },
+};
+const SHARE = {
+  offset: "Start offset",
+  lag: "records not yet finished",
+  noMembers: "Its delivery state is kept; a share consumer with this group.id gets the unfinished records.",
+  noOffsets: ["This group has no start offsets", "They appear here when a member subscribes to a topic."],
+  memberColumns: [{ key: "assignment", label: "Assignment", width: "minmax(0, 1.6fr)", cell: assignment }],
+  readers: { key: "members", label: "Members", width: "90px", phone: false, num: true, cell: (row) => count(row.members) },
+  rows: (group) => group.offsets.map(([topic, partition, offset, end, members, lag, error]) => ({ topic, partition, offset, end, members, lag, error })),
+};
+
+function assignment(member) {
+  const topics = new Map();
+  for (const [topic, partition] of member.assignment) topics.set(topic, [...(topics.get(topic) ?? []), partition]);
+  const parts = [...topics].map(([topic, partitions]) => `${topic} (${partitions.join(", ")})`);
+  if (member.assignment.length < member.partitions) parts.push("…");
+  const text = parts.join(", ");
+  return h("span", { title: text }, text || NONE);
+}
+
+function memberTable(life, kind) {
+  return new Table({
+    label: "Members", life, short: true, fixed: true, key: (row) => row.id,
+    columns: [
+      { key: "client", label: "Client", width: "minmax(0, 1fr)", cell: (row) => h("span", { class: "name", title: row.client }, row.client) },
+      { key: "id", label: "Member", width: "minmax(0, 2fr)", phone: false, cell: (row) => h("span", { class: "mono muted", title: row.id }, row.instance ? `${row.instance} (static)` : row.id) },
+      { key: "host", label: "Host", width: "minmax(0, 0.8fr)", cell: (row) => h("span", { class: "mono muted" }, row.host) },
+      ...kind.memberColumns,
+      { key: "partitions", label: "Partitions", width: "84px", num: true, cell: (row) => count(row.partitions) },
+    ],
+    empty: empty("This group has no members", kind.noMembers),
+  });
+}
+
+function offsetTable(life, kind) {
+  const table = new Table({
+    label: "Offsets", life, short: false, key: (row) => `${row.topic}-${row.partition}`, order: "-lag",
+    foot: (rows) => plural(rows.length, "partition"),
+    columns: [
+      { key: "topic", label: "Topic", width: "minmax(0, 2fr)", cell: (row) => h("a", { class: "name", href: topicAddress(row.topic) }, row.topic) },
+      { key: "partition", label: "Partition", width: "80px", phoneWidth: "58px", num: true },
+      { key: "offset", label: kind.offset, width: "minmax(84px, 0.7fr)", phone: false, num: true, cell: (row) => count(row.offset) },
+      { key: "end", label: "End", width: "minmax(84px, 0.7fr)", phone: false, num: true, cell: (row) => count(row.end) },
+      { key: "lag", label: "Lag", width: "minmax(70px, 0.6fr)", phoneWidth: "72px", num: true, cell: (row) => count(row.lag) },
+      kind.readers,
+    ],
+    empty: empty(...kind.noOffsets),
+  });
+  table.element.classList.add("tall");
+  return table;
+}
 
 export async function show({ page, life, args, facts }) {
   const { id } = args;
   const notices = new Notices();
   const numbers = h("div");
   let latest = null;
-  let names = new Map();
-  const members = new Table({
-    label: "Members", life, short: true, fixed: true, key: (row) => row.id,
-    columns: [
-      { key: "client", label: "Client", width: "minmax(0, 1fr)", cell: (row) => h("span", { class: "name", title: row.client }, row.client) },
-      { key: "id", label: "Member", width: "minmax(0, 2fr)", phone: false, cell: (row) => h("span", { class: "mono muted", title: row.id }, row.instance ? `${row.instance} (static)` : row.id) },
-      { key: "host", label: "Host", width: "minmax(0, 0.8fr)", cell: (row) => h("span", { class: "mono muted" }, row.host) },
-      { key: "partitions", label: "Partitions", width: "84px", num: true, cell: (row) => count(row.partitions) },
-    ],
-    empty: empty("This group has no members", "Its offsets are kept; a consumer with this group.id resumes from them."),
-  });
-  const offsets = new Table({
-    label: "Offsets", life, short: false, key: (row) => `${row.topic}-${row.partition}`, order: "-lag",
-    foot: (rows) => plural(rows.length, "partition"),
-    columns: [
-      { key: "topic", label: "Topic", width: "minmax(0, 2fr)", cell: (row) => h("a", { class: "name", href: topicAddress(row.topic) }, row.topic) },
-      { key: "partition", label: "Partition", width: "80px", phoneWidth: "58px", num: true },
-      { key: "offset", label: "Committed", width: "minmax(84px, 0.7fr)", phone: false, num: true, cell: (row) => count(row.offset) },
-      { key: "end", label: "End", width: "minmax(84px, 0.7fr)", phone: false, num: true, cell: (row) => count(row.end) },
-      { key: "lag", label: "Lag", width: "minmax(70px, 0.6fr)", phoneWidth: "72px", num: true, cell: (row) => count(row.lag) },
-      { key: "owner", label: "Consumer", width: "minmax(0, 1.2fr)", phone: false, cell: (row) => (row.owner ? names.get(row.owner) ?? row.owner : h("span", { class: "faint" }, "unassigned")) },
-    ],
-    empty: empty("This group has committed no offsets", "They appear here as soon as one of its members commits."),
-  });
-  offsets.element.classList.add("tall");
+  let tables = null;
+  const sections = h("div", { class: "sections" });
   const tools = facts.write ? h("button", { type: "button", onclick: async () => (await import("./actions.js")).resetOffsets(id, latest, load) }, "Reset offsets") : null;
   const sub = h("span");
-  replace(page, head({ crumb: ["Groups", "#/groups"], title: id, sub, tools }), notices.element, numbers,
-    h("section", { class: "section" }, h("h2", null, "Members"), members.element),
-    h("section", { class: "section" }, h("h2", null, "Offsets"), offsets.element));
+  replace(page, head({ crumb: ["Groups", "#/groups"], title: id, sub, tools }), notices.element, numbers, sections);
 
   async function load() {
     try {
@@ -58,24 +100,32 @@ export async function show({ page, life, args, facts }) {
       notices.failed(error);
       return;
     }
-    names = new Map(latest.members.map((member) => [member.id, member.client]));
-    const rows = latest.offsets.map(([topic, partition, offset, end, owner]) => ({
-      topic, partition, offset, end, owner, lag: offset === null || end === null ? null : Math.max(0, end - offset),
-    }));
+    const kind = latest.type === "share" ? SHARE : CONSUMER;
+    if (tables?.kind !== kind) {
+      tables = { kind, members: memberTable(life, kind), offsets: offsetTable(life, kind) };
+      replace(sections,
+        h("section", { class: "section" }, h("h2", null, "Members"), tables.members.element),
+        h("section", { class: "section" }, h("h2", null, "Offsets"), tables.offsets.element));
+    }
+    const rows = kind.rows(latest);
+    const failed = rows.filter((row) => row.error);
     const known = rows.filter((row) => row.lag !== null);
     const worst = known.reduce((most, row) => Math.max(most, row.lag), 0);
     const strategy = latest.strategy === "-" ? null : latest.strategy || null;
     replace(sub, groupState(latest.state));
-    notices.show([latest.left_out ? ["warn", `Not shown: ${plural(latest.left_out, "more partition")}.`] : null]);
+    notices.show([
+      latest.left_out ? ["warn", `Not shown: ${plural(latest.left_out, "more partition")}.`] : null,
+      failed.length ? ["warn", `The lag leaves out ${plural(failed.length, "partition")}: ${failed[0].error}`] : null,
+    ]);
     replace(numbers, stats([
-      ["Lag", known.length ? count(known.reduce((sum, row) => sum + row.lag, 0)) : NONE, "records still to read"],
+      ["Lag", known.length ? count(known.reduce((sum, row) => sum + row.lag, 0)) : NONE, kind.lag],
       ["Largest lag", known.length ? count(worst) : NONE, "one partition"],
-      ["Members", count(latest.members.length), latest.type === "consumer" ? "consumer protocol" : "classic protocol"],
+      ["Members", count(latest.members.length), TYPES[latest.type]],
       ["Coordinator", brokerName(latest.coordinator), null, "text"],
       ["Assignor", strategy ?? NONE, strategy ? null : "no members", "text"],
     ]));
-    members.setRows(latest.members);
-    offsets.setRows(rows);
+    tables.members.setRows(latest.members);
+    tables.offsets.setRows(rows);
   }
 
   await life.every(3000, load);

@@ -24,7 +24,7 @@ export async function show({ page, main, life }) {
     columns: [
       { key: "id", label: "Group", width: "minmax(0, 3fr)", cell: (row) => h("a", { class: "name", href: groupAddress(row.id), title: row.id }, row.id) },
       { key: "state", label: "State", width: "minmax(120px, 1fr)", phoneWidth: "minmax(0, 1.3fr)", cell: (row) => groupState(row.state) },
-      { key: "type", label: "Protocol", width: "100px", phone: false },
+      { key: "type", label: "Type", width: "100px", phone: false },
       { key: "coordinator", label: "Coordinator", width: "104px", phone: false, num: true },
       { key: "partitions", label: "Partitions", width: "96px", phone: false, num: true, sort: false, cell: (row) => count(lags.get(row.id)?.value?.[1]) },
       { key: "lag", label: "Lag", width: "100px", phoneWidth: "72px", num: true, sort: false, cell: (row) => count(lags.get(row.id)?.value?.[0]) },
@@ -43,7 +43,8 @@ export async function show({ page, main, life }) {
     if (!wanted.length) return;
     asking = true;
     try {
-      const found = await get("lags", { groups: wanted.join("\n") }, life.signal);
+      const share = rows.filter((row) => row.type === "share" && wanted.includes(row.id)).map((row) => row.id);
+      const found = await get("lags", { groups: wanted.join("\n"), share: share.join("\n") }, life.signal);
       for (const id of wanted) lags.set(id, { at: performance.now(), value: found.lags[id] });
     } catch {
       for (const id of wanted) lags.set(id, { at: performance.now(), value: null });

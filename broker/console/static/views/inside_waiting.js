@@ -6,6 +6,7 @@ import { count, duration, plural } from "../lib/format.js";
 const ABOUT = {
   Produce: "Produce requests with acks=all that wait for replication.",
   Fetch: "Fetch requests that wait for data.",
+  ShareFetch: "Fetches of share consumers that wait for records.",
   DeleteRecords: "Deletions that wait for all replicas.",
   ElectLeader: "Requested leader elections that are in progress.",
   Rebalance: "Groups that wait for their members to join.",

@@ -72,6 +72,11 @@ def test_a_shell_gets_commands_and_options() -> None:
     assert completed("odradek", "configs", "d") == ["delete", "describe"]
     assert "--entity-type" in completed("odradek", "configs", "describe", "--entity")
     assert completed("odradek", "topics", "list", "--output", "j") == ["json"]
+    assert completed("odradek", "configs", "set", "--group", "g", "share.auto") == ["share.auto.offset.reset="]
+    assert completed("odradek", "configs", "delete", "--topic", "t", "errors") == [
+        "errors.deadletterqueue.group.enable"
+    ]
+    assert completed("odradek", "configs", "set", "share") == []
 
 
 def test_zsh_and_fish_get_them_too() -> None:

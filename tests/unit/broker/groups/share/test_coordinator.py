@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from odradek.broker.groups.share.admin import ShareOffset
-from odradek.broker.groups.share.ledger import Ledger, TopicEntry
+from odradek.broker.groups.share.ledger import Ledger
 from odradek.broker.groups.share.state_jobs import MAX_JOBS
 from odradek.broker.groups.share.upkeep import MAX_BACKOFF_MS
 from odradek.network.protocol.errors import ApiError
@@ -38,10 +38,10 @@ def emptied(shares):
 def test_nothing_is_assigned_before_its_state_exists(shares):
     shares.services.held = []
     assert shares.assigned() == frozenset()
-    assert shares.share.initialized_partitions() == {"g": {}}
+    assert shares.share.admin.partitions("g") == {}
     shares.services.release()
     assert shares.assigned() == shares.topics.partitions("t")
-    assert shares.share.initialized_partitions() == {"g": {shares.topics.topic_ids["t"]: TopicEntry("t", {0, 1})}}
+    assert shares.share.admin.partitions("g") == {"t": [("t", 0), ("t", 1)]}
 
 
 def test_state_is_created_only_after_the_intention_is_replicated(shares):
