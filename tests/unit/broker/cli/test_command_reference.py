@@ -66,7 +66,7 @@ def test_a_shell_gets_commands_and_options() -> None:
     def completed(*words: str) -> list[str]:
         line = {"COMP_WORDS": " ".join(words), "COMP_CWORD": str(len(words) - 1), "_ODRADEK_COMPLETE": "bash_complete"}
         done = run(environment=line)
-        return [row.split(",")[1] for row in done.out.splitlines()]
+        return [row.split(",")[1] for row in done.out.split()]
 
     assert completed("odradek", "conf") == ["configs"]
     assert completed("odradek", "configs", "d") == ["delete", "describe"]
