@@ -84,7 +84,7 @@ class Consumer:
 
     def receive(self) -> int:
         """The number of records acquired, which the next request accepts."""
-        response = self.connection.receive_response(_TIMEOUT_MS)
+        response: Any = self.connection.receive_response(_TIMEOUT_MS)
         partitions = [partition for topic in response.responses for partition in topic.partitions]
         if response.error_code or any(each.error_code or each.acknowledge_error_code for each in partitions):
             raise RuntimeError(f"a share fetch failed: {response}")
