@@ -181,3 +181,10 @@ def test_log_dump_decodes_share_records(queue, topic, flag, types):
         tool = ("org.apache.kafka.tools.DumpLogSegments", flag, "--files", ",".join(files))
         command = kafka.java_command(kafka.require(kraft.VERSION), *tool, tool=True)
         assert ours == records(subprocess.run(command, capture_output=True, text=True, timeout=120, check=True).stdout)
+
+
+def test_features_read_as_words_and_levels(kafka4):
+    described = run("cluster", "describe", "-b", kafka4.bootstrap).out
+    assert re.search(r"^Features: +(\S+=\d+, )+transaction.version=2$", described, re.MULTILINE), described
+    if kafka4.brokers[0].kind == "odradek":
+        assert run("features", "list", "-b", kafka4.bootstrap).out.split()[3:] == ["kafka4", "yes", "-"]
