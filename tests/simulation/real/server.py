@@ -97,6 +97,9 @@ class SimServer:
     def bound_port(self, listener: str) -> int:
         return self.address[1]
 
+    def close_negotiated(self) -> None:
+        self._processor.close_negotiated()
+
     def start(self) -> None:
         self._pool.start()
         self._processor.start()

@@ -120,6 +120,28 @@ class Condition:
             self.notify(len(self._waiting))
 
 
+class BoundedSemaphore:
+    """`threading.BoundedSemaphore`."""
+
+    def __init__(self, value: int = 1) -> None:
+        self._free = self._limit = value
+        self._released = Condition()
+
+    def acquire(self, blocking: bool = True, timeout: float | None = None) -> bool:
+        with self._released:
+            if not self._released.wait_for(lambda: self._free, timeout if blocking else 0):
+                return False
+            self._free -= 1
+            return True
+
+    def release(self) -> None:
+        with self._released:
+            if self._free == self._limit:
+                raise ValueError("Semaphore released too many times")
+            self._free += 1
+            self._released.notify()
+
+
 class Event:
     """`threading.Event`."""
 
@@ -234,6 +256,7 @@ THREADING = SimpleNamespace(
     Lock=Lock,
     RLock=RLock,
     Condition=Condition,
+    BoundedSemaphore=BoundedSemaphore,
     Event=Event,
     local=real_threading.local,
     current_thread=_current_thread,
