@@ -17,6 +17,9 @@ from tests.simulation.real.run import ONE_BROKER, Plan, run
 from tests.simulation.real.shrink import shrink
 from tests.simulation.real.stories import STORIES
 
+SHARES_EVERY = 5
+"""One seed in so many is run a second time, with share groups."""
+
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.simulation")
@@ -27,30 +30,46 @@ def main() -> int:
     parser.add_argument("--trace", action="store_true", help="print what happened, failed or not")
     parser.add_argument("--keep-going", action="store_true", help="name a seed that fails, unshrunk, and go on")
     parser.add_argument("--only", choices=sorted({*SINGLE, *STORIES}), help="faults of this kind alone")
+    parser.add_argument("--shares", action="store_true", help="run every seed with share groups, and only so")
     options = parser.parse_args()
+    if options.shares and options.brokers < 3:
+        parser.error("--shares needs at least three brokers")
     plan = replace(ONE_BROKER if options.brokers == 1 else Plan(options.brokers), only=options.only)
     end = None if options.minutes is None else time.monotonic() + 60 * options.minutes
     seed, status = options.first, 0
     while time.monotonic() < end if end is not None else seed < options.first + options.count:
-        outcome = run(seed, plan)
-        if options.trace:
-            print("\n".join(outcome.trace))
-        if outcome.problem is not None and options.keep_going:
-            print(f"seed {seed} fails: {outcome.problem}")
-            status = 1
-        elif outcome.problem is not None:
-            print(f"seed {seed} fails: {outcome.problem}; is there less of it that fails?", flush=True)
-            outcome = shrink(seed, plan, outcome)
-            print(f"seed {seed} fails with {len(outcome.faults)} faults: {outcome.problem}")
-            print("\n".join(outcome.trace))
-            return 1
-        print(
-            f"seed {seed}: {outcome.acked} records acknowledged, {outcome.committed} transactions committed, "
-            f"{len(outcome.faults)} faults",
-            flush=True,
-        )
+        plans = [] if options.shares else [plan]
+        if options.shares or (options.brokers >= 3 and seed % SHARES_EVERY == SHARES_EVERY - 1):
+            plans.append(replace(plan, has_shares=True))
+        for each in plans:
+            if not _passes(seed, each, options):
+                status = 1
+                if not options.keep_going:
+                    return status
         seed += 1
     return status
+
+
+def _passes(seed: int, plan: Plan, options: argparse.Namespace) -> bool:
+    outcome = run(seed, plan)
+    name = f"seed {seed}{' (--shares)' if plan.has_shares else ''}"
+    if options.trace:
+        print("\n".join(outcome.trace))
+    if outcome.problem is not None and options.keep_going:
+        print(f"{name} fails: {outcome.problem}")
+    elif outcome.problem is not None:
+        print(f"{name} fails: {outcome.problem}; is there less of it that fails?", flush=True)
+        outcome = shrink(seed, plan, outcome)
+        print(f"{name} fails with {len(outcome.faults)} faults: {outcome.problem}")
+        print("\n".join(outcome.trace))
+        return False
+    shares = "".join(f", {what}: {count}" for what, count in sorted(outcome.shares.items()))
+    print(
+        f"{name}: {outcome.acked} records acknowledged, {outcome.committed} transactions committed, "
+        f"{len(outcome.faults)} faults{shares}",
+        flush=True,
+    )
+    return outcome.problem is None
 
 
 if __name__ == "__main__":

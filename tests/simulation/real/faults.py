@@ -11,7 +11,7 @@ from random import Random
 
 from tests.simulation.real.brokers import ZOOKEEPER, Cluster, SimBroker
 from tests.simulation.real.crash_points import crash_in_some_work, crash_in_start
-from tests.simulation.real.stories import LAST, STORIES, Stories, is_healthy
+from tests.simulation.real.stories import FAULT_TOPICS, LAST, STORIES, Stories, is_healthy
 from tests.simulation.real.znodes import Znodes, partition_of
 
 SINGLE = ("kill", "stop", "power", "pause", "cut", "cut zookeeper", "expire", "reset", "disk", *["crash"] * 6)
@@ -22,7 +22,12 @@ class Faults:
     """Each has a number, and what the seed draws for a number depends on nothing else: one can be left out."""
 
     def __init__(
-        self, cluster: Cluster, znodes: Znodes, planned: frozenset[int] | None, only: str | None = None
+        self,
+        cluster: Cluster,
+        znodes: Znodes,
+        planned: frozenset[int] | None,
+        only: str | None = None,
+        topics: tuple[str, ...] = FAULT_TOPICS,
     ) -> None:
         self.happened: list[int] = []
         self._cluster = cluster
@@ -30,7 +35,7 @@ class Faults:
         self._planned = planned
         self._only = only
         self._number = 0
-        self._stories = Stories(cluster, znodes, self._take_away)
+        self._stories = Stories(cluster, znodes, self._take_away, topics)
         self._fragile: SimBroker | None = None
         """Who lost what was not synced, and may be in an ISR still."""
 

@@ -16,6 +16,7 @@ from typing import Any
 from odradek.log.errors import LogError, StorageError
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
+from tests.simulation.real import shares, stories
 from tests.simulation.real.absences import Absences
 from tests.simulation.real.administrators import TOPICS, Admin, DiskMover, Operator
 from tests.simulation.real.brokers import Cluster, SimBroker, state_of_group
@@ -52,7 +53,7 @@ coordinators that give up what they wrote before their members are gone."""
 class Plan:
     """What is not left to the seed. `faults` are the numbers of the faults that happen, None for all; `steps` are how
     many each client does, without a limit for those that are not named; `only` is the one kind of fault that
-    happens, to look closely at what is rare among all."""
+    happens, to look closely at what is rare among all; with `has_shares`, share groups replace the other groups."""
 
     brokers: int = 3
     duration_ms: int = 14_000
@@ -60,6 +61,7 @@ class Plan:
     steps: tuple[tuple[str, int], ...] = ()
     config: dict[str, str] = field(default_factory=dict)
     only: str | None = None
+    has_shares: bool = False
 
 
 ONE_BROKER = Plan(
@@ -68,6 +70,7 @@ ONE_BROKER = Plan(
     config={"log.flush.interval.messages": "1", "min.insync.replicas": "1", "default.replication.factor": "1"},
 )
 """Alone it keeps what it acknowledged only if it syncs every record."""
+SHARE_GROUPS = Plan(has_shares=True)
 
 
 @dataclass
@@ -86,6 +89,8 @@ class Outcome:
     error: Exception | None = None
     """The exception that `problem` describes."""
     grouped_requests: Counter[int] = field(default_factory=Counter)
+    shares: Counter[str] = field(default_factory=Counter)
+    """How often what happened to the records of share groups."""
 
 
 class Run:
@@ -101,6 +106,7 @@ class Run:
         self.tables = TableHistory(self.history)
         self.clients: list[Client] = []
         self.readers: list[Reader] = []
+        self.shares: shares.ShareScenario | None = None
 
     def go(self) -> None:
         cluster, rng = self.cluster, Random(f"{self.cluster.seed} run")
@@ -111,12 +117,18 @@ class Run:
         cluster.runtime.watchers.append(Absences(cluster, self.znodes, self.history).check)
         cluster.config = {name: rng.choice(values) for name, values in VARIED.items()} | self.plan.config
         cluster.descriptors = rng.choice((12, 1_000))
-        self.faults = Faults(cluster, self.znodes, self.plan.faults, self.plan.only)
+        if self.plan.has_shares:
+            cluster.config = shares.CONFIG | cluster.config
+            self.shares = shares.ShareScenario(cluster, self.znodes, self.history)
+        topics = shares.FAULT_TOPICS if self.plan.has_shares else stories.FAULT_TOPICS
+        self.faults = Faults(cluster, self.znodes, self.plan.faults, self.plan.only, topics)
         cluster.start()
         admin = Admin(cluster, "admin", self.history)
         admin.start()
         if not cluster.runtime.run(lambda: admin.done, 30_000):
             raise InvariantBroken(Invariant.CLIENTS_PROGRESS, "the topics were not created")
+        if self.shares is not None:
+            self.shares.prepare(30_000)
         self._start_clients()
         cluster.lossy_zookeeper = rng.choice((0.01, 0.01, 0.1))
         cluster.net.break_probability = rng.choice((0.0, 0.002, 0.01, 0.02))
@@ -138,6 +150,9 @@ class Run:
         if several:
             self.clients.append(Transactions(cluster, "t1", history))
             self.clients.append(Operator(cluster, "o1", history))
+        if self.shares is not None:
+            self.clients += [shares.Bursts(cluster, "b1", history), *self.shares.members]
+        elif several:
             for number in (1, 2, 3):
                 self.clients.append(CrowdMember(cluster, f"x{number}", history))
                 self.clients.append(Member(cluster, f"m{number}", self.groups))
@@ -173,13 +188,16 @@ class Run:
         self.faults.last()
         cluster.lossy_zookeeper = 0.0
         consumers = [each for each in self.clients if isinstance(each, ConsumerMember)]
-        self._end([each for each in self.clients if each not in consumers])
+        lasting = [] if self.shares is None else self.shares.members
+        self._end([each for each in self.clients if each not in (*consumers, *lasting)])
+        if self.shares is not None:
+            self.shares.calm()
         self._await(
             "consumers",
             lambda: self.consumers.is_owned() or all(each.is_over() for each in consumers),
             lambda: f"nobody has {self.consumers.unowned()}",
         )
-        self._end(self.clients)
+        self._end(consumers)
         self._await_replicas()
         spare = all(len(self.znodes.replicas("queue", partition)) >= 3 for partition in range(PARTITIONS))
         if spare and Random(f"{cluster.seed} trial").random() < 0.5:
@@ -205,6 +223,8 @@ class Run:
             stable.start()
             self._await("offsets of transactions", lambda: stable.done)
         self.history.check_end(PARTITIONS)
+        if self.shares is not None:
+            self.shares.finish(lambda where: max(log.log_end_offset for log in self._logs(*where)), REST_MS)
         self.znodes.check_end()
         self._compare_replicas()
 
@@ -324,5 +344,5 @@ def run(seed: int, plan: Plan | None = None) -> Outcome:
     return Outcome(
         seed, cluster.trace, problem, one.faults.happened, one.steps(), one.history.acked, committed,
         cluster.runtime.switches, cluster.net.frames, cluster.net.inline_requests, cluster.net.queued_requests, failure,
-        cluster.net.grouped_requests,
+        cluster.net.grouped_requests, Counter() if one.shares is None else one.shares.counts,
     )  # fmt: skip

@@ -8,6 +8,7 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
+from odradek.log.files.file_range import LogFileRange
 from odradek.network.server import processor, response_writer
 from odradek.network.server.handler_pool import HandlerPool
 from odradek.network.server.inline import GroupHandler, InlineRule
@@ -34,13 +35,18 @@ def install_event_loop(patch: Callable[[Any, str, Any], None]) -> None:
 def _ignore(*_: object) -> None: ...
 
 
+def _frame(parts: Any) -> bytes:
+    """Without its size, and with zeros for records that are still in their files."""
+    return b"".join(bytes(part.size) if isinstance(part, LogFileRange) else part for part in parts)[4:]
+
+
 class _TappedWriter(response_writer.ResponseWriter):
     def respond(self, request: Request, kind: int, payload: Any) -> None:
         link = request.link.transport.link
         for tap in link.net.taps:
             if kind == SEND and request.header.api_key in tap.response_apis:
                 # Not on the broker's thread, which would catch what the tap raises.
-                link.net.runtime.after(0, partial(tap.answered, link.server_process, request, b"".join(payload)[4:]))
+                link.net.runtime.after(0, partial(tap.answered, link.server_process, request, _frame(payload)))
         super().respond(request, kind, payload)
 
 

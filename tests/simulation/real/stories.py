@@ -35,6 +35,7 @@ STORIES = (
     "blackout",
     "lost answers",
 )
+FAULT_TOPICS = ("queue", "queue", "bank", "table", "work", "__consumer_offsets", "__transaction_state")
 LAST = "lost answers"
 """What is told to some at the end, when all is well again."""
 
@@ -46,15 +47,21 @@ def is_healthy(broker: SimBroker) -> bool:
 class Stories:
     """`take_away(how, broker)` lets a broker go, unless it is the last one."""
 
-    def __init__(self, cluster: Cluster, znodes: Znodes, take_away: Callable[[str, SimBroker], bool]) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        znodes: Znodes,
+        take_away: Callable[[str, SimBroker], bool],
+        topics: tuple[str, ...] = FAULT_TOPICS,
+    ) -> None:
+        self._topics = topics
         self._cluster = cluster
         self._znodes = znodes
         self._take_away = take_away
 
     def tell(self, kind: str, rng: Random) -> bool:
         """Whether it could be told from where things are now."""
-        topics = ("queue", "queue", "bank", "table", "work", "__consumer_offsets", "__transaction_state")
-        topic = rng.choice(topics if len(self._cluster.brokers) > 1 else ("queue", "table"))
+        topic = rng.choice(self._topics if len(self._cluster.brokers) > 1 else ("queue", "table"))
         partition = TopicPartition(topic, rng.randrange(PARTITIONS))
         told: dict[str, Callable[[TopicPartition, Random], bool]] = {
             "follower behind": self._follower_behind,

@@ -22,6 +22,7 @@ from typing import Any
 
 from odradek.broker import server
 from odradek.broker.assembly.handlers import import_handlers
+from odradek.broker.share import share_partition
 from odradek.network.client import connection
 from tests.simulation.real import threads
 from tests.simulation.real.disk import Disk
@@ -50,6 +51,7 @@ def installed(owner: Runtime, net: Net, disk: Disk) -> Iterator[Patch]:
                 patch(module, "threading", threads.THREADING)
             if getattr(module, "SimpleQueue", None) is SimpleQueue:
                 patch(module, "SimpleQueue", threads.SimpleQueue)
+        patch(share_partition, "RLock", threads.RLock)  # it is held while waiting for the replica's lock
         patch(sys.modules["odradek.timer.executor"], "queue", threads.QUEUE)
         clock = sys.modules["odradek.timer.clock"]
         assert vars(clock)["time"] is time
