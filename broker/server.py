@@ -29,7 +29,7 @@ from odradek.broker.assembly.sasl import make_sasl
 from odradek.broker.assembly.share import LazySharePartitions
 from odradek.broker.assembly.share_groups import BrokerShareServices
 from odradek.broker.assembly.share_state import ShareState
-from odradek.broker.assembly.telemetry import listen_for_subscriptions, make_telemetry
+from odradek.broker.assembly.telemetry import expire_subscription_changes, listen_for_subscriptions, make_telemetry
 from odradek.broker.assembly.tokens import expire_tokens_on_election, listen_for_tokens, make_tokens
 from odradek.broker.assembly.topics import make_topic_admin, make_zk_admin
 from odradek.broker.assembly.transactions import Transactions
@@ -207,8 +207,6 @@ class BrokerServer:
 
         context.metadata_cache = MetadataCache(config.broker_id)
         self.health.add("metadata", metadata_check(context.metadata_cache))
-        context.share_settings = ShareGroupSettings(config)
-        context.share_partitions = LazySharePartitions(context, self.scheduler)
         register_server_gauges(
             metrics,
             broker_id=config.broker_id,
@@ -259,7 +257,7 @@ class BrokerServer:
             self.dispatcher.handle,
             self.clock,
             self.metrics,
-            inline=inline_rule(self.context) if may_decide_inline(self.config) else NEVER,
+            inline=inline_rule(self.context, self.dispatcher.handle) if may_decide_inline(self.config) else NEVER,
             request_log=self.request_watch.current,
             budget=budget.for_connections(self.log_manager.env.bound, self.clock),
         )
@@ -505,6 +503,8 @@ class BrokerServer:
     def _start_coordinators(self) -> None:
         """The authorizer comes last."""
         context = self.context
+        context.share_settings = ShareGroupSettings(self.config)
+        context.share_partitions = LazySharePartitions(context, self.scheduler)
         share_state = ShareState(context, self.scheduler)
         self._parts.add("share coordinator", share_state.shutdown)
         context.share_coordinator = context.coordinator_hooks[SHARE_TOPIC] = share_state.coordinator
@@ -518,6 +518,7 @@ class BrokerServer:
         transactions = Transactions(context, self.scheduler)
         self._parts.add("transaction coordinator", transactions.shutdown)
         context.txn_coordinator, context.transaction_verifier = transactions.coordinator, transactions.verifier
+        context.partition_adder = transactions.partition_adder
         context.coordinator_hooks[TRANSACTION_TOPIC] = transactions.coordinator
         self._start_authorizer()
 
@@ -552,6 +553,8 @@ class BrokerServer:
         if context.telemetry is not None:
             subscriptions = listen_for_subscriptions(context, context.telemetry, self.scheduler)
             self._parts.add("client metrics listener", subscriptions.close)
+        else:
+            expire_subscription_changes(context, self.scheduler)
         self._parts.add("group config listener", GroupConfigListener(context, reconfiguration).close)
 
     def client_endpoints(self) -> Sequence[EndPoint]:

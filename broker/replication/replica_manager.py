@@ -39,7 +39,7 @@ from odradek.broker.replication.waiting.delayed_delete_records import DelayedDel
 from odradek.broker.replication.waiting.delayed_fetch import DelayedFetch, FetchCallback, Standby
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
-from odradek.log.group_appends import Append
+from odradek.log.group_appends import Append, MarkerAppend
 from odradek.log.management.manager import LogManager
 from odradek.log.partition_log import PartitionLog
 from odradek.log.producer_entry import VerificationGuard
@@ -251,10 +251,12 @@ class ReplicaManager:
         callback: ProduceCallback,
         internal_topics_allowed: bool = False,
         guards: Mapping[TopicPartition, VerificationGuard] | None = None,
+        transaction_version: int = 0,
     ) -> None:
         """Append to local leaders; `callback` gets one result a partition, at once or when acks=all is satisfied.
 
         `guards` prove that transactional batches were verified with their coordinator (KIP-890).
+        `transaction_version` is that of markers.
 
         Purgatory checks that the append calls for are put on the action queue: the caller may hold locks.
         """
@@ -269,7 +271,12 @@ class ReplicaManager:
                 results[tp] = PartitionAppendResult(refused)
                 self.metrics.append_failed(tp.topic, refused, len(records))
                 continue
-            append = Append(records, required_acks == ALL_REPLICAS, None, None if guards is None else guards.get(tp))
+            if transaction_version:
+                append: Append = MarkerAppend(records, required_acks == ALL_REPLICAS, transaction_version)
+            else:
+                append = Append(
+                    records, required_acks == ALL_REPLICAS, None, None if guards is None else guards.get(tp)
+                )
             _, log_start_offset = appender.append(tp, [append], origin)
             results[tp] = appender.result(tp, append, log_start_offset)
         appender.acknowledge(timeout_ms, required_acks, results, callback)

@@ -15,6 +15,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
 _NO_OFFSET = OffsetAndMetadata(-1)
+_WRONG_EPOCH = (ErrorCode.STALE_MEMBER_EPOCH, ErrorCode.ILLEGAL_GENERATION)
 
 
 class FetchedOffset(NamedTuple):
@@ -77,7 +78,7 @@ class OffsetService:
             for group, commit in admitted:
                 committer, offsets, callback = commit
                 error = group.commit_error(committer)
-                if error:
+                if error and not (error in _WRONG_EPOCH and group.allows_late_commit(committer, offsets)):
                     refused.append((commit, error))
                     continue
                 if committer.member_id:
@@ -115,6 +116,9 @@ class OffsetService:
     ) -> None:
         """TxnOffsetCommit; the offsets take effect with the transaction's commit marker."""
         error = self._owned.status_error(committer.group_id)
+        is_member = committer.knows_epochs and committer.generation_id >= 0
+        if error is ErrorCode.NONE and is_member and self._owned.find(committer.group_id) is None:
+            error = ErrorCode.GROUP_ID_NOT_FOUND
         group = self._owned.ensure(committer.group_id) if error is ErrorCode.NONE else None
         if group is None:
             callback(dict.fromkeys(offsets, ErrorCode.NOT_COORDINATOR if error is ErrorCode.NONE else error))
@@ -124,7 +128,7 @@ class OffsetService:
             return
         with group.lock:
             error = group.transactional_commit_error(committer)
-            if error is ErrorCode.NONE:
+            if error is ErrorCode.NONE or (error in _WRONG_EPOCH and group.allows_late_commit(committer, offsets)):
                 self._commits.commit(group, offsets, callback, producer)
                 return
         callback(dict.fromkeys(offsets, error))
