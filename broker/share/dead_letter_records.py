@@ -87,7 +87,7 @@ class DeadLetterBatch:
             if self._builder.count:
                 return False
             if original is not None:
-                reason = f"it exceeds the dead-letter topic's max.message.bytes of {self._max_bytes}"
+                reason = f"it exceeds the dead-letter topic's max.message.bytes or segment.bytes of {self._max_bytes}"
                 self._originals.warn(letters.partition, offset, reason, "too large")
                 key = value = None
         self._builder.append(self._timestamp, key, value, headers)

@@ -15,6 +15,8 @@ _ENABLE = "errors.deadletterqueue.group.enable"
 _PREFIX = "errors.deadletterqueue.topic.name.prefix"
 _AUTO_CREATE = "errors.deadletterqueue.auto.create.topics.enable"
 _NEW_TOPIC_CONFIGS = {_ENABLE: "true", "message.timestamp.type": "CreateTime"}
+_BATCH_LIMITS = {"max.message.bytes": "message.max.bytes", "segment.bytes": "log.segment.bytes"}
+"""The topic configs that limit the size of a batch, each with its broker default."""
 
 
 class DeadLetterTopic(NamedTuple):
@@ -54,8 +56,8 @@ class DeadLetterTopics:
         overrides = self._overrides_of(name)
         if overrides.get(_ENABLE, "").strip().lower() != "true":
             raise _invalid(f"Topic {name} does not have {_ENABLE}=true.")
-        max_bytes = overrides.get("max.message.bytes") or self._config.get_int("message.max.bytes")
-        return DeadLetterTopic(name, partitions, int(max_bytes))
+        limits = (overrides.get(key) or self._config.get_int(default) for key, default in _BATCH_LIMITS.items())
+        return DeadLetterTopic(name, partitions, min(map(int, limits)))
 
     def leader_of(self, name: str, partition: int) -> int:
         """Raises ApiError(LEADER_NOT_AVAILABLE)."""

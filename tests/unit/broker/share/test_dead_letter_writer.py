@@ -31,13 +31,13 @@ METERS = ("kafka.server", "ShareGroupMetrics")
 class Writer:
     """Broker 1, which leads the source partition. Broker 2 answers with `errors`, and then with success."""
 
-    def __init__(self, directory, name=TOPIC, copies=True, auto_create=False):
+    def __init__(self, directory, name=TOPIC, copies=True, auto_create=False, config=None):
         self.broker = broker = LeadingBroker(directory)
         broker.lead([1])
         self.overrides, self.created, self.outcomes = dict(ENABLED), [], []
         self.requests, self.errors, self.senders = [], [], FakeSenders()
         auto = {"errors.deadletterqueue.auto.create.topics.enable": str(auto_create)}
-        config = KafkaConfig({"broker.id": "1", "zookeeper.connect": "none", **auto})
+        config = KafkaConfig({"broker.id": "1", "zookeeper.connect": "none", **auto, **(config or {})})
         settings = ShareGroupSettings(config)
         settings.update(
             "g", {"errors.deadletterqueue.topic.name": name, "errors.deadletterqueue.copy.record.enable": str(copies)}
@@ -134,8 +134,13 @@ def test_originals_are_copied_across_compressed_batches_and_gaps_in_one_request(
     assert writer.broker.metrics.value(*METERS, dead_letter_metrics.REQUESTS, group_="g") == 1
 
 
-def test_batches_stay_within_the_limit_and_an_oversized_record_is_not_copied(writer, caplog):
-    writer.overrides["max.message.bytes"] = "1000"
+@pytest.mark.parametrize("limit", ["max.message.bytes", "segment.bytes", "message.max.bytes", "log.segment.bytes"])
+def test_batches_stay_within_the_limit_and_an_oversized_record_is_not_copied(tmp_path, limit, caplog):
+    is_of_topic = limit in ("max.message.bytes", "segment.bytes")
+    writer = Writer(tmp_path, config={} if is_of_topic else {limit: "1000"})
+    writer.add_topic(2)
+    if is_of_topic:
+        writer.overrides[limit] = "1000"
     values = [b"a" * 200] * 5 + [b"b" * 900, b"c"]
     writer.store(dict(enumerate(values)))
     writer.send(0, 6)
