@@ -127,9 +127,10 @@ class Window:
         for first, last, code, count in stored.batches:
             state = RecordState(code)
             for run in self.cut_out(first, last):
+                # Also of a finished run: the coordinator ignores a write with a lower count than it has.
+                run.delivery_count = max(run.delivery_count, count)
                 if run.state in FINAL or run.state is RecordState.ARCHIVING:
                     continue
-                run.delivery_count = max(run.delivery_count, count)
                 run.batch_size = run.batch_size or run.size
                 if state is not _AVAILABLE:
                     run.state = state

@@ -9,10 +9,11 @@ import pytest
 
 from odradek.broker.config.share_group_keys import OffsetReset
 from odradek.broker.share.dead_letters import Cause
-from odradek.broker.share.persister import RecordState
+from odradek.broker.share.persister import RecordState, StateBatch
 from odradek.broker.share.record_states import FINAL
 from odradek.broker.share.sessions import ShareSessions
 from odradek.broker.share.share_partitions import SWEEP_MS
+from odradek.broker.share.state.batches import merge
 from odradek.broker.share.state_sync import RETRY_MS
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.errors import ErrorCode as E
@@ -111,6 +112,27 @@ def test_a_leader_that_missed_an_epoch_takes_over_what_the_other_stored():
     assert old.fetch(member) == []
     old.advance(LOCK_MS)
     assert old.fetch(member) == [(1, 1, 2), (4, 5, 2)]
+
+
+@pytest.mark.parametrize(("kind", "topic"), [(ACCEPT, ""), (REJECT, ""), (REJECT, "dlq.t")])
+def test_an_end_that_is_stored_after_a_missed_epoch_outranks_the_releases_of_that_epoch(kind, topic):
+    old, member = holding(3, dead_letter_topic=topic)
+    old.store.is_holding = True
+    old.acknowledge(member, (2, 2, ACCEPT))
+    old.store.finish(E.REQUEST_TIMED_OUT)
+    done = old.acknowledge(member, (1, 1, kind))  # waits for the retry
+    between = successor(old)
+    other = between.join("b")
+    for count in (1, 2):
+        assert between.fetch(other) == [(0, 1, count)]
+        between.acknowledge(other, (0, 1, RELEASE))
+    old.log.leader_epoch += 1
+    old.join("c")
+    old.advance(RETRY_MS)
+    assert done == [E.NONE]
+    stored = StateBatch(1, 1, *old.store.states[1])
+    assert stored.state != RecordState.AVAILABLE
+    assert merge([StateBatch(1, 1, RecordState.AVAILABLE, 2)], [stored], 0) == [stored]
 
 
 def test_losing_the_leadership_ends_every_waiting_fetch():
