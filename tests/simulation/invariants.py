@@ -33,7 +33,7 @@ class Invariant(Enum):
     SHARE_FINALITY = "only a deposed leader delivers a record after its accept or reject was confirmed"
     SHARE_EXCLUSION = "under one leader a record is held by one member at a time"
     SHARE_DELIVERY_COUNT = "delivery counts stay within the limit, and do not repeat after a confirmed release"
-    SHARE_WINDOW = "deliveries stay within a bounded distance of the first unfinished record"
+    SHARE_WINDOW = "a share partition has a bounded number of offsets in flight"
     DEAD_LETTERS = "the rejected and the exhausted records, and no others, are copied to the dead-letter topic"
     REPLICAS_RECOVER = "after the last fault all brokers and replicas return"
     CLIENTS_PROGRESS = "after the last fault all clients finish"

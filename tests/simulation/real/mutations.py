@@ -1,7 +1,8 @@
 """Faults planted in whole brokers: each breaks one promise, and clients' histories have to show it.
 
 Those of the controller and of the replicas by themselves are planted here, too (`tests/simulation/mutations.py` and
-`replica_mutations.py`); those in groups of the consumer protocol are in `consumer_mutations.py`.
+`replica_mutations.py`); those in groups of the consumer protocol are in `consumer_mutations.py`, and those in
+share groups in `share_mutations.py`.
 """
 
 from __future__ import annotations
@@ -43,7 +44,8 @@ from tests.simulation import replica_mutations as of_replicas
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.planted import Mutant, MutantSurvived, Patch, Plant
 from tests.simulation.real import consumer_mutations as of_consumers
-from tests.simulation.real.run import ONE_BROKER, Plan, run
+from tests.simulation.real import share_mutations as of_shares
+from tests.simulation.real.run import ONE_BROKER, SHARE_GROUPS, Plan, run
 
 THREE_BROKERS = Plan()
 MUTATIONS: dict[str, tuple[Mutant, Plan]] = {}
@@ -315,6 +317,7 @@ def _add_others() -> None:
         for name, mutant in module.MUTATIONS.items():
             if name not in OF_THE_MODEL:
                 MUTATIONS[name] = Mutant(mutant.plant, IN_WHOLE_BROKERS.get(name, mutant.invariant)), THREE_BROKERS
+    MUTATIONS.update({name: (mutant, SHARE_GROUPS) for name, mutant in of_shares.MUTATIONS.items()})
 
 
 _add_others()
@@ -325,6 +328,9 @@ RARE = {
     "a_follower_that_lags_may_join": "follower returns",
     "what_was_not_acknowledged_is_told_the_second_time": "coordinator alone",
     "a_follower_takes_the_high_watermark_for_its_own": "one after the other",
+    "accepts_are_confirmed_before_they_are_stored": "all behind",
+    "share_state_is_confirmed_before_it_is_replicated": "all behind",
+    "deposed_leaders_may_write_share_state": "cut zookeeper",
 }
 """These take dozens of seeds among all kinds of faults, so they are looked for with the one kind that shows them."""
 

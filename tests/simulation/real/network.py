@@ -21,7 +21,10 @@ REFUSED_AFTER_MS = 1
 
 
 class Tap(Protocol):
-    """Sees each request that a broker takes, and the responses of `response_apis` as frames without the size."""
+    """Sees each request that a broker takes, and the responses of `response_apis` as frames without the size.
+
+    A request that a group handler declines is seen twice.
+    """
 
     response_apis: tuple[int, ...]
 

@@ -89,6 +89,9 @@ class SimServer:
         self._handler(request)
 
     def _group(self, handler: GroupHandler, requests: list[Request]) -> Sequence[Request]:
+        for tap in self._net.taps:
+            for request in requests:
+                tap.asked(self.process, request)
         declined = handler(requests)
         taken = len(requests) - len(declined)
         self._net.inline_requests[requests[0].header.api_key] += taken

@@ -108,6 +108,14 @@ class ShareHistory:
         if request.header.api_key not in self.response_apis:
             return
         message, now = request.message, self._cluster.runtime.now_ms()
+        # A session that is restarted over a broken connection ends with that connection.
+        epoch = message.share_session_epoch
+        if epoch == FINAL_EPOCH or (epoch == INITIAL_EPOCH and request.link.transport.link.broken):
+            for lives in self._lives.values():
+                for life in lives.values():
+                    _end_hold(life, broker, message.member_id)
+        if request in self._waiting:
+            return
         waiting = self._waiting[request] = defaultdict(list)
         for where, offset, kind in self._acknowledgements(message):
             life = self._lives[message.group_id, where][offset]
@@ -116,12 +124,6 @@ class ShareHistory:
                 life.attempts[kind] += 1
                 waiting[where].append(_Attempt(life, kind, own[-1], now))
                 if kind != _RENEW:
-                    _end_hold(life, broker, message.member_id)
-        # A session that is restarted over a broken connection ends with that connection.
-        epoch = message.share_session_epoch
-        if epoch == FINAL_EPOCH or (epoch == INITIAL_EPOCH and request.link.transport.link.broken):
-            for lives in self._lives.values():
-                for life in lives.values():
                     _end_hold(life, broker, message.member_id)
 
     def _acknowledgements(self, message: Any) -> Iterator[tuple[TopicPartition, int, int]]:
@@ -194,7 +196,7 @@ class ShareHistory:
                 self.counts["redelivered" if life.deliveries else "delivered"] += 1
                 life.deliveries.append(delivery)
                 life.holds[broker] = delivery
-        self._check_window(group, where, shown[-1][1])
+        self._check_window(broker, group, where, shown[-1][1])
 
     def _check_delivery(self, group: Group, life: Life, delivery: Delivery) -> None:
         """A deposed leader may deliver from memory what a later one has confirmed the end or the release of."""
@@ -214,13 +216,20 @@ class ShareHistory:
             if delivery.epoch >= epoch and count <= released:
                 broken(Invariant.SHARE_DELIVERY_COUNT, f"{what}, though epoch {epoch} released delivery {released}")
 
-    def _check_window(self, group: Group, where: TopicPartition, last: int) -> None:
+    def _check_window(self, broker: Process, group: Group, where: TopicPartition, last: int) -> None:
+        """The leader's window is bounded, so what lies further back must be finished."""
+        for partition in broker.broker.server.context.share_partitions().loaded():  # type: ignore[attr-defined]
+            size = partition._window.end - partition._window.start
+            if size > MAX_LOCKS + LARGEST_BATCH:
+                self._history.broken(
+                    Invariant.SHARE_WINDOW, f"{broker.name} has {size} offsets of {partition} in flight"
+                )
         first, below = self._history.kept_from.get(where, 0), last - MAX_LOCKS - LARGEST_BATCH
         lives = self._lives[group.name, where]
         for offset in range(max(first, below - MAX_LOCKS), below):
             if offset in lives and not lives[offset].may_be_finished(group.delivery_limit):
                 self._history.broken(
-                    Invariant.SHARE_WINDOW, f"offset {last} is delivered while {lives[offset].name} is unfinished"
+                    Invariant.SHARE_DELIVERY, f"{lives[offset].name} is passed over: offset {last} is delivered"
                 )
 
     # --- at the end ---

@@ -69,6 +69,7 @@ class ShareMember(Client):
         self._epoch = JOIN_EPOCH
         self._assigned: list[TopicPartition] = []
         self._heartbeat_due_ms = 0
+        self.forget()
 
     def work(self) -> None:
         while self.more():
