@@ -14,8 +14,8 @@ from dataclasses import replace
 
 from tests.simulation.real.faults import SINGLE
 from tests.simulation.real.run import ONE_BROKER, Plan, run
+from tests.simulation.real.shares import REPERTOIRE
 from tests.simulation.real.shrink import shrink
-from tests.simulation.real.stories import STORIES
 
 SHARES_EVERY = 5
 """One seed in so many is run a second time, with share groups."""
@@ -29,7 +29,7 @@ def main() -> int:
     parser.add_argument("--minutes", type=float, help="go on for this long instead of COUNT seeds")
     parser.add_argument("--trace", action="store_true", help="print what happened, failed or not")
     parser.add_argument("--keep-going", action="store_true", help="name a seed that fails, unshrunk, and go on")
-    parser.add_argument("--only", choices=sorted({*SINGLE, *STORIES}), help="faults of this kind alone")
+    parser.add_argument("--only", choices=sorted({*SINGLE, *REPERTOIRE.stories}), help="faults of this kind alone")
     parser.add_argument("--shares", action="store_true", help="run every seed with share groups, and only so")
     options = parser.parse_args()
     if options.shares and options.brokers < 3:

@@ -11,7 +11,7 @@ from random import Random
 
 from tests.simulation.real.brokers import ZOOKEEPER, Cluster, SimBroker
 from tests.simulation.real.crash_points import crash_in_some_work, crash_in_start
-from tests.simulation.real.stories import FAULT_TOPICS, LAST, STORIES, Stories, is_healthy
+from tests.simulation.real.stories import LAST, Repertoire, Stories, is_healthy
 from tests.simulation.real.znodes import Znodes, partition_of
 
 SINGLE = ("kill", "stop", "power", "pause", "cut", "cut zookeeper", "expire", "reset", "disk", *["crash"] * 6)
@@ -27,7 +27,7 @@ class Faults:
         znodes: Znodes,
         planned: frozenset[int] | None,
         only: str | None = None,
-        topics: tuple[str, ...] = FAULT_TOPICS,
+        repertoire: Repertoire | None = None,
     ) -> None:
         self.happened: list[int] = []
         self._cluster = cluster
@@ -35,7 +35,8 @@ class Faults:
         self._planned = planned
         self._only = only
         self._number = 0
-        self._stories = Stories(cluster, znodes, self._take_away, topics)
+        self._repertoire = repertoire or Repertoire()
+        self._stories = Stories(cluster, znodes, self._take_away, self._repertoire.topics)
         self._fragile: SimBroker | None = None
         """Who lost what was not synced, and may be in an ISR still."""
 
@@ -45,11 +46,11 @@ class Faults:
         rng = Random(f"{self._cluster.seed} fault {self._number}")
         self._cluster.runtime.run_for(rng.randint(*WAIT_MS))
         several = len(self._cluster.brokers) >= 3
-        stories = STORIES if several else ("no answer",)
+        stories = self._repertoire.stories if several else ("no answer",)
         kind = self._only or rng.choice(stories if rng.random() < 0.5 else SINGLE)
-        if rng.random() < 0.3 or (kind in STORIES and len(self._healthy()) < min(3, len(self._cluster.brokers))):
+        if rng.random() < 0.3 or (kind not in SINGLE and len(self._healthy()) < min(3, len(self._cluster.brokers))):
             self._repair(rng)
-        elif self._is_planned() and (self._story if kind in STORIES else self._single)(kind, rng):
+        elif self._is_planned() and (self._single if kind in SINGLE else self._story)(kind, rng):
             self.happened.append(self._number)
 
     def last(self) -> None:

@@ -330,7 +330,7 @@ RARE = {
     "a_follower_takes_the_high_watermark_for_its_own": "one after the other",
     "accepts_are_confirmed_before_they_are_stored": "all behind",
     "share_state_is_confirmed_before_it_is_replicated": "all behind",
-    "deposed_leaders_may_write_share_state": "cut zookeeper",
+    "deposed_leaders_may_write_share_state": "deposed leader",
 }
 """These take dozens of seeds among all kinds of faults, so they are looked for with the one kind that shows them."""
 

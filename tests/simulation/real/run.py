@@ -16,7 +16,7 @@ from typing import Any
 from odradek.log.errors import LogError, StorageError
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
-from tests.simulation.real import shares, stories
+from tests.simulation.real import shares
 from tests.simulation.real.absences import Absences
 from tests.simulation.real.administrators import TOPICS, Admin, DiskMover, Operator
 from tests.simulation.real.brokers import Cluster, SimBroker, state_of_group
@@ -90,7 +90,7 @@ class Outcome:
     """The exception that `problem` describes."""
     grouped_requests: Counter[int] = field(default_factory=Counter)
     shares: Counter[str] = field(default_factory=Counter)
-    """How often what happened to the records of share groups."""
+    """See `ShareScenario.counts`."""
 
 
 class Run:
@@ -120,8 +120,8 @@ class Run:
         if self.plan.has_shares:
             cluster.config = shares.CONFIG | cluster.config
             self.shares = shares.ShareScenario(cluster, self.znodes, self.history)
-        topics = shares.FAULT_TOPICS if self.plan.has_shares else stories.FAULT_TOPICS
-        self.faults = Faults(cluster, self.znodes, self.plan.faults, self.plan.only, topics)
+        repertoire = shares.REPERTOIRE if self.plan.has_shares else None
+        self.faults = Faults(cluster, self.znodes, self.plan.faults, self.plan.only, repertoire)
         cluster.start()
         admin = Admin(cluster, "admin", self.history)
         admin.start()

@@ -101,6 +101,8 @@ class ShareMember(Client):
         elif what < 0.08:
             for session in self._sessions.values():
                 session.epoch = INITIAL_EPOCH  # a restarted session keeps its records
+        elif what < 0.13:
+            self.forget()
 
     def _disconnect(self) -> None:
         for connection in self._connections.values():

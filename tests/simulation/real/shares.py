@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable
 from functools import partial
 
-from odradek.broker.internal_topic_names import SHARE_TOPIC
+from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
@@ -29,6 +29,7 @@ from tests.simulation.real.producers import Producer
 from tests.simulation.real.readers import fetch_request
 from tests.simulation.real.share_history import LARGEST_BATCH, LOCK_MS, MAX_LOCKS, Group, ShareHistory
 from tests.simulation.real.share_members import HEARTBEAT_MS, ShareMember
+from tests.simulation.real.stories import STORIES, Repertoire
 from tests.simulation.real.trimming import TRIMMED
 from tests.simulation.real.znodes import Znodes
 from tests.support.batches import iter_batches
@@ -39,8 +40,10 @@ GROUPS = (
     Group("auditors", ("bank",), 2, delivery_limit=2, reads_committed=True, dead_letter_topic=DEAD_LETTERS),
     Group("latecomers", ("queue", TRIMMED), 2, delivery_limit=3, offset_reset="latest"),
 )
-FAULT_TOPICS = ("queue", "queue", "bank", DEAD_LETTERS, "__consumer_offsets", SHARE_TOPIC, SHARE_TOPIC)
-"""Whose leaders the stories aim at."""
+REPERTOIRE = Repertoire(
+    (*STORIES, *["deposed leader"] * 5),
+    ("queue", "queue", "bank", DEAD_LETTERS, OFFSETS_TOPIC, SHARE_TOPIC, SHARE_TOPIC),
+)
 CONFIG = {
     "odradek.initial.features": "kafka4",
     "group.share.min.heartbeat.interval.ms": "100",
@@ -64,7 +67,7 @@ Ends = Callable[[TopicPartition], int]
 
 
 class ShareScenario:
-    """`prepare`, then `clients` among the faults, `calm` after them, and `finish` when nothing is produced any more."""
+    """`prepare`, then `members` among the faults, `calm` after them, and `finish` when nothing is produced any more."""
 
     def __init__(self, cluster: Cluster, znodes: Znodes, history: History) -> None:
         self._cluster = cluster
@@ -75,7 +78,7 @@ class ShareScenario:
 
     @property
     def counts(self) -> Counter[str]:
-        """How often what happened to records."""
+        """Deliveries, confirmed acknowledgements by type, dead letters, and pruned state records."""
         return self._shares.counts
 
     def prepare(self, limit_ms: int) -> None:

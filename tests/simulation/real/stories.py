@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from random import Random
+from typing import NamedTuple
 
 from odradek.controller.zk import paths
 from odradek.controller.zk.ops import Create, Delete
 from odradek.controller.zk.payloads import decode_controller, encode_partitions
 from odradek.log.topic_partition import TopicPartition
-from tests.simulation.real.brokers import Cluster, SimBroker, partition_of_group
+from tests.simulation.real.brokers import ZOOKEEPER, Cluster, SimBroker, partition_of_group
 from tests.simulation.real.client import PARTITIONS
 from tests.simulation.real.consumer_members import NAME as CONSUMERS
 from tests.simulation.real.network import Link
@@ -35,9 +36,15 @@ STORIES = (
     "blackout",
     "lost answers",
 )
-FAULT_TOPICS = ("queue", "queue", "bank", "table", "work", "__consumer_offsets", "__transaction_state")
 LAST = "lost answers"
 """What is told to some at the end, when all is well again."""
+
+
+class Repertoire(NamedTuple):
+    """The stories of a run, and the topics whose partitions they are about."""
+
+    stories: tuple[str, ...] = STORIES
+    topics: tuple[str, ...] = ("queue", "queue", "bank", "table", "work", "__consumer_offsets", "__transaction_state")
 
 
 def is_healthy(broker: SimBroker) -> bool:
@@ -48,11 +55,7 @@ class Stories:
     """`take_away(how, broker)` lets a broker go, unless it is the last one."""
 
     def __init__(
-        self,
-        cluster: Cluster,
-        znodes: Znodes,
-        take_away: Callable[[str, SimBroker], bool],
-        topics: tuple[str, ...] = FAULT_TOPICS,
+        self, cluster: Cluster, znodes: Znodes, take_away: Callable[[str, SimBroker], bool], topics: tuple[str, ...]
     ) -> None:
         self._topics = topics
         self._cluster = cluster
@@ -78,6 +81,7 @@ class Stories:
             "late orders": self._late_orders,
             "blackout": self._blackout,
             "lost answers": self._lost_answers,
+            "deposed leader": self._deposed_leader,
         }
         return told[kind](partition, rng)
 
@@ -320,6 +324,16 @@ class Stories:
         cluster.heal()
         cluster.runtime.run(lambda: follower.id in self._isr(partition), rng.randint(500, 1_500))
         cluster.lossy_zookeeper = before
+        return True
+
+    def _deposed_leader(self, partition: TopicPartition, rng: Random) -> bool:
+        """A leader is replaced and does not hear of it for a while, though it reaches clients and other brokers."""
+        leader, _ = self._leader_and_followers(partition)
+        if leader is None or not is_healthy(leader) or not self._take_away("cut zookeeper", leader):
+            return False
+        self._take_away("expire", leader)
+        self._cluster.runtime.run_for(rng.randint(500, 2_500))
+        self._cluster.heal()
         return True
 
     def _blackout(self, partition: TopicPartition, rng: Random) -> bool:
