@@ -31,6 +31,7 @@ class Invariant(Enum):
     SHARE_DELIVERY = "a share group gets each record until it is accepted, rejected or at the delivery limit"
     SHARE_DRAIN = "after the last fault the start offsets of share groups reach the end of the log"
     SHARE_FINALITY = "only a deposed leader delivers a record after its accept or reject was confirmed"
+    SHARE_FENCING = "a leader stores no acknowledgement once its successor has delivered records"
     SHARE_EXCLUSION = "under one leader a record is held by one member at a time"
     SHARE_DELIVERY_COUNT = "delivery counts stay within the limit, and do not repeat after a confirmed release"
     SHARE_WINDOW = "a share partition has a bounded number of offsets in flight"

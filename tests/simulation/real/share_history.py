@@ -73,9 +73,16 @@ class Life:
     releases: list[tuple[int, int]] = field(default_factory=list)
     """The leader epoch and the delivery count of each confirmed release."""
 
+    def hold(self, broker: Process, now_ms: int) -> Delivery | None:
+        """The delivery by this broker whose lock certainly lasts."""
+        hold = self.holds.get(broker)
+        return hold if hold is not None and not hold.link.broken and now_ms < hold.expires_ms else None
+
+    def may_be_given_up(self, limit: int) -> bool:
+        return bool(self.attempts[_REJECT]) or any(each.delivery_count >= limit for each in self.deliveries)
+
     def may_be_finished(self, limit: int) -> bool:
-        is_exhausted = any(each.delivery_count >= limit for each in self.deliveries)
-        return bool(self.attempts[_ACCEPT] or self.attempts[_REJECT]) or is_exhausted
+        return bool(self.attempts[_ACCEPT]) or self.may_be_given_up(limit)
 
 
 class _Attempt(NamedTuple):
@@ -85,6 +92,8 @@ class _Attempt(NamedTuple):
     type: int
     delivery: Delivery
     asked_ms: int
+    newest_epoch: int
+    """The highest leader epoch that had delivered any record of the partition; -1 if the lock may have ended."""
 
 
 class ShareHistory:
@@ -100,6 +109,7 @@ class ShareHistory:
         self._history = history
         self._groups = {group.name: group for group in groups}
         self._lives: dict[tuple[str, TopicPartition], dict[int, Life]] = defaultdict(dict)
+        self._newest_epochs: dict[tuple[str, TopicPartition], int] = {}
         self._waiting: dict[Request, dict[TopicPartition, list[_Attempt]]] = {}
 
     # --- requests ---
@@ -122,7 +132,10 @@ class ShareHistory:
             own = [each for each in life.deliveries if (each.member, each.broker) == (message.member_id, broker)]
             if own:
                 life.attempts[kind] += 1
-                waiting[where].append(_Attempt(life, kind, own[-1], now))
+                is_kept = offset >= self._history.kept_from.get(where, 0)
+                is_held = is_kept and life.hold(broker, now) == own[-1]
+                newest_epoch = self._newest_epochs[message.group_id, where] if is_held else -1
+                waiting[where].append(_Attempt(life, kind, own[-1], now, newest_epoch))
                 if kind != _RENEW:
                     _end_hold(life, broker, message.member_id)
 
@@ -166,7 +179,12 @@ class ShareHistory:
         return int(replica.leader_epoch if replica.is_leader else replica.leader_epoch - 1)
 
     def _confirmed(self, attempt: _Attempt, epoch: int) -> None:
-        life, kind, delivery, asked_ms = attempt
+        life, kind, delivery, asked_ms, newest_epoch = attempt
+        if kind != _RENEW and delivery.epoch == epoch < newest_epoch:
+            self._history.broken(
+                Invariant.SHARE_FENCING,
+                f"leader epoch {epoch} confirms an acknowledgement of {life.name} after deliveries in {newest_epoch}",
+            )
         self.counts[AcknowledgeType(kind).name.lower()] += 1
         if kind == _RELEASE:
             life.releases.append((epoch, delivery.delivery_count))
@@ -188,6 +206,7 @@ class ShareHistory:
         shown = [(each.first_offset, each.last_offset, each.delivery_count) for each in ranges]
         self._cluster.note(f"{member} acquires {shown} of {where} from {broker.name} in leader epoch {epoch}")
         lives, expires_ms = self._lives[group.name, where], self._cluster.runtime.now_ms() + LOCK_MS - _TICK_MS
+        self._newest_epochs[group.name, where] = max(epoch, self._newest_epochs.get((group.name, where), epoch))
         for first, last, count in shown:
             delivery = Delivery(member, broker, epoch, count, request.link.transport.link, expires_ms)
             for offset in range(first, last + 1):
@@ -206,9 +225,8 @@ class ShareHistory:
             if delivery.epoch >= life.ended_in:
                 broken(Invariant.SHARE_FINALITY, f"{what}, though epoch {life.ended_in} confirmed its end")
             self.counts["stale"] += 1
-        hold = life.holds.get(delivery.broker)
-        is_held = hold is not None and not hold.link.broken and self._cluster.runtime.now_ms() < hold.expires_ms
-        if hold is not None and is_held and hold.epoch == delivery.epoch:
+        hold = life.hold(delivery.broker, self._cluster.runtime.now_ms())
+        if hold is not None and hold.epoch == delivery.epoch:
             broken(Invariant.SHARE_EXCLUSION, f"{what}, while {hold.member} holds it")
         if count > group.delivery_limit:
             broken(Invariant.SHARE_DELIVERY_COUNT, f"{what}, beyond the limit of {group.delivery_limit}")
@@ -253,8 +271,7 @@ class ShareHistory:
                 broken(Invariant.DEAD_LETTERS, f"{life.name} is rejected or exhausted, and has no dead letter")
         for offset in dead_letters:
             life = lives.get(offset) or Life(f"offset {offset} of {where} in {group.name}")
-            is_exhausted = any(each.delivery_count >= group.delivery_limit for each in life.deliveries)
-            if not (life.attempts[_REJECT] or is_exhausted):
+            if not life.may_be_given_up(group.delivery_limit):
                 broken(Invariant.DEAD_LETTERS, f"{life.name} has a dead letter, but is neither rejected nor exhausted")
         self.counts["dead letters"] += len(dead_letters)
 

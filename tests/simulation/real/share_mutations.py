@@ -41,7 +41,7 @@ def share_state_is_confirmed_before_it_is_replicated(patch: Patch) -> None:
     patch.setattr(ReplicatedStateLog, "await_replication", lambda self, offset, timeout_ms, done: done(ErrorCode.NONE))
 
 
-@mutation(Invariant.SHARE_FINALITY)
+@mutation(Invariant.SHARE_FENCING)
 def deposed_leaders_may_write_share_state(patch: Patch) -> None:
     real = Shard._entry_for_leader
     patch.setattr(Shard, "_entry_for_leader", lambda self, key, epoch, operation: real(self, key, _MAX_INT, operation))

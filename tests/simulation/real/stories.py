@@ -13,7 +13,7 @@ from odradek.controller.zk import paths
 from odradek.controller.zk.ops import Create, Delete
 from odradek.controller.zk.payloads import decode_controller, encode_partitions
 from odradek.log.topic_partition import TopicPartition
-from tests.simulation.real.brokers import ZOOKEEPER, Cluster, SimBroker, partition_of_group
+from tests.simulation.real.brokers import Cluster, SimBroker, partition_of_group
 from tests.simulation.real.client import PARTITIONS
 from tests.simulation.real.consumer_members import NAME as CONSUMERS
 from tests.simulation.real.network import Link

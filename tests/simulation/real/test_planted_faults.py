@@ -37,6 +37,15 @@ FOUND_SOON = (
     "partitions_are_given_before_they_are_given_up",
     "silence_gives_partitions_up",
     "members_of_any_epoch_may_commit",
+    "accepts_are_confirmed_before_they_are_stored",
+    "share_state_is_confirmed_before_it_is_replicated",
+    "share_state_in_use_is_pruned",
+    "acquired_records_are_delivered_again",
+    "the_start_offset_passes_released_records",
+    "the_delivery_limit_is_ignored",
+    "releases_are_not_stored",
+    "the_window_has_no_limit",
+    "share_groups_get_aborted_records",
 )
 
 

@@ -6,6 +6,7 @@ without `--keep-going` to shrink it.
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 
@@ -48,6 +49,13 @@ def test_short_requests_run_inline_and_the_others_on_the_handler_pool() -> None:
 
 def test_five_brokers_keep_what_they_acknowledged() -> None:
     assert acknowledged(simulate("7100110", "--brokers", "5").splitlines()) > 0
+
+
+def test_share_groups_get_every_record_until_it_is_finished() -> None:
+    lines = simulate("0", "2", "--shares").splitlines()
+    assert len(lines) == 2
+    for what in ("accept", "release", "reject", "renew", "redelivered", "dead letters", "pruned"):
+        assert any(re.search(f", {what}: [1-9]", line) for line in lines), (what, lines)
 
 
 def test_a_seed_gives_the_same_trace_to_the_byte() -> None:
