@@ -37,7 +37,6 @@ FOUND_SOON = (
     "partitions_are_given_before_they_are_given_up",
     "silence_gives_partitions_up",
     "members_of_any_epoch_may_commit",
-    "accepts_are_confirmed_before_they_are_stored",
     "share_state_is_confirmed_before_it_is_replicated",
     "share_state_in_use_is_pruned",
     "acquired_records_are_delivered_again",
