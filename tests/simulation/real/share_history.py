@@ -172,11 +172,13 @@ class ShareHistory:
                 self._acquired(broker, epoch, request, where, partition.acquired_records)
 
     def _leader_epoch(self, broker: Process, where: TopicPartition) -> int:
-        """The broker's own. If it has resigned while the response waited, the highest that it can have had."""
+        """The broker's own. If it lost its role while the response waited, the highest that it can have had."""
         replica = broker.broker.server.replica_manager.partitions.get(where)  # type: ignore[attr-defined]
-        if replica is None or replica.leader_epoch < 0:
-            return int(self._znodes.states[paths.partition_state(where)].leader_epoch) - 1
-        return int(replica.leader_epoch if replica.is_leader else replica.leader_epoch - 1)
+        if replica is not None and replica.is_leader:
+            return int(replica.leader_epoch)
+        state = self._znodes.states[paths.partition_state(where)]
+        is_named = state.leader >= 0 and self._cluster.brokers[state.leader].process is broker
+        return int(state.leader_epoch if is_named else state.leader_epoch - 1)
 
     def _confirmed(self, attempt: _Attempt, epoch: int) -> None:
         life, kind, delivery, asked_ms, newest_epoch = attempt
