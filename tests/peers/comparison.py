@@ -2,6 +2,7 @@
 
 ``python -m tests.peers.NAME [--kind odradek|kafka|both] [--brokers N] [--mixed]``; what comes after that goes to the
 suite itself. Exit code 1 when a test that passes on Apache Kafka does not pass on ours, unless its peer explains it.
+With ``--kafka4`` Odradek has the `kafka4` feature, and the reference is one broker of Apache Kafka 4.
 """
 
 from __future__ import annotations
@@ -19,9 +20,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from odradek.broker.dev.cluster import small_cluster_settings
 from odradek.broker.dev.processes import free_ports
 from tests.peers.outcomes import Outcomes
+from tests.reference.kraft import KraftCluster
 from tests.support.cluster import CLOCK, Cluster, Kind
+from tests.support.kafka4 import KAFKA4
 from tests.support.zookeeper_servers import zookeeper_server
 
 WORDS = ("passed", "failed", "skipped", "unfinished")
@@ -117,11 +121,25 @@ def workplace(keep: Path | None) -> Iterator[Path]:
         yield Path(name)
 
 
+def new_cluster(peer: Peer, kinds: Sequence[Kind], zookeeper: str, directory: Path, kafka4: bool) -> Cluster:
+    """A cluster that is not started yet."""
+    if not kafka4:
+        return Cluster(kinds, directory, zookeeper, peer.settings)
+    if "kafka" in kinds:
+        return KraftCluster(directory, {**small_cluster_settings(1), **peer.settings})
+    return Cluster(kinds, directory, zookeeper, {**KAFKA4, **peer.settings})
+
+
 def run_on(
-    peer: Peer, kinds: Sequence[Kind], zookeeper: str, directory: Path, run: Callable[[Cluster, Path], Run]
+    peer: Peer,
+    kinds: Sequence[Kind],
+    zookeeper: str,
+    directory: Path,
+    run: Callable[[Cluster, Path], Run],
+    kafka4: bool = False,
 ) -> Outcomes:
     """The outcomes on one cluster, which is there for this run alone."""
-    cluster = Cluster(kinds, directory, zookeeper, peer.settings)
+    cluster = new_cluster(peer, kinds, zookeeper, directory, kafka4)
     peer.prepare(cluster)
     try:
         cluster.start()
@@ -162,12 +180,15 @@ def main(peer: Peer) -> int:
     parser.add_argument("--kind", choices=["odradek", "kafka", "both"], default="both")
     parser.add_argument("--brokers", type=int, default=peer.brokers)
     parser.add_argument("--mixed", action="store_true", help="on a cluster of both kinds, too")
+    parser.add_argument("--kafka4", action="store_true", help="enable the kafka4 feature, and compare with Kafka 4")
     parser.add_argument(
         "--source", type=Path, required=peer.fetch is None, help=f"a built tree of {peer.name} {peer.version}"
     )
     parser.add_argument("--minutes", type=float, default=peer.minutes, help="bound of each run")
     parser.add_argument("--keep", type=Path, help="where output and logs stay")
     chosen, further = parser.parse_known_args()
+    if chosen.kafka4 and (chosen.mixed or (chosen.brokers > 1 and chosen.kind != "odradek")):
+        parser.error("Kafka 4 runs as one broker: --kafka4 excludes --mixed, and more brokers need --kind odradek")
     # Who ends this command ends what it started, too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     source = chosen.source.resolve() if chosen.source else peer.fetch()
@@ -185,7 +206,7 @@ def main(peer: Peer) -> int:
             server.wait_until_ready(CLOCK)
             for name, kinds in columns(chosen).items():
                 begun = time.monotonic()
-                outcomes[name] = run_on(peer, kinds, f"{server.connect}/{name}", directory / name, run)
+                outcomes[name] = run_on(peer, kinds, f"{server.connect}/{name}", directory / name, run, chosen.kafka4)
                 seconds[name] = time.monotonic() - begun
         finally:
             server.stop()

@@ -2,6 +2,7 @@
 
 Needs Go of the version that franz-go names, which fetches both modules. Further arguments go to `go test`:
 ``-run Txn``. KGO_TEST_RECORDS is how many records each of the tests of groups and transactions moves.
+Its tests of share groups and of the consumer group protocol (KIP-848) run with ``--kafka4``, and skip without it.
 """
 
 from __future__ import annotations
