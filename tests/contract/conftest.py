@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import ExitStack
 
 import pytest
 
@@ -15,6 +16,7 @@ from tests.support.consumer_protocol import KINDS, OFFSETS_PARTITIONS, SESSION_T
 from tests.support.kafka4 import running_kafka4
 from tests.support.polling import eventually
 from tests.support.secured import World, running_world
+from tests.support.share_member import Queue
 
 
 @pytest.fixture(scope="session")
@@ -97,3 +99,9 @@ def kafka4(request, zookeeper, tmp_path_factory):
     directory = tmp_path_factory.mktemp("kafka4")
     with running_kafka4(request.param, directory, f"{zookeeper}/{directory.name}") as cluster:
         yield cluster
+
+
+@pytest.fixture
+def new_queue(kafka4):
+    with ExitStack() as stack:
+        yield lambda *arguments, **configs: Queue(kafka4, stack, *arguments, **configs)

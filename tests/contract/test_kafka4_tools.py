@@ -8,6 +8,7 @@ import pytest
 
 from tests.reference import kafka, kraft
 from tests.support import wire
+from tests.support.share_member import ACCEPT
 
 pytestmark = pytest.mark.system
 
@@ -15,7 +16,9 @@ pytestmark = pytest.mark.system
 def run(cluster, tool, *arguments):
     """Returns the finished process."""
     main_class = f"org.apache.kafka.tools.{tool}"
-    arguments = (*arguments, "--bootstrap-server", cluster.bootstrap)
+    server = ("--bootstrap-server", cluster.bootstrap)
+    # FeatureCommand takes the option before its subcommand, and the others after theirs.
+    arguments = (*server, *arguments) if tool == "FeatureCommand" else (*arguments, *server)
     command = kafka.java_command(kafka.require(kraft.VERSION), main_class, *arguments, tool=True)
     return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
 
@@ -71,3 +74,72 @@ def test_log_dirs(kafka4):
     text = output(kafka4, "LogDirsCommand", "--describe", "--topic-list", topic)
     (directory,) = json.loads(text.splitlines()[-1])["brokers"][0]["logDirs"]
     assert [each["partition"] for each in directory["partitions"]] == [f"{topic}-0"]
+
+
+def table(text):
+    """The rows of a tool's table, each by its headings."""
+    headings, *rows = (line.split() for line in text.splitlines() if line.strip())
+    return [dict(zip(headings, row, strict=True)) for row in rows]
+
+
+def share_groups(cluster, *arguments):
+    return output(cluster, "consumer.group.ShareGroupCommand", *arguments)
+
+
+def console_share_consumer(cluster, queue, count, *options):
+    options = ("--topic", queue.topic, "--group", queue.group, "--max-messages", str(count), *options)
+    text = output(cluster, "consumer.ConsoleShareConsumer", *options, "--formatter-property", "print.offset=true")
+    return text.splitlines()
+
+
+def test_a_share_group_with_a_member(kafka4, new_queue):
+    queue = new_queue(share_record_lock_duration_ms=60_000)
+    queue.append(5)
+    member = queue.member()
+    member.acquire()
+    assert member.acknowledge((0, 1, ACCEPT), (3, 3, ACCEPT)) == 0
+    group = ("--group", queue.group)
+
+    assert {"GROUP": queue.group, "STATE": "Stable"} in table(share_groups(kafka4, "--list", "--state"))
+    (row,) = table(share_groups(kafka4, "--describe", "--members", *group))
+    assert (row["CONSUMER-ID"], row["CLIENT-ID"], row["ASSIGNMENT"]) == (member.id, "share", f"{queue.topic}:0")
+    (row,) = table(share_groups(kafka4, "--describe", *group))
+    assert (row["TOPIC"], row["PARTITION"], row["LAG"]) == (queue.topic, "0", "2")
+    refused = run(kafka4, "consumer.group.ShareGroupCommand", "--delete", *group)
+    assert "not EMPTY" in refused.stdout + refused.stderr
+
+
+def test_an_empty_share_group_is_reset_and_deleted(kafka4, new_queue):
+    queue = new_queue()
+    queue.append(3)
+    group, topic = ("--group", queue.group), ("--topic", queue.topic)
+    assert console_share_consumer(kafka4, queue, 3) == [f"Offset:{offset}\tjob" for offset in range(3)]
+
+    (row,) = table(share_groups(kafka4, "--reset-offsets", "--to-offset", "2", "--execute", *group, *topic))
+    assert row["NEW-OFFSET"] == "2"
+    assert console_share_consumer(kafka4, queue, 1, "--reject") == ["Offset:2\tjob"]
+
+    (row,) = table(share_groups(kafka4, "--delete-offsets", *group, *topic))
+    assert row == {"TOPIC": queue.topic, "STATUS": "Successful"}
+    assert "was successful" in share_groups(kafka4, "--delete", *group)
+    assert queue.group not in share_groups(kafka4, "--list")
+
+
+def test_group_configs(kafka4):
+    group = ("--entity-type", "groups", "--entity-name", wire.fresh_name("group"))
+    output(kafka4, "ConfigCommand", *group, "--alter", "--add-config", "share.isolation.level=read_committed")
+    text = output(kafka4, "ConfigCommand", *group, "--describe")
+    assert re.findall(r"^  (\S+) sensitive=false", text, re.MULTILINE) == ["share.isolation.level=read_committed"]
+    refused = run(kafka4, "ConfigCommand", *group, "--alter", "--add-config", "share.record.lock.duration.ms=1")
+    assert (refused.returncode, "share.record.lock.duration.ms" in refused.stderr) == (1, True)
+
+
+def test_features(kafka4):
+    text = output(kafka4, "FeatureCommand", "describe")
+    levels = dict(re.findall(r"Feature: (\S+).*FinalizedVersionLevel: (\S+)", text))
+    assert levels.items() >= {"group.version": "1", "share.version": "2", "transaction.version": "2"}.items()
+    assert "share.version was upgraded to 2" in output(
+        kafka4, "FeatureCommand", "upgrade", "--feature", "share.version=2"
+    )
+    refused = run(kafka4, "FeatureCommand", "upgrade", "--feature", "share.version=9")
+    assert (refused.returncode, "Could not upgrade share.version to 9" in refused.stdout) == (1, True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -14,30 +13,7 @@ from odradek.network.protocol.messages.share_fetch import FetchPartition, FetchT
 from tests.support import wire
 from tests.support.kafka4 import LOCK_MS
 from tests.support.polling import eventually
-from tests.support.share_member import ACCEPT, GAP, REJECT, RELEASE, RENEW, ShareMember, new_group, ranges
-
-
-class Queue:
-    """A topic of one partition and a share group."""
-
-    def __init__(self, cluster, stack, topic_configs=None, **configs):
-        self.broker, self._stack = cluster.brokers[0], stack
-        self.topic = wire.create_topic(cluster, configs=topic_configs)
-        self.group = new_group(self.broker, **configs)
-
-    def append(self, *sizes, **options):
-        for size in sizes:
-            batch = wire.batch([b"job"] * size, **options)
-            eventually(lambda batch=batch: wire.produce(self.broker, self.topic, batch).error_code == 0)
-
-    def member(self):
-        return self._stack.enter_context(contextlib.closing(ShareMember(self.broker, self.group, self.topic)))
-
-
-@pytest.fixture
-def new_queue(kafka4):
-    with contextlib.ExitStack() as stack:
-        yield lambda *arguments, **configs: Queue(kafka4, stack, *arguments, **configs)
+from tests.support.share_member import ACCEPT, GAP, REJECT, RELEASE, RENEW, new_group, ranges
 
 
 def offsets(acquired):

@@ -21,6 +21,7 @@ SETTINGS = {
     "group.share.heartbeat.interval.ms": "300",
     "group.share.min.session.timeout.ms": "1000",
     "group.share.min.record.lock.duration.ms": str(LOCK_MS),
+    "log.cleaner.backoff.ms": "200",
 }
 KAFKA_ONLY = {"group.consumer.assignment.interval.ms": "0", "group.share.assignment.interval.ms": "0"}
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages import share_acknowledge, share_fetch
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
@@ -49,9 +51,9 @@ def ranges(answer):
 class ShareMember:
     """Joins, waits for partition 0 of the topic, and fetches it over one connection."""
 
-    def __init__(self, broker, group, topic):
+    def __init__(self, broker, group, topic, client_id="share"):
         self.group, self.id, self.epoch = group, to_text(new_uuid(SystemChance())), 0
-        self.connection = Connection(broker.host, broker.port, "share", CLOCK, socket_timeout_ms=wire.TIMEOUT_MS)
+        self.connection = Connection(broker.host, broker.port, client_id, CLOCK, socket_timeout_ms=wire.TIMEOUT_MS)
         asked = MetadataRequest(topics=[MetadataRequestTopic(name=topic)])
         self.topic_id = self.connection.call(asked, 12).topics[0].topic_id
         self._member_epoch = 0
@@ -124,3 +126,21 @@ class ShareMember:
 
     def close(self):
         self.connection.close()
+
+
+class Queue:
+    """A topic of one partition and a share group."""
+
+    def __init__(self, cluster, stack, topic_configs=None, **configs):
+        self.broker, self._stack = cluster.brokers[0], stack
+        self.topic = wire.create_topic(cluster, configs=topic_configs)
+        self.group = new_group(self.broker, **configs)
+
+    def append(self, *sizes, **options):
+        for size in sizes:
+            batch = wire.batch([b"job"] * size, **options)
+            eventually(lambda batch=batch: wire.produce(self.broker, self.topic, batch).error_code == 0)
+
+    def member(self, client_id="share"):
+        member = ShareMember(self.broker, self.group, self.topic, client_id)
+        return self._stack.enter_context(contextlib.closing(member))
