@@ -127,6 +127,13 @@ def test_the_window_is_bounded_by_the_oldest_unfinished_record(new_queue):
     assert offsets(member.acquire()) == list(range(100, 200))
 
 
+@pytest.mark.parametrize(("sizes", "last"), [([200], 199), ([1, 150, 49], 150)])
+def test_the_window_grows_to_the_end_of_a_batch(new_queue, sizes, last):
+    queue = new_queue(share_partition_max_record_locks=100)
+    queue.append(*sizes)
+    assert offsets(queue.member().acquire(max_records=200, batch_size=200)) == list(range(last + 1))
+
+
 def test_wrong_acknowledgements_change_nothing(new_queue):
     queue = new_queue()
     queue.append(5, 5)
