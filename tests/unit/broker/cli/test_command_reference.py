@@ -66,12 +66,17 @@ def test_a_shell_gets_commands_and_options() -> None:
     def completed(*words: str) -> list[str]:
         line = {"COMP_WORDS": " ".join(words), "COMP_CWORD": str(len(words) - 1), "_ODRADEK_COMPLETE": "bash_complete"}
         done = run(environment=line)
-        return [row.split(",")[1] for row in done.out.splitlines()]
+        return [row.split(",")[1] for row in done.out.split()]
 
     assert completed("odradek", "conf") == ["configs"]
     assert completed("odradek", "configs", "d") == ["delete", "describe"]
     assert "--entity-type" in completed("odradek", "configs", "describe", "--entity")
     assert completed("odradek", "topics", "list", "--output", "j") == ["json"]
+    assert completed("odradek", "configs", "set", "--group", "g", "share.auto") == ["share.auto.offset.reset="]
+    assert completed("odradek", "configs", "delete", "--topic", "t", "errors") == [
+        "errors.deadletterqueue.group.enable"
+    ]
+    assert completed("odradek", "configs", "set", "share") == []
 
 
 def test_zsh_and_fish_get_them_too() -> None:
