@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -14,30 +13,7 @@ from odradek.network.protocol.messages.share_fetch import FetchPartition, FetchT
 from tests.support import wire
 from tests.support.kafka4 import LOCK_MS
 from tests.support.polling import eventually
-from tests.support.share_member import ACCEPT, GAP, REJECT, RELEASE, RENEW, ShareMember, new_group, ranges
-
-
-class Queue:
-    """A topic of one partition and a share group."""
-
-    def __init__(self, cluster, stack, topic_configs=None, **configs):
-        self.broker, self._stack = cluster.brokers[0], stack
-        self.topic = wire.create_topic(cluster, configs=topic_configs)
-        self.group = new_group(self.broker, **configs)
-
-    def append(self, *sizes, **options):
-        for size in sizes:
-            batch = wire.batch([b"job"] * size, **options)
-            eventually(lambda batch=batch: wire.produce(self.broker, self.topic, batch).error_code == 0)
-
-    def member(self):
-        return self._stack.enter_context(contextlib.closing(ShareMember(self.broker, self.group, self.topic)))
-
-
-@pytest.fixture
-def new_queue(kafka4):
-    with contextlib.ExitStack() as stack:
-        yield lambda *arguments, **configs: Queue(kafka4, stack, *arguments, **configs)
+from tests.support.share_member import ACCEPT, GAP, REJECT, RELEASE, RENEW, new_group, ranges
 
 
 def offsets(acquired):
@@ -149,6 +125,13 @@ def test_the_window_is_bounded_by_the_oldest_unfinished_record(new_queue):
     assert ranges(member.fetch((1, 99, ACCEPT), max_wait_ms=200)) == []
     assert member.acknowledge((0, 0, ACCEPT)) == E.NONE
     assert offsets(member.acquire()) == list(range(100, 200))
+
+
+@pytest.mark.parametrize(("sizes", "last"), [([200], 199), ([1, 150, 49], 150)])
+def test_the_window_grows_to_the_end_of_a_batch(new_queue, sizes, last):
+    queue = new_queue(share_partition_max_record_locks=100)
+    queue.append(*sizes)
+    assert offsets(queue.member().acquire(max_records=200, batch_size=200)) == list(range(last + 1))
 
 
 def test_wrong_acknowledgements_change_nothing(new_queue):
