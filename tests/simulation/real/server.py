@@ -8,6 +8,7 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
+from odradek.log.files.file_range import LogFileRange
 from odradek.network.server import processor, response_writer
 from odradek.network.server.handler_pool import HandlerPool
 from odradek.network.server.inline import GroupHandler, InlineRule
@@ -34,13 +35,18 @@ def install_event_loop(patch: Callable[[Any, str, Any], None]) -> None:
 def _ignore(*_: object) -> None: ...
 
 
+def _frame(parts: Any) -> bytes:
+    """Without its size, and with zeros for records that are still in their files."""
+    return b"".join(bytes(part.size) if isinstance(part, LogFileRange) else part for part in parts)[4:]
+
+
 class _TappedWriter(response_writer.ResponseWriter):
     def respond(self, request: Request, kind: int, payload: Any) -> None:
         link = request.link.transport.link
         for tap in link.net.taps:
             if kind == SEND and request.header.api_key in tap.response_apis:
                 # Not on the broker's thread, which would catch what the tap raises.
-                link.net.runtime.after(0, partial(tap.answered, link.server_process, request, b"".join(payload)[4:]))
+                link.net.runtime.after(0, partial(tap.answered, link.server_process, request, _frame(payload)))
         super().respond(request, kind, payload)
 
 
@@ -83,6 +89,9 @@ class SimServer:
         self._handler(request)
 
     def _group(self, handler: GroupHandler, requests: list[Request]) -> Sequence[Request]:
+        for tap in self._net.taps:
+            for request in requests:
+                tap.asked(self.process, request)
         declined = handler(requests)
         taken = len(requests) - len(declined)
         self._net.inline_requests[requests[0].header.api_key] += taken
@@ -96,6 +105,9 @@ class SimServer:
 
     def bound_port(self, listener: str) -> int:
         return self.address[1]
+
+    def close_negotiated(self) -> None:
+        self._processor.close_negotiated()
 
     def start(self) -> None:
         self._pool.start()
