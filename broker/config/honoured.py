@@ -75,7 +75,7 @@ _SHARE = "share groups are enabled for the whole cluster with `odradek features 
 _STREAMS = "streams groups are not supported"
 _ASSIGNMENT = "assignments are computed at once, during the heartbeat that needs them"
 _TIERED = "tiered storage is not supported; all data stays in the log directories"
-_METRICS = "metrics use fixed windows, and reporter classes are not loaded"
+_METRICS = "the broker's metrics have fixed sampling settings, and Java reporter classes are not loaded"
 
 NOT_HONOURED: dict[str, Unkept] = {
     # Who may do what.

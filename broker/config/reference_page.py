@@ -23,8 +23,8 @@ Names, types and rules are those of Apache Kafka 3.9. A key that is *not honoure
 Any other value is *rejected*, at startup and in dynamic updates, if ignoring it would be unsafe; otherwise the broker
 logs a *warning*. Unknown keys are also accepted with a warning.
 
-Keys marked *kafka4* come from Apache Kafka 4.4. Without the `kafka4` feature DescribeConfigs does not list them, and
-topics and groups cannot set them.
+Keys described as Kafka 4 keys come from Apache Kafka 4.4. Until you run `odradek features enable kafka4`,
+DescribeConfigs does not list them, and topics and groups cannot set them.
 
 [Configuration files](security/configuration-files.md) describes encodings and `${...}` placeholders.
 
@@ -119,7 +119,7 @@ def _table(
         honoured = "yes" if row is None else "no, rejected" if row.refused else "no, warning"
         text = texts[key.name].replace("|", "\\|")
         if key.kafka4 and key.name not in KAFKA4_DEFAULTS:
-            text = f"*kafka4.* {text}"
+            text = f"{text} This Kafka 4 key {'is listed only with' if row else 'requires'} the `kafka4` feature."
         yield f"| `{key.name}` | {key.type.name.lower()} | {default} | {place(key)} | {honoured} | {text} |\n"
 
 

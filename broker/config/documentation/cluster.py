@@ -43,7 +43,8 @@ KEYS: dict[str, str] = {
     "alter.config.policy.class.name": "Policy class that validates configuration changes.",
     "inter.broker.protocol.version": "Protocol version used between brokers and in ZooKeeper data. It must not be "
     "newer than the oldest broker in the cluster. Raise it after all brokers are upgraded.",
-    "process.roles": "Roles in KRaft mode. Must be empty: this broker runs with ZooKeeper.",
+    "process.roles": "Roles of a server in KRaft mode (broker, controller). Must be empty, because this broker runs "
+    "only with ZooKeeper.",
     "controller.listener.names": "KRaft: names of the listeners that the controllers use.",
     "controller.quorum.append.linger.ms": "KRaft: how long a controller accumulates writes before flushing them, in "
     "ms.",

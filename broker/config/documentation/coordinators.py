@@ -47,26 +47,29 @@ KEYS: dict[str, str] = {
     "that have timed out, in ms.",
     "transaction.remove.expired.transaction.cleanup.interval.ms": "How often the coordinator removes expired "
     "transactional IDs, in ms.",
-    "add.partitions.to.txn.retry.backoff.max.ms": "How long the broker retries adding a partition to a transaction of "
-    "version 2 while the previous transaction is still ending. After that the producer retries.",
-    "add.partitions.to.txn.retry.backoff.ms": "The pause between the broker's attempts to add a partition to a "
-    "transaction of version 2.",
+    "add.partitions.to.txn.retry.backoff.max.ms": "How long the broker retries adding a partition to a transaction "
+    "while the producer's previous transaction is still ending, in ms. After that the producer retries. Applies to "
+    "version 2 of the transaction protocol (KIP-890).",
+    "add.partitions.to.txn.retry.backoff.ms": "Delay between the broker's attempts to add a partition to a "
+    "transaction, in ms. Applies to version 2 of the transaction protocol (KIP-890).",
     "transaction.partition.verification.enable": "Whether the broker verifies with the coordinator that a partition "
     "is part of the transaction before it accepts a transactional write.",
     "transaction.state.log.load.buffer.size": "Read buffer size for loading transactions from __transaction_state, in "
     "bytes.",
-    "transaction.state.log.min.isr": "min.insync.replicas of __transaction_state.",
+    "transaction.state.log.min.isr": "Minimum number of in-sync replicas for a write to the __transaction_state topic.",
     "transaction.state.log.num.partitions": "Number of partitions that __transaction_state is created with. Do not "
     "change it afterwards.",
     "transaction.state.log.replication.factor": "Replication factor of __transaction_state. The topic is not created "
     "until this many brokers are running.",
     "transaction.state.log.segment.bytes": "Segment size of __transaction_state in bytes.",
-    "group.consumer.assignment.interval.ms": "Minimum time between two assignments of a consumer group, in ms.",
+    "group.consumer.assignment.interval.ms": "Minimum time between two computations of a consumer group's partition "
+    "assignment, in ms.",
     "group.consumer.assignor.offload.enable": "Whether assignments of a consumer group are computed on a background "
     "thread.",
     "group.consumer.min.assignment.interval.ms": "Minimum value of the group config consumer.assignment.interval.ms.",
     "group.consumer.max.assignment.interval.ms": "Maximum value of the group config consumer.assignment.interval.ms.",
-    "group.share.assignment.interval.ms": "Minimum time between two assignments of a share group, in ms.",
+    "group.share.assignment.interval.ms": "Minimum time between two computations of a share group's partition "
+    "assignment, in ms.",
     "group.share.assignor.offload.enable": "Whether assignments of a share group are computed on a background thread.",
     "group.share.min.assignment.interval.ms": "Minimum value of the group config share.assignment.interval.ms.",
     "group.share.max.assignment.interval.ms": "Maximum value of the group config share.assignment.interval.ms.",
@@ -101,7 +104,8 @@ KEYS: dict[str, str] = {
     "share.coordinator.state.topic.num.partitions": "Number of partitions of __share_group_state, when it is created.",
     "share.coordinator.state.topic.replication.factor": "Replication factor of __share_group_state. Share groups "
     "cannot be used until this many brokers are online.",
-    "share.coordinator.state.topic.min.isr": "min.insync.replicas of __share_group_state.",
+    "share.coordinator.state.topic.min.isr": "Minimum number of in-sync replicas for a write to the "
+    "__share_group_state topic.",
     "share.coordinator.state.topic.segment.bytes": "Segment size of __share_group_state, in bytes.",
     "share.coordinator.state.topic.prune.interval.ms": "Interval at which obsolete records are deleted from "
     "__share_group_state, in ms.",
@@ -112,8 +116,8 @@ KEYS: dict[str, str] = {
     "share.coordinator.load.buffer.size": "Bytes read at a time when a partition of __share_group_state is loaded.",
     "share.coordinator.write.timeout.ms": "How long the share coordinator waits for all in-sync replicas to receive a "
     "write, in ms.",
-    "errors.deadletterqueue.topic.name.prefix": "Required prefix of the name of a share group's dead-letter topic. "
-    "Empty: any name is allowed.",
+    "errors.deadletterqueue.topic.name.prefix": "Required prefix of the name of a share group's dead-letter topic. If "
+    "empty, any name is allowed.",
     "errors.deadletterqueue.auto.create.topics.enable": "Whether a share group's dead-letter topic is created if it "
     "does not exist.",
     "group.share.max.groups": "Share groups: maximum number of groups.",

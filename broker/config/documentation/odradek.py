@@ -14,7 +14,8 @@ KEYS: dict[str, str] = {
     "addresses.",
     "odradek.console.listener": "The listener through which the console connects to the cluster. Default: the first "
     "listener with password authentication or, without an authorizer, the first plaintext listener.",
-    "odradek.console.peers": "The consoles of other brokers, as a list of ID=URL items. The console links to them.",
+    "odradek.console.peers": "Web console addresses of the other brokers, as a list of BROKER_ID=URL items. This "
+    "broker's console links to them.",
     "odradek.console.schema.registry.ca.location": "PEM file with the CA certificates that verify the schema registry. "
     "Default: the system's.",
     "odradek.console.schema.registry.password": "Password for HTTP basic authentication at the schema registry.",
@@ -42,10 +43,10 @@ KEYS: dict[str, str] = {
     "separate processes, one for consumers and one for producers, so that conversion does not delay other requests. "
     "Each starts on demand, exits after three idle minutes, and uses about 25 MB plus the data being converted. If "
     "one fails to start or dies, the broker converts the records itself. Requires in-memory files (Linux).",
-    "odradek.metrics.format": "Output format of /metrics. With jmx-exporter it follows the Prometheus JMX exporter "
-    "where that differs from the default, such as 0.50 for the median's quantile label.",
-    "odradek.metrics.group.lag.limit": "The maximum number of series of each consumer group and share group lag "
-    "metric in /metrics. 0 turns these metrics off.",
+    "odradek.metrics.format": "Output format of /metrics: odradek, or jmx-exporter to follow the Prometheus JMX "
+    "exporter where the two differ, such as 0.50 for the median's quantile label.",
+    "odradek.metrics.group.lag.limit": "Maximum number of series in each consumer group or share group lag metric in "
+    "/metrics; 0 disables these metrics.",
     "odradek.metrics.partitions": "Whether /metrics includes per-partition series, about ten per partition.",
     "odradek.sasl.login.timeout.ms": "Time allowed for a connection to complete SASL authentication, in ms. The "
     "broker closes the connection within a second after the timeout. With -1 only connections.max.idle.ms applies, as "

@@ -85,7 +85,7 @@ KEYS: dict[str, str] = {
     "ssl.endpoint.identification.algorithm": "With https, a server's host name is verified against its certificate. "
     "An empty value disables the check.",
     "ssl.engine.factory.class": "Java class that creates TLS engines.",
-    "ssl.key.password": "Password of the private key.",
+    "ssl.key.password": "Password of the broker's private key for TLS.",
     "ssl.keymanager.algorithm": "Java key manager algorithm.",
     "ssl.keystore.certificate.chain": "Certificate chain in PEM format, used with ssl.keystore.key.",
     "ssl.keystore.key": "Private key in PEM format (PKCS #8), as an alternative to a key store file.",

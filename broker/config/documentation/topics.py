@@ -33,7 +33,7 @@ TOPIC: dict[str, str] = {
     "max.message.bytes": "Maximum size of a record batch after compression, in bytes.",
     "message.downconversion.enable": "Whether batches are converted for consumers that only read older formats. When "
     "off, their fetches fail with UNSUPPORTED_VERSION.",
-    "message.format.version": "Deprecated: the record format of brokers before 3.0.",
+    "message.format.version": "Deprecated. Record format version in which Kafka brokers before 3.0 stored records.",
     "message.timestamp.after.max.ms": "How far a record's timestamp can be ahead of the broker's clock, in ms. "
     "Records beyond the limit are rejected. Applies only with CreateTime.",
     "message.timestamp.before.max.ms": "How far a record's timestamp can be behind the broker's clock, in ms. Records "
@@ -79,24 +79,28 @@ CLIENT_METRICS: dict[str, str] = {
 GROUP: dict[str, str] = {
     "consumer.session.timeout.ms": "Time without a heartbeat after which a member of the group is removed, in ms.",
     "consumer.heartbeat.interval.ms": "Heartbeat interval for members of the group, in ms.",
-    "errors.deadletterqueue.copy.record.enable": "Whether a dead letter has the key and value of the original record. "
-    "If not, it has only headers that identify the record.",
+    "errors.deadletterqueue.copy.record.enable": "Whether a record in the dead-letter topic has the key and value of "
+    "the original record. If not, it has only headers that identify the original.",
     "errors.deadletterqueue.topic.name": "Topic that receives the records that the share group rejects or that reach "
     "the delivery limit; empty for none. It must start with the broker's errors.deadletterqueue.topic.name.prefix and "
     "have errors.deadletterqueue.group.enable.",
-    "share.auto.offset.reset": "Where a share group starts in a partition for which it has no state: earliest, latest, "
-    "or by_duration:PnDTnHnMn.nS for that long ago.",
-    "share.delivery.count.limit": "Maximum number of delivery attempts for a record.",
+    "share.auto.offset.reset": "Where a share group starts reading a partition that it has not read before: earliest, "
+    "latest, or by_duration: followed by an ISO 8601 duration. For example, by_duration:PT1H starts one hour back.",
+    "share.delivery.count.limit": "Maximum number of times that the share group attempts to deliver a record.",
     "share.heartbeat.interval.ms": "Heartbeat interval for members of the share group, in ms.",
-    "share.isolation.level": "read_committed delivers transactional records only once they are committed; "
-    "read_uncommitted delivers all records.",
-    "share.partition.max.record.locks": "Maximum number of records in flight per partition.",
-    "share.record.lock.duration.ms": "How long a member holds the lock on a record before it is delivered again, in "
-    "ms.",
-    "share.renew.acknowledge.enable": "Whether members can renew the lock on a record.",
+    "share.isolation.level": "Which transactional records the share group receives: read_committed delivers only "
+    "committed ones, and read_uncommitted delivers all.",
+    "share.partition.max.record.locks": "Maximum number of records per partition that the share group can have in "
+    "flight (delivered but not yet acknowledged).",
+    "share.record.lock.duration.ms": "How long a member of the share group holds the lock on a record before the "
+    "record can be delivered again, in ms.",
+    "share.renew.acknowledge.enable": "Whether members of the share group can renew the lock on a record to get more "
+    "time to process it.",
     "share.session.timeout.ms": "Time without a heartbeat after which a member of the share group is removed, in ms.",
-    "consumer.assignment.interval.ms": "Minimum time between two assignments of a consumer group, in ms.",
+    "consumer.assignment.interval.ms": "Minimum time between two computations of a consumer group's partition "
+    "assignment, in ms.",
     "consumer.assignor.offload.enable": "Whether assignments of a consumer group are computed on a background thread.",
-    "share.assignment.interval.ms": "Minimum time between two assignments of a share group, in ms.",
+    "share.assignment.interval.ms": "Minimum time between two computations of a share group's partition assignment, "
+    "in ms.",
     "share.assignor.offload.enable": "Whether assignments of a share group are computed on a background thread.",
 }

@@ -166,7 +166,7 @@ def test_harmless_client_options_are_accepted_with_a_warning():
     assert option_table.ignored_options(given, "R") == [
         "option kafka.acks is ignored: it does not apply to reads",
         "option kafka.key.serializer is ignored: it does not apply to reads",
-        "option kafka.session.timeout.ms is ignored: no consumer group is joined",
+        "option kafka.session.timeout.ms is ignored: reads do not join a consumer group",
     ]
     given = {"kafka.retries": "3", "kafka.isolation.level": "read_committed", "queryName": "x", "kafka.acks": "all"}
     assert WriteOptions.parse({**BASE, **given}).acks == -1
