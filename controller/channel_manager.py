@@ -129,7 +129,7 @@ class BrokerChannel:
             with self._lock:
                 self._connection = connection
             if self._closed:
-                raise OSError("the channel was closed")
+                raise OSError("the channel was closed before the controller's request to the broker completed")
         return self._connection
 
     def _disconnect(self) -> None:

@@ -82,7 +82,9 @@ class ControllerContext:
         """Raises `ValueError` if the topic is known under another id."""
         known = self.topic_ids.get(topic)
         if known is not None and known != topic_id:
-            raise ValueError(f"topic {topic} already has another id")
+            raise ValueError(
+                f"cannot assign topic id {topic_id.hex()}: topic {topic} already has another id, {known.hex()}"
+            )
         self.topic_ids[topic] = topic_id
         self.topic_names[topic_id] = topic
 

@@ -168,13 +168,15 @@ class LocalLog:
         if existing is not None:
             if active.base_offset != base_offset or active.size:
                 raise LogError(
-                    f"{self.topic_partition}: cannot roll to {base_offset}: a segment with this base offset exists"
+                    f"{self.topic_partition}: cannot roll to a new segment at offset {base_offset}: a segment with "
+                    "this base offset exists"
                 )
             logger.warning("%s: recreating the empty active segment %d", self.topic_partition, base_offset)
             self.remove_and_delete([existing], asynchronously=False, reason="roll of an empty segment")
         elif base_offset < active.base_offset:
             raise LogError(
-                f"{self.topic_partition}: cannot roll to {base_offset}, below the active segment {active.base_offset}"
+                f"{self.topic_partition}: cannot roll to a new segment at offset {base_offset}, below the active "
+                f"segment's base offset {active.base_offset}"
             )
         else:
             active.become_inactive()
@@ -208,7 +210,7 @@ class LocalLog:
         segment = segments.floor(start_offset)
         if start_offset > end.message_offset or segment is None:
             raise OffsetOutOfRangeError(
-                f"{self.topic_partition}: offset {start_offset} is out of range; the log has segments from "
+                f"{self.topic_partition}: offset {start_offset} is out of range; the log has segments from offset "
                 f"{segments.first_base_offset} to {end.message_offset}"
             )
         if start_offset == limit.message_offset:

@@ -153,7 +153,7 @@ class PartitionLog(LogOffsets, LogDurability):
                 )
             )
         except OSError as error:
-            raise self.access_error(f"reading {self.topic_partition} from {start_offset}", error) from error
+            raise self.access_error(f"reading {self.topic_partition} from offset {start_offset}", error) from error
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
         """(epoch, end offset) of the greatest known epoch <= `epoch`; (-1, -1) if unknown."""

@@ -52,7 +52,10 @@ def plan_listeners(env: Mapping[str, str], port: int, bound: Mapping[int, int], 
         if secured or has_own_settings or len(wanted) > 1:
             return _separate(env, listeners, ignored, port, bound)
     elif other := [each for each in secured if each.protocol != security]:
-        raise ClusterError(f"listener {other[0].name} is {other[0].protocol}, but security={security!r}; set only one")
+        raise ClusterError(
+            f"listener {other[0].name} is {other[0].protocol}, but security={security!r}; set only one of the "
+            "security argument and the listener's protocol"
+        )
     elif len(wanted) > 1:
         raise ClusterError(f"with security={security!r} the broker has one listener; bind only port {port}")
     host_port = max(wanted, default=0)

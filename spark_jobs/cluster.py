@@ -105,7 +105,7 @@ class ClusterMetadata:
                 if partition not in existing:
                     if tolerate_missing:
                         continue
-                    raise SubscriptionError(f"{name} has no partition {partition}; it has {len(existing)}")
+                    raise SubscriptionError(f"{name} has no partition {partition}; it has {len(existing)} partition(s)")
                 found.append((name, partition))
         return sorted(found)
 

@@ -182,7 +182,7 @@ def last_marker(client: ClusterClient, clock: Clock, options: WriteOptions, grou
             break
         code = min(wrong, key=lambda each: each.retriable)
         if not code.retriable or clock.monotonic_ms() >= deadline:
-            raise ApiError(code, f"markers of group {group}")
+            raise ApiError(code, f"cannot read the commit markers of group {group}")
         with pause:
             clock.wait(pause, _BACKOFF_MS)
     found = [

@@ -135,7 +135,7 @@ class PartitionFetcher:
                     offset = self._out_of_range(offset, deadline)
                     continue
                 if code is not ErrorCode.NONE:
-                    raise ApiError(code, f"fetch of {self._name} at offset {offset}")
+                    raise ApiError(code, f"the fetch of {self._name} at offset {offset} failed")
                 if answer.preferred_read_replica >= 0 and answer.preferred_read_replica != self._preferred:
                     self._preferred = answer.preferred_read_replica
                     self._disconnect()
@@ -207,7 +207,7 @@ class PartitionFetcher:
         response = self._connection.receive_response()
         assert isinstance(response, FetchResponse)
         if response.error_code != ErrorCode.NONE:
-            raise ApiError(ErrorCode.of(response.error_code), f"fetch of {self._name}")
+            raise ApiError(ErrorCode.of(response.error_code), f"the fetch of {self._name} failed")
         return response.responses[0].partitions[0]
 
     def _moved(self, deadline: int, why: str) -> None:

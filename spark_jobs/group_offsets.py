@@ -42,7 +42,7 @@ def committed_offsets(
     found = {}
     for place, each in fetch_offsets(client, group, partitions, stable=True, timeout_ms=timeout_ms).items():
         if each.error is not ErrorCode.NONE:
-            raise ApiError(each.error, f"offsets of group {group}")
+            raise ApiError(each.error, f"cannot fetch the offsets of group {group}")
         if each.offset >= 0:
             found[place] = each.offset
     return found

@@ -106,7 +106,7 @@ def holds(each: Filter, value: Any) -> bool | None:
             return bool(value > other)
         case GreaterThanOrEqual():
             return bool(value >= other)
-    raise TypeError(f"{each!r} is not supported")
+    raise TypeError(f"the filter {each!r} is not supported")
 
 
 class RowFilter:

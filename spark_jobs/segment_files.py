@@ -95,7 +95,9 @@ def partition_directories(paths: Iterable[str]) -> dict[TopicPartition, list[Pat
             if kind is DirectoryKind.CURRENT and segment_bases(file_names(candidate)):
                 found.setdefault(tp, []).append(candidate)
         if sum(map(len, found.values())) == before:
-            raise SegmentsError(f"{path} is not a partition directory and does not contain any")
+            raise SegmentsError(
+                f"{path} is not a partition directory and does not contain any partition directory with segment files"
+            )
     return found
 
 

@@ -203,7 +203,10 @@ class Purgatory(Generic[T]):
         without a key.
         """
         if not keys:
-            raise ValueError("an operation requires at least one watch key")
+            raise ValueError(
+                "an operation requires at least one watch key to be delayed in the purgatory, but the list of keys "
+                "is empty"
+            )
         if operation.lock is not None:
             with operation.lock:
                 if not has_looked and operation.try_complete():

@@ -160,7 +160,9 @@ def _long(types: list[str], names: list[str], default: bool) -> list[Part]:
         )
     for kind in types:
         if default and not KINDS[kind].has_default:
-            raise CommandError(f"{kind} have no default entity", exit_code=2)
+            raise CommandError(
+                f"--entity-default cannot be used with --entity-type {kind}: {kind} have no default entity", exit_code=2
+            )
     found = ["" if default else None] * len(types) if not names else [_not_empty(name) for name in names]
     return [Part(KINDS[kind], name) for kind, name in zip(types, found, strict=True)]
 

@@ -126,7 +126,9 @@ def _start(
     if zookeeper and java:
         raise CommandError("--zookeeper cannot be combined with --java", exit_code=2)
     if secure and security not in (PLAINTEXT, SECURE):
-        raise CommandError(f"--secure means {SECURE}; omit it to use {security}", exit_code=2)
+        raise CommandError(
+            f"--secure means {SECURE}, which conflicts with {security}; omit it to use {security}", exit_code=2
+        )
     if port + brokers > 65_536:
         raise CommandError(
             f"--port {port} is too high for {counted(brokers, 'broker')}: the highest port is 65535", exit_code=2

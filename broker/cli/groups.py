@@ -140,7 +140,9 @@ def delete_offsets(group: str, bootstrap_server: str, topics: tuple[str, ...]) -
         errors = delete_of(client, group, partitions)
     rows(["TOPIC", "PARTITION", "STATUS"], [[*each, errors.get(each, "deleted")] for each in partitions])
     if errors:
-        raise CommandError("some offsets were not deleted")
+        raise CommandError(
+            f"some offsets were not deleted from group {group}; the status of each partition gives the reason"
+        )
 
 
 def _delete_committed(client: ClusterClient, group: str, partitions: list[TopicPartition]) -> dict[TopicPartition, str]:

@@ -28,7 +28,7 @@ def sizes_on(client: ClusterClient, broker_id: int, partitions: Iterable[TopicPa
         ]
     response = client.call_broker(broker_id, DescribeLogDirsRequest(topics=topics), _TIMEOUT_MS)
     if response.error_code:
-        raise ApiError(ErrorCode.of(response.error_code), f"log directories of broker {broker_id}")
+        raise ApiError(ErrorCode.of(response.error_code), f"cannot describe the log directories of broker {broker_id}")
     return {
         TopicPartition(topic.name, each.partition_index): each.partition_size
         for result in response.results

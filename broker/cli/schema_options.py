@@ -36,7 +36,7 @@ _URL_WITH_LOGIN = re.compile(r"https?://[^/,]*@")
 
 def _keep(context: click.Context, parameter: click.Parameter, value: str | None) -> None:
     if value == "":
-        raise click.BadParameter("it must not be empty")
+        raise click.BadParameter("the value must not be empty")
     context.meta.setdefault(_META, {})[parameter.name] = value
 
 

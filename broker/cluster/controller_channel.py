@@ -80,7 +80,7 @@ class ControllerChannel:
         limit = API[api].max_version if max_version is None else max_version
         with self._lock:
             if len(self._queue) >= self._capacity:
-                raise RuntimeError("too many requests to the controller are waiting")
+                raise RuntimeError(f"too many requests to the controller are waiting (the limit is {self._capacity})")
             self._queue.append(_Item(api, build, limit, callback))
         self._worker.wake()
 

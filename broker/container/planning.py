@@ -68,7 +68,7 @@ def write_files(plan: Plan) -> None:
         for path, text in {**plan.files, layout.effective: format_properties(plan.settings, "generated")}.items():
             write_private(path, text.encode())
     except UnicodeEncodeError:
-        raise RefusedError("a variable is not valid UTF-8") from None
+        raise RefusedError("an environment variable is not valid UTF-8") from None
     except OSError as error:
         raise RefusedError(
             f"user {os.geteuid()} cannot write to {layout.runtime}: {error.strerror}; with a read-only root, mount a "

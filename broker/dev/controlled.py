@@ -110,7 +110,7 @@ class ControlledCluster:
             case "restart":
                 return supervisor.restart(request["broker"])
             case other:
-                raise CommandError(f"unknown request {other!r}")
+                raise CommandError(f"unknown request {other!r} to the dev cluster's supervisor")
 
     def _describe(self) -> dict[str, Any]:
         """What the cluster is; answered once it serves."""

@@ -52,7 +52,7 @@ def ensure_topic(cluster: DevCluster, clock: Clock, topic: InitialTopic, tell: C
             _wait(cluster, clock, topic.name, known=True)
             partitions = client.topic(topic.name).partitions
     except (OSError, ApiError) as error:
-        raise CommandError(f"topic {topic.name}: {error}") from None
+        raise CommandError(f"cannot set up topic {topic.name}: {error}") from None
     count, factor = len(partitions), len(partitions[0].replicas)
     if topic.partitions not in (-1, count) or topic.replication_factor not in (-1, factor):
         tell(f"warning: topic {topic.name} already exists as {topic.name}:{count}:{factor} and is not changed")

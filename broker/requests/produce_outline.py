@@ -66,7 +66,7 @@ class _Outline:
     def pass_bytes(self, size: int) -> None:
         self.at += max(size, 0)  # a length of -1 is null
         if self.at > len(self.body):
-            raise ProtocolError("the request is truncated")
+            raise ProtocolError("the Produce request is truncated")
 
     def count(self) -> int:
         """An array's, or the length of compact bytes; 0 for null."""

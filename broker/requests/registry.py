@@ -171,7 +171,10 @@ def api(
             raise ValueError(f"{key.name} is registered twice")
         spec = API[int(key)]
         if not spec.min_version <= versions[0] <= versions[1] <= spec.max_version:
-            raise ValueError(f"{key.name} has no versions {versions}")
+            raise ValueError(
+                f"cannot register the handler: {key.name} has no versions {versions}; the protocol defines "
+                f"{spec.min_version} to {spec.max_version}"
+            )
         form = error_form or _top_level_error
         HANDLERS[int(key)] = ApiHandler(
             int(key), spec.name, versions[0], versions[1], handle, form, limit, enabled, needs_brokers, kafka4_from,

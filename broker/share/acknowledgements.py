@@ -42,13 +42,16 @@ def parse_acknowledgements(batches: Iterable[WireBatch], *, may_renew: bool) -> 
     for batch in batches:
         first, last, types = batch.first_offset, batch.last_offset, batch.acknowledge_types
         if not (parsed[-1].last_offset if parsed else -1) < first <= last:
-            raise _invalid(f"offsets {first} to {last} are not in ascending order")
+            raise _invalid(f"the acknowledged offsets {first} to {last} are not in ascending order")
         if len(types) == 1:
             parsed.append(Acknowledgement(first, last, _type_of(types[0], may_renew)))
         elif len(types) == last - first + 1:
             parsed += _by_type(first, types, may_renew)
         else:
-            raise _invalid(f"offsets {first} to {last} have {len(types)} acknowledge types")
+            raise _invalid(
+                f"offsets {first} to {last} have {len(types)} acknowledge types; expected one for the whole range or "
+                "one for each offset"
+            )
     return parsed
 
 
@@ -63,7 +66,10 @@ def _type_of(code: int, may_renew: bool) -> AcknowledgeType:
     if not AcknowledgeType.GAP <= code <= AcknowledgeType.RENEW:
         raise _invalid(f"{code} is not an acknowledge type")
     if code == AcknowledgeType.RENEW and not may_renew:
-        raise _invalid("a renewal needs version 2 of the request with IsRenewAck set")
+        raise _invalid(
+            "the RENEW acknowledge type needs version 2 of the ShareFetch or ShareAcknowledge request with "
+            "IsRenewAck set"
+        )
     return AcknowledgeType(code)
 
 

@@ -220,7 +220,8 @@ class TransactionMetadata:
         """The decision in transaction version 2. `next_producer_id` is needed exactly if the epoch is exhausted."""
         if is_epoch_exhausted(self.producer_epoch) != (next_producer_id != NO_PRODUCER_ID):
             raise InvalidTransitionError(
-                f"{self.transactional_id}: next producer id {next_producer_id} at epoch {self.producer_epoch}"
+                f"{self.transactional_id}: next producer id {next_producer_id} at epoch {self.producer_epoch} is "
+                "invalid; a new producer id is required if and only if the epoch is exhausted"
             )
         return self._prepare(
             _S.PREPARE_COMMIT if commit else _S.PREPARE_ABORT,
@@ -300,7 +301,7 @@ class TransactionMetadata:
     def take_fence(self, fence: Transition) -> None:
         """Replace the pending fence by its values in memory; the abort that follows is what gets stored."""
         if self.pending_state is not TransactionState.PREPARE_EPOCH_FENCE:
-            raise InvalidTransitionError(f"{self.transactional_id}: no fence is pending")
+            raise InvalidTransitionError(f"{self.transactional_id}: cannot fence the producer: no fence is pending")
         self.producer_epoch = fence.producer_epoch
         self.last_producer_epoch = fence.last_producer_epoch
         self.pending_state = None
@@ -353,7 +354,9 @@ class TransactionMetadata:
         else:
             valid = False
         if not valid:
-            raise InvalidTransitionError(f"{self.transactional_id}: {to} can't follow {self}")
+            raise InvalidTransitionError(
+                f"{self.transactional_id}: invalid transaction state change: {to} can't follow {self}"
+            )
 
 
 def _following_producer(decided: Transition | TransactionMetadata) -> tuple[int, int]:

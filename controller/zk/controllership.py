@@ -90,6 +90,9 @@ class ControllerZnodes(ZnodeAccess):
             )
         found = self.controller_epoch()
         if found is None or found[0] != new_epoch:
-            raise ControllerMovedError(f"expected controller epoch {new_epoch}, found {found}")
+            raise ControllerMovedError(
+                f"the controller election was superseded: expected controller epoch {new_epoch}, found {found} "
+                "(epoch, znode version)"
+            )
         logger.info("The election transaction succeeded, although its response was lost")
         return new_epoch, found[1]

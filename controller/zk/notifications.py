@@ -84,7 +84,7 @@ class NotificationZnodes(ZnodeAccess):
             current = decode_producer_id_block(found[0])
             first = 0 if current is None else current.last + 1
             if current is not None and current.last > _MAX_PRODUCER_ID - PRODUCER_ID_BLOCK_SIZE:
-                raise ProducerIdsExhaustedError(f"no producer ids left after {current.last}")
+                raise ProducerIdsExhaustedError(f"no producer ids left after {current.last}, the last allocated id")
             block = ProducerIdBlock(broker_id, first, first + PRODUCER_ID_BLOCK_SIZE - 1)
             response = self._one(SetData(paths.PRODUCER_ID_BLOCK, encode_producer_id_block(block), found[1].version))
             if response.ok:

@@ -397,7 +397,9 @@ def decode_config_change(data: bytes | None) -> str | None:
     if version == 1:
         entity_type = _str(_required(value, "entity_type", what), what)
         if entity_type not in ("topics", "clients"):
-            raise PayloadError(f"{what}: version 1 cannot name {entity_type!r}")
+            raise PayloadError(
+                f"{what}: version 1 cannot name {entity_type!r} as the entity type; expected 'topics' or 'clients'"
+            )
         return f"{entity_type}/{_str(_required(value, 'entity_name', what), what)}"
     if version != 2:
         raise PayloadError(f"{what}: unsupported version {version}")
@@ -461,7 +463,7 @@ def decode_reassignment(data: bytes | None) -> dict[TopicPartition, tuple[int, .
     what = "partition reassignment"
     value = _require_object(data, what)
     if not set(value) <= {"version", "partitions"}:
-        raise PayloadError(f"{what}: unknown key in {sorted(value)}")
+        raise PayloadError(f"{what}: unknown key in {sorted(value)}; expected only 'version' and 'partitions'")
     result: dict[TopicPartition, tuple[int, ...]] = {}
     for item in _list(value.get("partitions") or [], what):
         if not isinstance(item, dict) or not set(item) <= {"topic", "partition", "replicas"}:

@@ -164,7 +164,7 @@ class CleanerManager:
         with self._changed:
             state = self._states.get(tp)
             if not isinstance(state, int):
-                raise LogError(f"cleaning of {tp} is not paused but {state or 'free'}")
+                raise LogError(f"cannot resume: cleaning of {tp} is not paused but {state or 'free'}")
             if state == 1:
                 del self._states[tp]
             else:

@@ -76,7 +76,7 @@ class FileRecords(MovableFile):
         else:
             self.size = os.stat(path).st_size
         if self.size > MAX_FILE_SIZE:
-            raise CorruptRecordError(f"{path} has {self.size} bytes; a segment has at most {MAX_FILE_SIZE}")
+            raise CorruptRecordError(f"{path} has {self.size} bytes; a segment has at most {MAX_FILE_SIZE} bytes")
 
     # ---- writing
 
@@ -93,7 +93,10 @@ class FileRecords(MovableFile):
         position = self.size
         size = len(records)
         if position + size > MAX_FILE_SIZE:
-            raise OSError(f"{size} bytes do not fit into {self.path}, which has {position}")
+            raise OSError(
+                f"{size} bytes do not fit into {self.path}, which has {position} bytes; the limit is {MAX_FILE_SIZE} "
+                "bytes"
+            )
         pwrite_fully(file.fd, records, position)
         self.size = position + size
         return position

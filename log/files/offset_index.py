@@ -46,7 +46,10 @@ class OffsetIndex(SparseIndex[OffsetPosition]):
                 )
             relative = offset - self.base_offset
             if not 0 <= relative <= MAX_INT32:
-                raise LogError(f"offset {offset} does not fit the index of base offset {self.base_offset}")
+                raise LogError(
+                    f"offset {offset} does not fit the index of base offset {self.base_offset}: the relative offset "
+                    f"must be from 0 to {MAX_INT32}"
+                )
             self._write_entry(self._ENTRY.pack(relative, position))
             self._last = OffsetPosition(offset, position)
 

@@ -353,7 +353,8 @@ class LogSegment:
         last = max(self.offset_index.last_entry().offset, self.time_index.last_entry().offset)
         if end_offset is not None and self.records.size and last >= end_offset:
             raise CorruptIndexError(
-                f"an index of segment {self.base_offset} has offset {last}, beyond {end_offset - 1}"
+                f"an index of segment {self.base_offset} has offset {last}, beyond {end_offset - 1}, the last offset "
+                "that the segment can contain; the index is corrupt"
             )
         if not self.time_index.entries and self.load_first_batch_timestamp() >= 0:
             raise CorruptIndexError(f"{self.time_index.path} is empty, but the log has timestamps")

@@ -54,15 +54,20 @@ class TimeIndex(SparseIndex[TimestampOffset]):
             if self.entries:
                 if offset < last.offset:
                     raise OffsetsOutOfOrderError(
-                        f"offset {offset} is below the last entry's {last.offset} in {self.path}"
+                        f"offset {offset} is below the last entry's offset {last.offset} in {self.path}"
                     )
                 if timestamp < last.timestamp:
-                    raise LogError(f"timestamp {timestamp} is below the last entry's {last.timestamp} in {self.path}")
+                    raise LogError(
+                        f"timestamp {timestamp} is below the last entry's timestamp {last.timestamp} in {self.path}"
+                    )
             if timestamp > last.timestamp:
                 self._require_room()
                 relative = offset - self.base_offset
                 if not 0 <= relative <= MAX_INT32:
-                    raise LogError(f"offset {offset} does not fit the index of base offset {self.base_offset}")
+                    raise LogError(
+                        f"offset {offset} does not fit the index of base offset {self.base_offset}: the relative "
+                        "offset must be a non-negative 32-bit integer"
+                    )
                 self._write_entry(self._ENTRY.pack(timestamp, relative))
                 self._last = TimestampOffset(timestamp, offset)
 

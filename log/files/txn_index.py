@@ -59,7 +59,10 @@ class TransactionIndex(MovableFile):
         with self._lock:
             last = self._read_last()
             if last is not None and txn.last_offset <= last:
-                raise ValueError(f"{self.path}: last offset {txn.last_offset} does not follow {last}")
+                raise ValueError(
+                    f"{self.path}: last offset {txn.last_offset} does not follow {last}, the last offset of the "
+                    "previous aborted transaction"
+                )
             file = self._open(os.O_RDWR | os.O_CREAT)
             self._seen = self._dirty = True
             # A partial entry, left by a crash, is overwritten.
@@ -146,7 +149,7 @@ class TransactionIndex(MovableFile):
         for position in range(0, whole, ENTRY_SIZE):
             # Kafka's reader looks at the first byte of the version only.
             if data[position] > VERSION:
-                raise _FutureVersion(f"{self.path}: entry at {position} has unsupported version {data[position]}")
+                raise _FutureVersion(f"{self.path}: entry at byte {position} has unsupported version {data[position]}")
             yield position, AbortedTxn(*ENTRY.unpack_from(data, position)[1:])
 
     def _read_last(self) -> int | None:

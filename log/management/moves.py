@@ -76,7 +76,7 @@ class LogMoves:
         if preferred is None:
             raise LogDirNotFoundError(f"no destination log directory was requested for {tp}")
         if current is not None and current.parent_dir == preferred:
-            raise LogDirNotFoundError(f"{tp} is already in {preferred}")
+            raise LogDirNotFoundError(f"{tp} is already in {preferred}, the requested log directory")
 
     # ---- the cleaner
 
@@ -103,7 +103,10 @@ class LogMoves:
             source = self._table.current.get(tp)
             future = self._table.future.get(tp)
             if future is None:
-                raise StorageError(f"{tp}: there is no future log")
+                raise StorageError(
+                    f"{tp}: there is no future log to replace the current log, so the move between log directories "
+                    "cannot complete"
+                )
             if future.topic_id is None and source is not None and source.topic_id is not None:
                 future.assign_topic_id(source.topic_id)  # a crash at the start of the move can leave it without one
             _sync_topic_id(future)

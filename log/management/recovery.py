@@ -118,7 +118,7 @@ class _Scan:
         while end - at > MIN_SIZE_FOR_MAGIC:
             length = counted(chunk, at + 8)[0]
             if length < MIN_COUNTED_SIZE:
-                raise CorruptRecordError(f"invalid size field {length}")
+                raise CorruptRecordError(f"invalid size field {length} in a record batch")
             total = length + LOG_OVERHEAD
             if total > end - at:
                 return at, total
@@ -132,14 +132,18 @@ class _Scan:
                     raise CorruptRecordError(f"the batch at offset {first} has a wrong checksum")
                 last = first + delta
                 if first <= self.previous:
-                    raise CorruptRecordError(f"offset {first} does not follow offset {self.previous}")
+                    raise CorruptRecordError(
+                        f"offset {first} does not follow offset {self.previous}: offsets in a segment must increase"
+                    )
                 if last - base_offset <= MAX_RELATIVE_OFFSET:
                     if epoch != self._epoch or first >= self._epoch_end:
                         self._note_epoch(epoch, first)
                     if producer_id >= 0 and self.producers is not None:
                         self._producer(RecordBatch(chunk, at), self.producers)
             if last <= self.previous:
-                raise CorruptRecordError(f"offset {last} does not follow offset {self.previous}")
+                raise CorruptRecordError(
+                    f"offset {last} does not follow offset {self.previous}: offsets in a segment must increase"
+                )
             if last - base_offset > MAX_RELATIVE_OFFSET:
                 raise SegmentOffsetOverflowError(base_offset, last)
             if timestamp > self.max_timestamp:

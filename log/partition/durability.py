@@ -64,7 +64,7 @@ class LogDurability(LogBase):
             if self.topic_id is not None:
                 if self.topic_id != topic_id:
                     raise InconsistentTopicIdError(
-                        f"{self.topic_partition}: has topic id {self.topic_id.hex()}, not {topic_id.hex()}"
+                        f"{self.topic_partition}: the log has topic id {self.topic_id.hex()}, not {topic_id.hex()}"
                     )
                 return
             self.topic_id = topic_id

@@ -324,6 +324,8 @@ def peek(buffer: Buffer, position: int = 0) -> tuple[int, int, int] | None:
         return None
     offset, counted = _OFFSET_AND_SIZE.unpack_from(buffer, position)
     if counted < MIN_COUNTED_SIZE:
-        raise CorruptRecordError(f"the size field {counted} is below the smallest possible size {MIN_COUNTED_SIZE}")
+        raise CorruptRecordError(
+            f"the size field {counted} is below the smallest possible size {MIN_COUNTED_SIZE} of a record batch"
+        )
     magic = buffer[position + MAGIC_OFFSET]
     return offset, counted + LOG_OVERHEAD, magic if magic < 0x80 else magic - 256

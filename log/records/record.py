@@ -89,7 +89,9 @@ def _iter_records_v2(batch: RecordBatch, limit: int) -> Iterator[Record]:
         length, position = decode_varint(data, position)
         record_end = position + length
         if length < 0 or record_end > end:
-            raise InvalidRecordError(f"a record of {length} bytes at {position} does not fit {end} bytes of records")
+            raise InvalidRecordError(
+                f"a record of {length} bytes at position {position} does not fit {end} bytes of records"
+            )
         # The attributes byte has no meaning yet.
         timestamp_delta, position = decode_varlong(data, position + 1)
         offset_delta, position = decode_varint(data, position)
@@ -133,7 +135,7 @@ def iter_keys(
             record_end = position + length
             if length < 0 or record_end > end:
                 raise InvalidRecordError(
-                    f"a record of {length} bytes at {position} does not fit {end} bytes of records"
+                    f"a record of {length} bytes at position {position} does not fit {end} bytes of records"
                 )
             position += 1
             while data[position] >= 0x80:
@@ -177,7 +179,7 @@ def _nullable_bytes(data: bytes, position: int, end: int) -> tuple[bytes | None,
 
 def _headers(data: bytes, position: int, end: int, count: int) -> tuple[tuple[Header, ...], int]:
     if not 0 <= count <= end - position:
-        raise InvalidRecordError(f"invalid header count {count}")
+        raise InvalidRecordError(f"invalid header count {count} in a record")
     headers = []
     for _ in range(count):
         key, position = _nullable_bytes(data, position, end)
@@ -265,7 +267,7 @@ class BatchBuilder:
         if offset is None:
             offset = self.last_offset + 1
         if offset <= self.last_offset:
-            raise ValueError(f"offset {offset} does not follow {self.last_offset}")
+            raise ValueError(f"offset {offset} does not follow {self.last_offset}, the last offset in the batch")
         if offset - self.base_offset > MAX_INT32:
             raise ValueError(f"offset {offset} is too far from base offset {self.base_offset}")
         if timestamp < NO_TIMESTAMP:

@@ -51,5 +51,7 @@ def record_values(batch: RecordBatch, null: bytes) -> list[bytes]:
     except IndexError:
         raise InvalidRecordError("the data ends inside a record") from None
     if end != len(data):
-        raise InvalidRecordError(f"{batch.record_count} records take {end} of {len(data)} bytes")
+        raise InvalidRecordError(
+            f"{batch.record_count} records take {end} of {len(data)} bytes in the batch; the sizes must match"
+        )
     return values

@@ -221,7 +221,7 @@ def _walk(data: bytes | bytearray, count: int, position: int, end: int) -> WalkR
 def _skip_headers(data: bytes | bytearray, position: int, end: int) -> int:
     count, position = decode_varint(data, position)
     if not 0 <= count <= end - position:
-        raise InvalidRecordError(f"invalid header count {count}")
+        raise InvalidRecordError(f"invalid header count {count} in a record")
     for _ in range(count):
         length, position = decode_varint(data, position)
         if length < 0:

@@ -416,7 +416,7 @@ def _rebuild(
     except ValueError as error:
         raise InvalidTimestampError(str(error)) from None
     if builder.count == 0:
-        raise InvalidRecordError("there is no record")
+        raise InvalidRecordError("there is no record in the produced data")
     return _finished(builder, source, config, now_ms)
 
 

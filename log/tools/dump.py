@@ -81,7 +81,7 @@ def dump_file(path: str | os.PathLike[str], options: DumpOptions) -> Iterator[It
         name = name.removesuffix(suffix)
     kind = name.rpartition(".")[2]
     if kind in _READERS_BY_SUFFIX and not name.split(".")[0].isdigit():
-        raise ValueError(f"{path}: the name of a segment file begins with its base offset")
+        raise ValueError(f"{path}: invalid file name; the name of a segment file begins with its base offset")
     if kind in _READERS_BY_SUFFIX:
         yield from _READERS_BY_SUFFIX[kind](path, options)
     elif name in _OFFSET_CHECKPOINTS:

@@ -147,7 +147,7 @@ class Connection:
     def receive_response(self, timeout_ms: int | None = None) -> Response:
         """The answer to the oldest request in flight. Raises `ConnectionFailed`, `ProtocolError` for bad bytes."""
         if not self._in_flight:
-            raise ValueError("no request is in flight")
+            raise ValueError("cannot receive a response: no request is in flight")
         limit = self._socket_timeout_ms if timeout_ms is None else timeout_ms
         deadline = self._clock.monotonic_ms() + limit
         with self._in_use():
@@ -155,7 +155,10 @@ class Connection:
                 self._receive_into(self._head, deadline)
                 size = int.from_bytes(self._head, "big", signed=True)
                 if not 4 <= size <= MAX_RESPONSE_BYTES:
-                    raise ProtocolError(f"{self.host}:{self.port} announced a response of {size} bytes")
+                    raise ProtocolError(
+                        f"{self.host}:{self.port} announced a response of {size} bytes, which is not a valid size (4 "
+                        f"to {MAX_RESPONSE_BYTES})"
+                    )
                 frame = memoryview(bytearray(size))
                 self._receive_into(frame, deadline)
                 return decode_response(self._in_flight.popleft(), frame)
@@ -168,7 +171,7 @@ class Connection:
     def call(self, message: Request, version: int, timeout_ms: int | None = None) -> Any:
         """Send one request and return its answer; no other request may be in flight."""
         if self._in_flight and not self._closed:
-            raise ValueError("other requests are in flight")
+            raise ValueError("cannot send a synchronous request while other requests are in flight on the connection")
         self.send_request(message, version)
         return self.receive_response(timeout_ms)
 

@@ -60,7 +60,7 @@ def fetch_offsets(
     request = OffsetFetchRequest(group_id=group, topics=topics, require_stable=stable)
     answer = client.call_coordinator(group, GROUP_COORDINATOR, request, timeout_ms, max_version=_ONE_GROUP)
     if answer.error_code:
-        raise ApiError(ErrorCode.of(answer.error_code), f"offsets of group {group}")
+        raise ApiError(ErrorCode.of(answer.error_code), f"cannot fetch the offsets of group {group}")
     return {
         (topic.name, each.partition_index): Committed(
             ErrorCode.of(each.error_code), each.committed_offset, each.metadata or ""

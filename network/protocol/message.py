@@ -152,7 +152,9 @@ class Message(Struct):
         except _BAD_BYTES as error:
             raise ProtocolError(f"{cls.__name__} v{version} is malformed: {error}") from error
         if end != size:
-            raise ProtocolError(f"{cls.__name__} v{version} ends at byte {end} of {size}")
+            raise ProtocolError(
+                f"{cls.__name__} v{version} ends at byte {end} of {size}: the message length does not match its fields"
+            )
         return cast(Self, message)
 
     @classmethod

@@ -196,7 +196,7 @@ def encode_tags(known: list[tuple[int, bytes]], unknown: dict[int, bytes] | None
         tags = dict(known)
         for tag, content in unknown.items():
             if tag in tags:
-                raise ProtocolError(f"tag {tag} is both known and unknown")
+                raise ProtocolError(f"tag {tag} is both known and unknown: a tagged field cannot be encoded twice")
             tags[tag] = bytes(content)
         known = sorted(tags.items())
     out = [encode_unsigned_varint(len(known))]

@@ -87,7 +87,10 @@ def _expanded(environment: Mapping[str, str], where: str, text: str) -> str:
 
     result = _REFERENCE.sub(value, text)
     if text and not result:
-        raise JaasError(f"{where} expands to an empty value")
+        raise JaasError(
+            f"{where} expands to an empty value after ${{...}} substitution; set the system property to a non-empty "
+            "value with -D in KAFKA_OPTS"
+        )
     return result
 
 

@@ -138,7 +138,7 @@ class ScramServer:
             raise SaslError("the client proof has the wrong length")
         key = xor(proof, keyed(self._mechanism, credential.stored_key, exchange))
         if not same_secret(stored_key(self._mechanism, key), credential.stored_key):
-            raise SaslError("the proof is wrong")
+            raise SaslError("the proof is wrong: the client's SCRAM password does not match the stored credential")
         self.complete = True
         signature = keyed(self._mechanism, credential.server_key, exchange)
         return b"v=" + base64.b64encode(signature)

@@ -58,7 +58,7 @@ class ProtobufCodec:
         try:
             path, at = message_path(payload)
             if path not in self._names:
-                raise ValueError(f"there is no message with the indexes {list(path)}")
+                raise ValueError(f"there is no message with the indexes {list(path)} in the Protobuf schema")
             message = self._class(self._names[path]).FromString(payload[at:])
             return json_format.MessageToDict(
                 message,

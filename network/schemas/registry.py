@@ -171,7 +171,7 @@ class HttpRegistry:
         if status >= 300:
             said = body[:1000].decode(errors="replace")
             if status == 404 and _error_code(body) in _NOT_FOUND:
-                raise UnknownSchemaError(f"the registry has no {path}: {said}")
+                raise UnknownSchemaError(f"the registry has no {path} (HTTP 404): {said}")
             if status == 404:
                 raise OSError(f"HTTP 404 without a schema registry error code; check the URL and any proxy: {said}")
             raise RegistryError(f"the registry returned HTTP {status} for {path}: {said}")

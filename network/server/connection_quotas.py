@@ -196,7 +196,9 @@ class ConnectionQuotas:
             self._check_ip_rate(listener, address)
             have = self._by_address.get(address, 0)
             if have >= self._overrides.get(address, self._max_per_ip):
-                raise TooManyConnections(f"{address} has reached its limit with {have} connections")
+                raise TooManyConnections(
+                    f"{address} has reached its limit with {have} connections (max.connections.per.ip or its override)"
+                )
             self._total += 1
             self._by_listener[listener] += 1
             self._by_address[address] = have + 1

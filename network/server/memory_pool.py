@@ -16,7 +16,7 @@ class MemoryPool:
 
     def __init__(self, capacity: int) -> None:
         if capacity <= 0:
-            raise ValueError("capacity must be positive")
+            raise ValueError(f"the memory pool's capacity must be positive, not {capacity}")
         self._capacity = capacity
         self._available = capacity
         self._starved = False

@@ -24,7 +24,7 @@ class RequestChannel:
 
     def __init__(self, capacity: int, clock: Clock) -> None:
         if capacity <= 0:
-            raise ValueError("capacity must be positive")
+            raise ValueError(f"the request queue's capacity must be positive, not {capacity}")
         self.capacity = capacity
         self.clock = clock
         self._queue: SimpleQueue[Any] = SimpleQueue()

@@ -87,7 +87,10 @@ class SocketServer:
         if not names or len(set(names)) != len(names):
             raise ValueError("a socket server requires at least one listener, and listener names must be unique")
         if config.control_plane_listener_name is not None and config.control_plane_listener_name not in names:
-            raise ValueError(f"the control plane listener {config.control_plane_listener_name} is not a listener")
+            raise ValueError(
+                f"the control plane listener {config.control_plane_listener_name} is not a listener of this server; "
+                "add it to listeners"
+            )
         self._config = config
         self._handler = handler
         self._clock = clock

@@ -102,7 +102,9 @@ class TlsTransport:
                 self._session = self._context.wrap_bio(self._incoming, self._outgoing, server_side=True)
             self._handshake_bytes += len(data)
             if self._handshake_bytes > HANDSHAKE_BYTES:
-                raise HandshakeFailed(f"SSL handshake failed: more than {HANDSHAKE_BYTES} bytes")
+                raise HandshakeFailed(
+                    f"SSL handshake failed: more than {HANDSHAKE_BYTES} bytes were received before it completed"
+                )
             self._incoming.write(data)
         assert self._session is not None
         self._take_out()

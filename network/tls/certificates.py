@@ -89,7 +89,7 @@ def _fields(certificate: bytes) -> list[Element]:
         if fields[0].tag == _VERSION:
             fields = fields[1:]
         if len(fields) < 6:
-            raise CertificateError("too few fields")
+            raise CertificateError("too few fields in the X.509 certificate")
         return fields
     except IndexError:
         raise CertificateError("not a certificate") from None

@@ -112,7 +112,7 @@ def _blocks(text: str) -> list[tuple[str, bytes]]:
     try:
         return [(label, base64.b64decode("".join(body.split()))) for label, body in _BLOCK.findall(text)]
     except ValueError:
-        raise TlsConfigError("PEM is not well-formed") from None
+        raise TlsConfigError("PEM is not well-formed: a block is not valid base64") from None
 
 
 def _pem(label: str, der: bytes) -> bytes:

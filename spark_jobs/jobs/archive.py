@@ -169,7 +169,10 @@ def open_archive(spark: Any, path: str, kind: str | None = None) -> Archive | De
     """
     files = Files(spark, path.rstrip("/"))
     if files.exists(TABLE_STATE):
-        raise click.ClickException(f"{path} belongs to odradek spark table and is not an archive")
+        raise click.ClickException(
+            f"{path} belongs to odradek spark table and is not an archive; specify a directory written by `odradek "
+            "spark archive`"
+        )
     there = DELTA if files.exists(LOG) else PARQUET if files.exists(DONE) else None
     if there is not None and kind not in (None, there):
         raise click.ClickException(f"the archive at {path} has the format {there}, not {kind}")

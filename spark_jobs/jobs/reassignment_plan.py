@@ -29,7 +29,10 @@ def replica_sizes(client: ClusterClient) -> dict[int, Sizes]:
         sizes = found.setdefault(broker, {})
         for result in client.call_broker(broker, DescribeLogDirsRequest(topics=None)).results:
             if result.error_code:
-                raise ApiError(ErrorCode.of(result.error_code), f"directory {result.log_dir} of broker {broker}")
+                raise ApiError(
+                    ErrorCode.of(result.error_code),
+                    f"cannot describe log directory {result.log_dir} of broker {broker}",
+                )
             for topic in result.topics:
                 for each in topic.partitions:
                     if not each.is_future_key:

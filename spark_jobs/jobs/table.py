@@ -112,7 +112,10 @@ def _prepare(table: Table, checkpoint: Checkpoint, kind: str, mode: str) -> None
     if found is None:
         raise click.ClickException("the table exists and was not created by this command; use a new one")
     if found != mode:
-        raise click.ClickException(f"the table was created {'with' if found == 'upsert' else 'without'} --upsert")
+        raise click.ClickException(
+            f"the table was created {'with' if found == 'upsert' else 'without'} --upsert; run the command the same "
+            "way, or use a new table"
+        )
     if is_new and not table.read().isEmpty():
         raise click.ClickException(
             f"the table has rows but its checkpoint {checkpoint.location} is missing, so records would be written "

@@ -42,7 +42,7 @@ def _create(client: ClusterClient, name: str, partitions: int, configs: Mapping[
     )
     (result,) = client.call_controller(CreateTopicsRequest(topics=[topic], timeout_ms=_TIMEOUT_MS)).topics
     if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
-        raise ApiError(ErrorCode.of(result.error_code), f"creating {name}: {result.error_message}")
+        raise ApiError(ErrorCode.of(result.error_code), f"error creating {name}: {result.error_message}")
     if not result.error_code:
         count = [] if partitions == BROKER_DEFAULT else [counted(partitions, "partition")]
         say(", ".join([f"created topic {name}", *count, *map("=".join, configs.items())]))

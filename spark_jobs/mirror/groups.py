@@ -33,7 +33,7 @@ def groups_of(client: ClusterClient, pattern: str) -> list[str]:
     for broker in client.brokers():
         answer = client.call_broker(broker, ListGroupsRequest())
         if answer.error_code:
-            raise ApiError(ErrorCode.of(answer.error_code), f"groups of broker {broker}")
+            raise ApiError(ErrorCode.of(answer.error_code), f"cannot list the groups of broker {broker}")
         found |= {each.group_id for each in answer.groups if each.protocol_type not in _WITHOUT_OFFSETS}
     return sorted(group for group in found if re.fullmatch(pattern, group))
 
@@ -70,5 +70,5 @@ def bring_group(
         if code is ErrorCode.NONE:
             done[place] = wanted[place][0]
         elif code not in _IN_USE:
-            raise ApiError(code, f"group {group}, {place[0]}-{place[1]}")
+            raise ApiError(code, f"cannot commit the offset of group {group}, {place[0]}-{place[1]}")
     return done

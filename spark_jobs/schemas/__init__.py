@@ -59,7 +59,9 @@ def from_schema_registry(
     if mode not in MODES:
         raise ValueError(f"mode is {mode!r}; expected one of {', '.join(MODES)}")
     if (mode == DEAD_LETTER) != (dead_letter is not None):
-        raise ValueError("dead_letter (the sink options) and mode='dead-letter' must be used together")
+        raise ValueError(
+            "dead_letter (the sink options) and mode='dead-letter' must be used together; set both arguments or neither"
+        )
     if (subject is None) == (schema_id is None):
         raise ValueError("specify the reader schema with either subject (and version) or schema_id")
     options = None if dead_letter is None else WriteOptions.parse(dead_letter)

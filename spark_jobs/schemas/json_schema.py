@@ -158,7 +158,7 @@ class JsonDecoder:
             try:
                 found = found[int(part) if isinstance(found, list) else part.replace("~1", "/").replace("~0", "~")]
             except (LookupError, TypeError, ValueError):
-                raise UnsupportedSchemaError(f"the schema has no {reference}") from None
+                raise UnsupportedSchemaError(f"the schema has no {reference}, which a $ref refers to") from None
         return found
 
 

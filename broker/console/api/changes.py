@@ -125,7 +125,7 @@ def reset_offsets(client: ClusterClient, question: Question) -> Any:
 
 def _confirmed(question: Question, name: str) -> None:
     if question.text("confirm", "") != name:
-        raise refused("repeat the name to confirm")
+        raise refused("the confirmation does not match the name; repeat the name to confirm")
 
 
 def _check(code: int, message: str | None) -> None:

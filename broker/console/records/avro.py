@@ -63,7 +63,7 @@ class AvroSchema:
         reader = _Reader(data, start)
         value = self._read(reader, 0)
         if reader.position != len(data):
-            raise AvroError(f"Avro: {counted(len(data) - reader.position, 'byte')} left over")
+            raise AvroError(f"Avro: {counted(len(data) - reader.position, 'byte')} left over after the value")
         return value
 
     def _of(self, schema: Any, space: str, depth: int) -> Read:
@@ -94,7 +94,7 @@ class AvroSchema:
 
         def read(reader: _Reader, level: int) -> Any:
             if level > MAX_DEPTH:
-                raise AvroError("Avro: nested too deeply")
+                raise AvroError("Avro: nested too deeply to decode")
             reader.charge(len(fields), names_size)
             return {name: field(reader, level + 1) for name, field in fields}
 
@@ -143,7 +143,7 @@ class _Reader:
         self._items_left -= items
         self._text_left -= characters
         if self._items_left < 0:
-            raise AvroError(f"Avro: more than {MAX_ITEMS} items and fields")
+            raise AvroError(f"Avro: more than {MAX_ITEMS} items and fields in one value")
         if self._text_left < 0:
             raise AvroError(f"Avro: more than {MAX_SCHEMA_TEXT} characters of field names and symbols")
 
@@ -175,7 +175,7 @@ def _union(branches: list[Read]) -> Read:
     def read(reader: _Reader, level: int) -> Any:
         place = reader.long()
         if not 0 <= place < len(branches):
-            raise AvroError(f"Avro: a union has no branch {place}")
+            raise AvroError(f"Avro: a union has no branch {place} (branch count: {len(branches)})")
         return branches[place](reader, level)
 
     return read
@@ -185,7 +185,7 @@ def _enum(symbols: list[str]) -> Read:
     def read(reader: _Reader, _level: int) -> Any:
         place = reader.long()
         if not 0 <= place < len(symbols):
-            raise AvroError(f"Avro: an enum has no symbol {place}")
+            raise AvroError(f"Avro: an enum has no symbol {place} (symbol count: {len(symbols)})")
         reader.charge(0, len(symbols[place]))
         return symbols[place]
 
@@ -197,7 +197,7 @@ def _blocks(item: Read, *, named: bool) -> Read:
 
     def read(reader: _Reader, level: int) -> Any:
         if level > MAX_DEPTH:
-            raise AvroError("Avro: nested too deeply")
+            raise AvroError("Avro: nested too deeply to decode")
         entries: list[tuple[str, Any]] = []
         while count := reader.long():
             if count < 0:

@@ -216,7 +216,9 @@ def _wish(question: Question, limit: int, schemas: SchemaWorker | None) -> _Wish
 def _cursor(cursors: dict[str, Any], partition: int, default: int) -> int:
     found = cursors.get(str(partition), default)
     if isinstance(found, bool) or not isinstance(found, int):
-        raise refused("cursors must be numbers")
+        raise refused(
+            f"cursors must be numbers: the request's cursor for partition {partition} is not an integer offset"
+        )
     return found
 
 

@@ -172,7 +172,10 @@ class SchemaWorker:
             connection.sendall(REQUEST.pack(len(request)) + request)
             outcome, values, size = RESPONSE.unpack(self._receive(connection, RESPONSE.size, deadline_ms))
             if size > MAX_RESULT_BYTES:
-                raise OSError("the response is too large")
+                raise OSError(
+                    f"the response is too large: the decoding process returned {size} bytes, and the limit is "
+                    f"{MAX_RESULT_BYTES}"
+                )
             return outcome, values, self._receive(connection, size, deadline_ms)
         except TimeoutError:
             self._stop()

@@ -313,7 +313,7 @@ class ClassicGroup(GroupBase):
     def select_protocol(self) -> str:
         """The vote: each member names its first choice among those all support. Raises ValueError without members."""
         if not self.members:
-            raise ValueError(f"group {self.group_id} has no members to vote")
+            raise ValueError(f"group {self.group_id} has no members to vote on an assignment protocol")
         count = len(self.members)
         candidates = {name for name, supporters in self._supported.items() if supporters == count}
         votes = Counter(member.vote(candidates) for member in self.members.values())
@@ -370,8 +370,8 @@ class ClassicGroup(GroupBase):
 def subscription_topics(metadata: bytes) -> list[str]:
     """Topics in the metadata of a consumer protocol: the fields of version 0 stand first in every version."""
     if len(metadata) < 2:
-        raise ProtocolError("the subscription has no version")
+        raise ProtocolError("the subscription has no version: the member's metadata is shorter than 2 bytes")
     if int.from_bytes(metadata[:2], "big", signed=True) < 0:
-        raise ProtocolError("a subscription has a negative version")
+        raise ProtocolError("a subscription has a negative version in the member's metadata")
     subscription, _ = ConsumerProtocolSubscription.decode_from(metadata, 2, 0)
     return list(subscription.topics)

@@ -45,7 +45,7 @@ def require_static(group: ConsumerGroup, member_id: str, instance_id: str) -> st
 def require_member(group: ConsumerGroup, member_id: str) -> None:
     """Raises UNKNOWN_MEMBER_ID."""
     if member_id not in group.members:
-        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"{member_id} is not in group {group.group_id}")
+        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"member {member_id} is not in group {group.group_id}")
 
 
 def enter(
@@ -63,7 +63,9 @@ def enter(
         return None
     if group.current(known).epoch != STATIC_LEAVE_EPOCH:
         raise ApiError(
-            ErrorCode.UNRELEASED_INSTANCE_ID, f"instance {instance_id} of group {group.group_id} has not left"
+            ErrorCode.UNRELEASED_INSTANCE_ID,
+            f"instance {instance_id} of group {group.group_id} has not left, so another member cannot use its "
+            "group.instance.id",
         )
     replace_static(update, known, member_id, 0)
     return known

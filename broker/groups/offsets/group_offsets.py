@@ -109,7 +109,10 @@ class GroupOffsets:
             if not commit:
                 continue
             if staged.batch_offset < 0:
-                raise ValueError(f"group {self._group_id}: {partition} of producer {producer_id} was not appended")
+                raise ValueError(
+                    f"group {self._group_id}: cannot commit the transaction, because the offset commit for "
+                    f"{partition} of producer {producer_id} was not appended to the log"
+                )
             self._take(partition, staged)
 
     # --- removal ---

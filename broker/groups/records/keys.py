@@ -95,7 +95,10 @@ def _key(version: int, *strings: str) -> bytes:
 def version_of(key: bytes) -> int:
     """The version in front of a key."""
     if len(key) < 2:
-        raise ProtocolError("a key is too short for its version")
+        raise ProtocolError(
+            f"a __consumer_offsets record key is too short for its version field: its length is {len(key)}, expected "
+            "at least 2"
+        )
     return int(_INT16.unpack_from(key)[0])
 
 
@@ -106,7 +109,7 @@ def decode_classic_group(key: bytes) -> str:
     except (struct.error, UnicodeDecodeError) as error:
         raise ProtocolError(f"a group key cannot be read: {error}") from None
     if end != len(key):
-        raise ProtocolError("a group key has a wrong length")
+        raise ProtocolError(f"a group key has a wrong length: {len(key)} bytes, but its fields take {end}")
     return group_id
 
 
@@ -121,14 +124,14 @@ def decode_consumer(key: bytes) -> tuple[int, str, str]:
     except (struct.error, UnicodeDecodeError) as error:
         raise ProtocolError(f"a consumer group's key cannot be read: {error}") from None
     if end != len(key):
-        raise ProtocolError("a consumer group's key has a wrong length")
+        raise ProtocolError(f"a consumer group's key has a wrong length: {len(key)} bytes, but its fields take {end}")
     return version, group_id, second
 
 
 def split_offset(key: bytes) -> tuple[bytes, bytes]:
     """The encoded group and the encoded topic and partition of an offset key (versions 0 and 1 are alike)."""
     if len(key) < 4:
-        raise ProtocolError("an offset key is too short")
+        raise ProtocolError(f"an offset key is too short: its length is {len(key)}, expected at least 4 bytes")
     end = 4 + int.from_bytes(key[2:4], "big")
     return key[4:end], key[end:]
 
@@ -139,7 +142,10 @@ def decode_partition(encoded: bytes) -> TopicPartition:
         end = 2 + _INT16.unpack_from(encoded)[0]
         (partition,) = _INT32.unpack_from(encoded, end)
         if end < 2 or end + 4 != len(encoded):
-            raise ProtocolError("an offset key has a wrong length")
+            raise ProtocolError(
+                f"an offset key has a wrong length: its topic and partition fields do not match their {len(encoded)} "
+                "bytes"
+            )
         return TopicPartition(str(encoded[2:end], "utf-8"), partition)
     except (struct.error, UnicodeDecodeError) as error:
         raise ProtocolError(f"an offset key cannot be read: {error}") from None
@@ -158,5 +164,8 @@ def _read(key: bytes, start: int) -> tuple[str, int]:
     (length,) = _INT16.unpack_from(key, start)
     end = start + 2 + length
     if length < 0 or end > len(key):
-        raise ProtocolError("a key has a wrong length")
+        raise ProtocolError(
+            f"a key has a wrong length field: a string of {length} bytes at position {start} of a {len(key)}-byte "
+            "__consumer_offsets record key"
+        )
     return str(key[start + 2 : end], "utf-8"), end

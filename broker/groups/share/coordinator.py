@@ -144,7 +144,7 @@ class ShareGroupCoordinator:
                 ErrorCode.GROUP_MAX_SIZE_REACHED, f"the group has reached its maximum size of {max_size} members"
             )
         elif request.epoch != JOIN_EPOCH:
-            raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"{member_id} is not in group {group.group_id}")
+            raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"member {member_id} is not in group {group.group_id}")
 
     def _advance(self, update: ShareUpdate, request: ShareHeartbeat) -> HeartbeatResult:
         group, member_id, cluster = update.group, request.member_id, self._topics()

@@ -142,7 +142,7 @@ def transition(state: IsrState, event: IsrEvent, told: LeaderAndIsr | None = Non
     """
     found = TABLE[state.phase].get(event)
     if found is None:
-        raise IllegalIsrEventError(f"{event.name} with {state!r}")
+        raise IllegalIsrEventError(f"invalid ISR state transition: event {event.name} with {state!r}")
     effect, phase = found
     make = _NEXT.get(effect)
     after = state if make is None else make(state, told)

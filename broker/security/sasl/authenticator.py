@@ -103,7 +103,10 @@ class SaslAuthenticator:
     def receive(self, frame: memoryview) -> AuthenticationStep:
         try:
             if len(frame) > self.max_frame_bytes:
-                raise _Failure(f"a frame of {len(frame)} bytes is too long")
+                raise _Failure(
+                    f"a frame of {len(frame)} bytes is too long for SASL authentication; the limit is "
+                    f"{self.max_frame_bytes} bytes"
+                )
             if self._state is State.RAW:
                 return AuthenticationStep(self._raw_round(bytes(frame)))
             return AuthenticationStep(self._request(frame))

@@ -210,7 +210,10 @@ class SaslListeners:
         except ValueError as error:
             raise ConfigError(str(error)) from None
         if not callable(getattr(own, _NEEDS.get(mechanism, "credential"), None)):
-            raise ConfigError(f"{name}: {text} has no method {_NEEDS.get(mechanism, 'credential')}")
+            raise ConfigError(
+                f"{name}: the class {text} has no method {_NEEDS.get(mechanism, 'credential')}(), which a {mechanism} "
+                "callback handler must define"
+            )
         if self._is_trial:
             return own
         try:

@@ -89,7 +89,7 @@ def decode(data: bytes) -> Token:
     try:
         value: dict[str, Any] = parse_json(data)
         if value["version"] not in _READ_VERSIONS:
-            raise ValueError(f"unknown version {value['version']!r}")
+            raise ValueError(f"unknown version {value['version']!r} of a stored delegation token")
         owner = Principal.parse(paths.desanitize(value["owner"]))
         requester = value.get("tokenRequester") if value["version"] >= _FIRST_WITH_REQUESTER else None
         return Token(

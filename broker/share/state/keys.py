@@ -23,7 +23,7 @@ def parse_coordinator_key(text: str) -> ShareKey:
         raise ValueError(f"expected group:topic id:partition, found {text!r}")
     partition = int(parts[2])
     if not -(2**31) <= partition < 2**31:
-        raise ValueError(f"partition {partition} is out of range")
+        raise ValueError(f"partition {partition} is out of range for a 32-bit integer in the share coordinator key")
     return ShareKey(parts[0], uuids.from_text(parts[1]), partition)
 
 

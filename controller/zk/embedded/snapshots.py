@@ -60,7 +60,7 @@ def read_snapshot(path: Path, sessions: Sessions, limits: Limits, monotonic_ms: 
     except (JuteError, IndexError) as error:
         raise StoreError(f"{path} is damaged: {error}") from error
     if len(nodes) != count:
-        raise StoreError(f"{path} is damaged: {len(nodes)} of {count} znodes")
+        raise StoreError(f"{path} is damaged: {len(nodes)} of {count} znodes were found in the snapshot")
     sessions.next_id = max(sessions.next_id, next_id)
     try:
         tree = Tree.restored(nodes)
@@ -99,7 +99,8 @@ def _replay(machine: Machine, path: Path, payload: bytes, monotonic_ms: int) -> 
                 continue
             if transaction.zxid != machine.zxid + 1:
                 raise StoreError(
-                    f"{path} continues at zxid {transaction.zxid:#x} after {machine.zxid:#x}: a log is missing"
+                    f"{path} continues at zxid {transaction.zxid:#x} after {machine.zxid:#x}: a log is missing from "
+                    "the ZooKeeper data directory"
                 )
             machine.replay(transaction, monotonic_ms)
     except (JuteError, KeyError, AssertionError) as error:

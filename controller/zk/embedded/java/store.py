@@ -64,7 +64,10 @@ class JavaStore:
 
     def _check_layout(self) -> None:
         if any(len({path.parent for _, path in files}) > 1 for files in (self._snapshots, self._logs)):
-            raise StoreError(f"{' and '.join(map(str, self.folders))} belong to different servers; move one away")
+            raise StoreError(
+                f"{' and '.join(map(str, self.folders))} belong to different servers; move one out of the data "
+                "directory"
+            )
         # `--java` writes zoo.cfg and never uses a separate dataLogDir; its first log begins with the first client.
         if not self._logs and (self._snapshots[-1][0] or not (self._directory / "zoo.cfg").exists()):
             raise StoreError(f"{self.folders[0]} has no transaction log; copy the files of dataLogDir into it")

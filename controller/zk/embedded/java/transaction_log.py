@@ -48,7 +48,10 @@ def read_log(path: Path, first_zxid: int) -> Iterator[Entry]:
         while (position := file.tell()) + _PREFIX.size < end:
             checksum, length = _PREFIX.unpack(file.read(_PREFIX.size).ljust(_PREFIX.size, b"\0"))
             if not _TRANSACTION_HEADER.size <= length <= MAX_ENTRY_BYTES:
-                raise StoreError(f"{path} is damaged at byte {position}: a transaction of {length} bytes")
+                raise StoreError(
+                    f"{path} is damaged at byte {position}: a transaction of {length} bytes is outside the valid size "
+                    "range"
+                )
             data = file.read(min(length + 1, end - file.tell()))
             is_intact = data.endswith(_END) and zlib.adler32(data[:-1]) == checksum
             if len(data) <= length:
