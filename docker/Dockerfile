@@ -14,8 +14,9 @@ RUN set -- /wheelhouse/odradek-*.whl \
     && /opt/odradek/bin/python -m pip install --no-cache-dir --disable-pip-version-check --find-links /wheelhouse ${PIP_ARGS} \
         "$1[security,oauth,zookeeper-sasl$(echo "${EXTRAS}" | tr '[' , | tr -d ']')]" \
     && /opt/odradek/bin/python -m pip uninstall --yes --quiet pip setuptools
-# 4 MB that nothing loads.
-RUN cd /opt/odradek/lib/python3*/site-packages && rm -rf pygments/lexers/__pycache__ kazoo/tests
+# 5 MB that a broker never loads.
+RUN cd /opt/odradek/lib/python3*/site-packages && rm -rf pygments/lexers/__pycache__ kazoo/tests \
+    && find odradek/spark_jobs -name __pycache__ -prune -exec rm -rf {} +
 
 FROM ${BASE_IMAGE}
 # A new named volume takes the owner of its mount point, so the data paths of the other Kafka images exist here.

@@ -1,4 +1,4 @@
-"""Groups with `group.protocol=consumer` (KIP-848), on Odradek and on Apache Kafka 4.1.0; about four minutes."""
+"""Groups with `group.protocol=consumer` (KIP-848), on Odradek and on Apache Kafka 4.4.0; about four minutes."""
 
 from __future__ import annotations
 
@@ -209,11 +209,11 @@ def type_of(cluster: Cluster, group: str) -> str:
 def test_the_java_consumer_shares_a_group(
     cluster: Cluster, members: Members, create_topic: CreateTopic, add: Add
 ) -> None:
-    """Apache Kafka's own client, 4.1.0, and its group tool."""
+    """Apache Kafka's own client, 4.4.0, and its group tool."""
     topic, group = create_topic(4), group_name()
     libs = kafka.require(VERSION)
     consumer = ["org.apache.kafka.tools.consumer.ConsoleConsumer", "--topic", topic, "--group", group]
-    consumer += ["--consumer-property", "group.protocol=consumer", "--from-beginning"]
+    consumer += ["--command-property", "group.protocol=consumer", "--from-beginning"]
     command = kafka.java_command(libs, *consumer, "--bootstrap-server", cluster.bootstrap, tool=True)
     java = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
     try:

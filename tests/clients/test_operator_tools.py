@@ -343,7 +343,7 @@ def test_what_execute_refuses(cluster: Cluster, tmp_path: Path) -> None:
     (tmp_path / "plan.json").write_text(text)
     with pytest.raises(CommandError, match=r"refused: /data for refused-0 on broker 1: .*LOG_DIR_NOT_FOUND"):
         run(cluster, "reassign", "execute", tmp_path / "plan.json")
-    with pytest.raises(CommandError, match="these brokers are not running: 17"):
+    with pytest.raises(CommandError, match="--broker-list names brokers that are not running: 17"):
         run(cluster, "reassign", "generate", "--topic", "refused", "--broker-list", "0,17")
     create(cluster, "wide", [[0, 1, 2]])
     with pytest.raises(CommandError, match="cannot be placed on 2 brokers"):
@@ -434,7 +434,7 @@ def test_a_reassignment_is_cancelled_half_way(cluster: Cluster, tmp_path: Path) 
     listed = output(cluster, "reassign", "list").splitlines()
     assert listed[0] == "cancelled-0: replicas 0,3,1, adding 3, removing 1"
     assert throttled_brokers(cluster) == ["0", "1", "3"]
-    with pytest.raises(CommandError, match="cancelled-0, cancelled-1; --additional"):
+    with pytest.raises(CommandError, match="cancelled-0, cancelled-1; wait, or use --additional"):
         run(cluster, "reassign", "execute", other)
     output(cluster, "reassign", "execute", other, "--additional", "--throttle", 2)
     assert "cancelled-1 is in progress with a different target: [2, 0]" in output(cluster, "reassign", "verify", plan)
