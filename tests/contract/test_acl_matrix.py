@@ -21,13 +21,13 @@ NOT_OFFERED = {
     ApiKey.PUSH_TELEMETRY,
     ApiKey.LIST_CLIENT_METRICS_RESOURCES,
 }
-# Only with the kafka4 feature; tests/unit/broker/share/state/test_handlers.py checks their ACL.
-NOT_OFFERED |= {key for key in ApiKey if "SHARE_GROUP_STATE" in key.name}
+# Advertised, but refused without the kafka4 feature; the tests of share groups check their ACLs.
+REFUSED = {key for key in ApiKey if "SHARE" in key.name and "STATE" not in key.name}
 
 
 def test_every_api_is_asked(secured: World) -> None:
     for kind, offered in secured.highest.items():
-        assert {ask.api for ask in ASKS} >= offered.keys() - NOT_OFFERED, kind
+        assert {ask.api for ask in ASKS} >= offered.keys() - NOT_OFFERED - REFUSED, kind
     before_kafka4 = {key for key in API if versions_without_kafka4(key)}
     assert {int(ask.api) for ask in ASKS} | {int(key) for key in NOT_OFFERED} == before_kafka4
     assert set(RESOURCES) <= SUPPORTED_OPERATIONS.keys()
