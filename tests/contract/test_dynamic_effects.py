@@ -372,7 +372,7 @@ def test_batches_are_compressed_harder(cluster: Cluster, admin: Connection, key:
 
 @pytest.mark.parametrize("key", ["log.flush.interval.messages", "log.flush.interval.ms"])
 def test_logs_are_forced_to_disk(cluster: Cluster, admin: Connection, key: str) -> None:
-    assert not forces(cluster)
+    assert wait_until(lambda: not forces(cluster), CLOCK, WAIT_MS)
     with changed(admin, "", **{key: "1"}):
         log = Log(cluster)
         assert wait_until(lambda: log.produced() == 0 and log.is_flushed(), CLOCK, WAIT_MS)

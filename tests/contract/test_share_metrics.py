@@ -69,7 +69,8 @@ def test_every_documented_series_is_exported(brokers, number):
             assert members[-1].acknowledge((0, 0, REJECT)) == 0
         # Whichever broker has the members' state, this one gets some to write and to prune.
         spread = wire.create_topic(cluster, partitions=24)
-        set_start_offsets(client, topic, {TopicPartition(spread, each): 0 for each in range(24)})
+        for offset in (0, 1):
+            set_start_offsets(client, topic, {TopicPartition(spread, each): offset for each in range(24)})
     documented = set(re.findall(r"`((?:kafka|odradek)_\w+)`", share_section()))
     assert len(documented) > 20
 

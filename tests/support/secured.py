@@ -11,6 +11,7 @@ from typing import Any
 
 from odradek.broker.security.authorization import CLUSTER_NAME
 from odradek.network.client.connection import Connection, ConnectionFailed
+from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
@@ -113,9 +114,14 @@ class World:
             connection = connect_from(ADDRESSES[caller], self.brokers[kind])
             self.connections[kind, caller] = connection
         try:
-            return gist(connection.call(ask.make(version), version))
+            response = connection.call(ask.make(version), version)
         except ConnectionFailed:
             return CLOSED
+        if ask.api == ApiKey.API_VERSIONS:
+            # Odradek also names the kafka4 feature, and the APIs that it refuses without it.
+            response.api_keys = [each for each in response.api_keys if each.api_key < ApiKey.SHARE_GROUP_HEARTBEAT]
+            response.supported_features = [each for each in response.supported_features if each.name != "kafka4"]
+        return gist(response)
 
     def close(self) -> None:
         for connection in self.connections.values():

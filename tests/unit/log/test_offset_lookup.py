@@ -37,8 +37,9 @@ def test_special_timestamps(harness: Harness) -> None:
     assert fetch_offset_by_timestamp(log, -3) == (90, 1, 3)
     assert fetch_offset_by_timestamp(log, -4) == (-1, 0, 3)
     assert fetch_offset_by_timestamp(log, -5) == (-1, -1, None)
-    with pytest.raises(ValueError, match="-6"):
-        fetch_offset_by_timestamp(log, -6)
+    assert fetch_offset_by_timestamp(log, -6) == (-1, -1, None)
+    with pytest.raises(ValueError, match="-7"):
+        fetch_offset_by_timestamp(log, -7)
     log.update_high_watermark(5)
     log.maybe_increment_log_start_offset(4, "test")
     assert fetch_offset_by_timestamp(log, -2) == (-1, 4, 4)
