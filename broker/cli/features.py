@@ -21,6 +21,11 @@ _NO_WAY_BACK = (
     f"{KAFKA4} cannot be disabled again. Apache Kafka 3.9 and Odradek releases without it refuse to start in a cluster "
     "that has it, so going back needs a backup of ZooKeeper and of the log directories from before."
 )
+_DEFAULT_STATE_REPLICAS = 3
+_FEW_BROKERS = (
+    f"with fewer than {_DEFAULT_STATE_REPLICAS} brokers, share groups get no partitions unless the brokers set "
+    "share.coordinator.state.topic.replication.factor and share.coordinator.state.topic.min.isr to at most their number"
+)
 
 
 @click.group("features")
@@ -63,6 +68,8 @@ def enable(feature: str, bootstrap_server: str, dry_run: bool, force: bool) -> N
             raise CommandError(lacking_message(lacking))
         _update(client, validate_only=True)
         warn(_NO_WAY_BACK)
+        if len(responses) < _DEFAULT_STATE_REPLICAS:
+            warn(_FEW_BROKERS)
         if dry_run:
             say(f"{feature} can be enabled.", feature=feature, enabled=False)
             return

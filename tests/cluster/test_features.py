@@ -64,7 +64,9 @@ def test_an_existing_cluster_gets_the_feature_by_the_command_alone(tmp_path, zoo
 
         second.stop()
         cluster.wait_ready()
-        assert "cannot be disabled again" in features(cluster, "enable", "kafka4", "--dry-run").err
+        warnings = features(cluster, "enable", "kafka4", "--dry-run").err
+        assert "cannot be disabled again" in warnings
+        assert "share.coordinator.state.topic.replication.factor" in warnings
         assert features(cluster, "enable", "kafka4", stdin=b"n\n").code == 130
         assert finalized(first) == {}
         with wire.connected(first) as before:
