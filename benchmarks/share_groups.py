@@ -37,7 +37,9 @@ from odradek.network.protocol.uuids import new_uuid, to_text
 from odradek.timer.chance import SystemChance
 from tests.reference import kafka, kraft
 
-TOPIC, PARTITIONS, BATCH, RECORDS = "jobs", 4, 500, 4_000_000
+TOPIC, PARTITIONS, BATCH, RECORDS = "jobs", 4, 500, 2_000_000
+MAX_BYTES = 64 << 10
+"""One batch. Kafka visits every batch within this limit, so a larger one slows it down."""
 CONSUMERS = (1, 10, 100)
 _ACCEPT, _GROUP_RESOURCE, _TIMEOUT_MS = 1, 32, 60_000
 _SETTINGS = {
@@ -72,6 +74,7 @@ class Consumer:
         self._request = share_fetch.ShareFetchRequest(
             group_id=group, member_id=_new_id(), max_wait_ms=200, min_bytes=1, max_records=BATCH, batch_size=BATCH
         )
+        self._request.max_bytes = MAX_BYTES
 
     def send(self, *, is_final: bool = False) -> None:
         request = self._request
