@@ -11,13 +11,23 @@ from odradek.network.protocol.api import API
 from odradek.network.protocol.header import decode_request_header
 from odradek.network.protocol.message import StoredPayload
 from odradek.network.protocol.messages.consumer_group_member_metadata_value import ClassicMemberMetadata
+from tests.support.versions import versions_without_kafka4
 
 for _module in pkgutil.iter_modules(messages.__path__):
     importlib.import_module(f"{messages.__name__}.{_module.name}")
 
-REQUESTS = [spec.request for spec in API.values()]
-RESPONSES = [spec.response for spec in API.values()]
-_LAYOUTS_OF_KAFKA_4 = ("ConsumerGroupRegularExpression", "ConsumerGroupMetadataValue")
+# The reference is Kafka 3.9. The layouts of Kafka 4 are compared with kio, and with Kafka 4.4 in the contract tests.
+_VERSIONS = {key: versions for key in API if (versions := versions_without_kafka4(key))}
+REQUESTS = [API[key].request for key in _VERSIONS]
+RESPONSES = [API[key].response for key in _VERSIONS]
+_TAGS_OF_KAFKA_4 = {
+    "assignment_epochs",
+    "assignment_timestamp",
+    "previous_producer_id",
+    "next_producer_id",
+    "client_transaction_version",
+}
+_LAYOUTS_OF_KAFKA_4 = ("ConsumerGroupRegularExpression", "ConsumerGroupMetadataValue", "Share")
 PAYLOADS = [
     cls
     for cls in sorted(StoredPayload.__subclasses__(), key=str)
@@ -33,7 +43,8 @@ def _tags(draw, tags):
 
 
 def _struct(draw, cls, version, flexible):
-    fields = [(each.tag, _value(draw, each, version, flexible)) for each in cls.FIELDS if version in each.versions]
+    known = [each for each in cls.FIELDS if version in each.versions and each.name not in _TAGS_OF_KAFKA_4]
+    fields = [(each.tag, _value(draw, each, version, flexible)) for each in known]
     tagged = [(tag, body) for tag, body in fields if tag is not None and draw.pick(True, False)]
     return b"".join(body for tag, body in fields if tag is None) + (_tags(draw, tagged) if flexible else b"")
 
@@ -61,7 +72,7 @@ def _value(draw, field, version, flexible):
 
 def message(classes, draw):
     cls = draw.choice(classes)
-    version = draw.randint(cls.MIN_VERSION, cls.MAX_VERSION)
+    version = draw.randint(cls.MIN_VERSION, max(_VERSIONS.get(cls.API_KEY, [cls.MAX_VERSION])))
     body = _struct(draw, cls, version, version >= cls.FLEXIBLE_VERSION)
     return f"{cls.__name__} {version}\n".encode() + draw.damaged(body)
 
@@ -86,8 +97,8 @@ def read_message(data):
 
 
 def header(draw):
-    spec = draw.choice(list(API.values()))
-    start = int(spec.key).to_bytes(2) + draw.randint(spec.min_version, spec.max_version).to_bytes(2)
+    spec = API[draw.choice(list(_VERSIONS))]
+    start = int(spec.key).to_bytes(2) + draw.randint(spec.min_version, _VERSIONS[spec.key][-1]).to_bytes(2)
     return start + draw.damaged(draw.fixed(5, 4) + draw.sized(draw.pick(None, draw.text()), 2) + _tags(draw, []))
 
 
