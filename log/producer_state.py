@@ -172,15 +172,18 @@ class ProducerStateManager:
 
     # ---- appending
 
-    def continued_entry(self, producer_id: int, epoch: int, sequence: int) -> ProducerStateEntry | None:
-        """The producer's entry if a non-transactional batch with this first sequence is simply its next one."""
+    def continued_entry(
+        self, producer_id: int, epoch: int, sequence: int, is_transactional: bool = False
+    ) -> ProducerStateEntry | None:
+        """The producer's entry if a data batch with this first sequence is its next one and changes nothing else: no
+        epoch, transaction or verification begins or ends with it."""
         entry = self._entries.get(producer_id)
         if (
             entry is not None
             and entry.producer_epoch == epoch
             and entry.batches
             and entry.batches[-1][0] + 1 == sequence > 0
-            and entry.current_txn_first_offset is None
+            and (entry.current_txn_first_offset is not None) == is_transactional
             and not (self._verifications and producer_id in self._verifications)
         ):
             return entry

@@ -7,7 +7,8 @@ very many partitions, would stop every connection of the listener.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from functools import partial
 
 from odradek.broker.api.metadata import creates_topics_of
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
@@ -22,7 +23,7 @@ from odradek.broker.turns.share import ShareGroups
 from odradek.log.config import MAX_INT64
 from odradek.log.records.batch import ATTRIBUTES_OFFSET, HEADER_SIZE, MAGIC_OFFSET
 from odradek.network.protocol.api import ApiKey
-from odradek.network.server.inline import InlineRule, at_most
+from odradek.network.server.inline import GroupHandler, InlineRule, at_most
 from odradek.network.server.request import Request
 
 MAX_PRODUCE_BYTES = 1 << 20
@@ -108,4 +109,20 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
         rule.groups[ApiKey.OFFSET_COMMIT] = OffsetCommitGroups(broker).handle
     if serve is not None:
         rule.groups[ApiKey.SHARE_FETCH] = rule.groups[ApiKey.SHARE_ACKNOWLEDGE] = ShareGroups(broker, serve).handle
+    rule.groups = {key: partial(_for_served_versions, broker, key, handler) for key, handler in rule.groups.items()}
     return rule
+
+
+def _for_served_versions(
+    broker: BrokerContext, key: int, handler: GroupHandler, requests: list[Request]
+) -> Sequence[Request]:
+    """Call a group handler with the requests whose version is served. The dispatcher refuses the others."""
+    lowest, highest = broker.served_versions.get(key, (0, -1))
+    for request in requests:
+        if not lowest <= request.header.api_version <= highest:
+            break
+    else:
+        return handler(requests)
+    served = [request for request in requests if lowest <= request.header.api_version <= highest]
+    refused = [request for request in requests if request not in served]
+    return [*refused, *handler(served)] if served else refused

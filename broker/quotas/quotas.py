@@ -68,7 +68,9 @@ class Quotas:
         self._set_ip_rate = set_ip_rate
         self._addresses: dict[str, str] = {}
         """By the name of an entity: the address that it had when its rate was set."""
-        if self._own is not None:
+        self.is_active = self._own is not None
+        """Whether there has been any quota of a client."""
+        if self.is_active:
             on_first()
 
     def close(self) -> None:
@@ -79,11 +81,6 @@ class Quotas:
 
     def _limits(self, kind: str) -> Limits | None:
         return None if self._own is None else OwnLimits(self._own, kind)
-
-    @property
-    def is_active(self) -> bool:
-        """Whether there has been any quota of a client."""
-        return any(quota.is_active for quota in self._by_key.values())
 
     def on_user(self, name: str, overrides: Mapping[str, str]) -> None:
         """All overrides of `U` or of `U/clients/C`."""
@@ -108,10 +105,10 @@ class Quotas:
         self._set_ip_rate(address, rate)
 
     def _set(self, user: str | None, client_id: str | None, overrides: Mapping[str, str]) -> None:
-        was_active = self.is_active
         for key, quota in self._by_key.items():
             quota.set_limit(user, client_id, _number(overrides, key))
-        if self.is_active and not was_active:
+        if not self.is_active and any(quota.is_active for quota in self._by_key.values()):
+            self.is_active = True
             self._on_first()
 
 

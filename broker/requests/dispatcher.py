@@ -14,10 +14,11 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from odradek.broker.cluster.features import NEEDS_KAFKA4
+from odradek.broker.requests._failures import fail_call, refuse_malformed
 from odradek.broker.requests.broker_requests import is_from_broker
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.registry import HANDLERS, ApiHandler, Call, RefusedError
-from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError, error_of
+from odradek.broker.requests.registry import HANDLERS, ApiHandler, Call
+from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.refusal import refusal, unserved
 from odradek.network.server.request import Request
 
@@ -57,7 +58,7 @@ class Dispatcher:
             try:
                 message = request.message
             except ProtocolError as error:
-                self._refuse(request, f"has a malformed body: {error}")
+                refuse_malformed(request, error)
                 return
         call = self.make_call(request, message, self._broker)
         admit_client = request.connection.provisional
@@ -75,29 +76,10 @@ class Dispatcher:
             response = handler.handle(call)
             if response is not None:
                 call.respond(response)
-        except RefusedError as error:
-            self._refuse(call.raw, str(error))
         except Exception as error:
-            self._answer_error(call, handler, error)
+            fail_call(call, error, handler)
         if self._actions:
             self._run_actions()
-
-    def _answer_error(self, call: Call[Any], handler: ApiHandler, error: BaseException) -> None:
-        code, message = error_of(error)
-        if code is ErrorCode.UNKNOWN_SERVER_ERROR:
-            unforeseen = None if isinstance(error, ApiError) else error
-            logger.error("%s v%d from %s failed", handler.name, call.version, call.connection.id, exc_info=unforeseen)
-        if call.answered:
-            return
-        try:
-            response = handler.error_form(call, code, message)
-        except Exception:
-            logger.exception("cannot build the error response for %s v%d", handler.name, call.version)
-            response = None
-        if response is None:
-            call.close_connection()
-        else:
-            call.respond(response)
 
     def _refuse_version(self, request: Request, handler: ApiHandler | None) -> None:
         header, connection = request.header, request.connection
@@ -114,10 +96,6 @@ class Dispatcher:
             else:
                 reason = unserved(header, served)
             logger.error("connection %s: %s", connection.id, reason)
-        request.close_connection()
-
-    def _refuse(self, request: Request, reason: str) -> None:
-        logger.error("connection %s: %s", request.connection.id, refusal(request.header, reason))
         request.close_connection()
 
 

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
-
+from odradek.broker.requests._failures import call_of as call_of
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.quota_call import QuotaCall
-from odradek.broker.requests.registry import Call
 from odradek.network.server.request import Request
 
 
@@ -19,13 +16,6 @@ def has_quotas(broker: BrokerContext) -> bool:
 def is_served(request: Request, broker: BrokerContext) -> bool:
     """Whether the broker serves the request's version now. If not, the dispatcher has to refuse it."""
     return request.header.api_version <= broker.served_versions[request.header.api_key][1]
-
-
-def call_of(request: Request, broker: BrokerContext) -> Call[Any]:
-    """A call for a request that needs a response of its own, encoded the general way."""
-    request.connection.api_key = request.header.api_key
-    request.dequeued_ns = request.dequeued_ns or request.received_ns
-    return (QuotaCall if has_quotas(broker) else Call)(request, request.message, broker)
 
 
 def share_time(requests: list[Request], began_ns: int) -> None:

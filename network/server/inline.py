@@ -5,7 +5,7 @@ takes. So a processor runs a request itself when its API is on a named list, the
 request cannot wait for anything (a cold read, an fsync, ZooKeeper, a decompression), and nobody waits in the channel.
 Everything else goes through the channel to the handler pool.
 
-An API may also have a group handler, which is offered a turn's small requests first, under the same rule that nothing
+An API may also have a group handler, which is offered a turn's requests first, under the same rule that nothing
 may wait. It runs whether or not the channel is empty: otherwise many busy connections, once in the channel, would keep
 it from ever emptying.
 """
@@ -18,7 +18,7 @@ from odradek.network.server.request import Request
 
 Predicate = Callable[[Request], bool]
 GroupHandler = Callable[[list[Request]], Sequence[Request]]
-"""Handles small requests of one API that were read in one turn. Returns those it declines, untouched."""
+"""Handles requests of one API that were read in one turn. Returns those it declines, untouched."""
 
 
 class InlineRule:

@@ -41,6 +41,8 @@ _SCRATCH_BYTES = 64 << 10
 _LAZY_BODY_BYTES = 4 << 20
 _LAZY_STRANGER_BYTES = 16 << 10
 _COALESCE_REQUESTS = 64
+_TURN_LARGE_BYTES = 256 << 10
+"""The groups run as soon as their large requests exceed this, while the bytes are still in the CPU's cache."""
 _HANDED_OVER: Final = TRANSITIONS[mute.REQUEST_RECEIVED][TRANSITIONS[mute.MUTE][NOT_MUTED]]
 _API_VERSIONS: Final = int(ApiKey.API_VERSIONS)
 _SIZE: Final = struct.Struct(">i").unpack_from
@@ -84,6 +86,7 @@ class RequestReader(Admission):
         self._turn = Turn(inline.groups, table, self._dispatch)
         self._groups = self._turn.groups
         self._joined: Request | None = None  # the request that joined a group last
+        self._large_bytes = 0  # of the requests in the groups that are larger than MAX_GROUPED_BYTES
         self._is_end_due = False
         self._pipelined: list[ServerConnection] = []  # have more to serve or to send once their group has run
 
@@ -98,6 +101,8 @@ class RequestReader(Admission):
         now = self._now()
         scratch, writer, mark_used = self._scratch, self._writer, self._table.mark_used
         for connection in ready:
+            if self._large_bytes > _TURN_LARGE_BYTES:
+                self._end_turn()
             known = connection.last_header
             if known is None or connection.mute_state or connection.hold or connection.ahead is not None:
                 self._read_available(connection)
@@ -110,7 +115,7 @@ class RequestReader(Admission):
                 self._table.close(connection, f"lost: {error}", logging.DEBUG)
                 continue
             size, start, correlation_id = _START(scratch)
-            if size + 4 == count <= self._short and start == known[0] and size <= MAX_GROUPED_BYTES:
+            if size + 4 == count <= self._short and start == known[0]:
                 frame = scratch[4:count].tobytes()
                 _, tail, key, version, client_id, spec, offset, group = known
                 if frame[_CORRELATION_END:offset] == tail:
@@ -139,7 +144,7 @@ class RequestReader(Admission):
             self._run_groups()
 
     def _run_groups(self) -> None:
-        self._joined = None
+        self._joined, self._large_bytes = None, 0
         self._turn.run()
 
     def _read_available(self, connection: ServerConnection, count: int = -1) -> None:
@@ -418,9 +423,11 @@ class RequestReader(Admission):
         connection.mute_state = _HANDED_OVER
         connection.request = request
         group = self._groups.get(header.api_key)
-        if group is not None and request.size <= MAX_GROUPED_BYTES and connection.info.provisional is None:
+        if group is not None and connection.info.provisional is None:
             group.append(request)
             self._joined = request
+            if request.size > MAX_GROUPED_BYTES:
+                self._large_bytes += request.size
         else:
             self._dispatch(request)
 

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("network.server.request_reader")
 
-MAX_GROUPED_BYTES: Final = 16 << 10
-"""A larger request is handled as soon as it is read, while its bytes are in the CPU's cache."""
+MAX_GROUPED_BYTES: Final = 64 << 10
+"""Any number of requests up to this size form one group. Larger ones join it too, but soon end the turn."""
 
 
 class Turn:
