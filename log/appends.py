@@ -10,9 +10,7 @@ import logging
 from collections.abc import Sequence
 
 from odradek.log.append_info import LogAppendInfo
-from odradek.log.earlier_batches import recall_earlier_batches
 from odradek.log.errors import (
-    InvalidTxnStateError,
     NoDescriptorError,
     OffsetsOutOfOrderError,
     RecordBatchTooLargeError,
@@ -20,11 +18,12 @@ from odradek.log.errors import (
 )
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET
 from odradek.log.follower_appends import append_continuation
+from odradek.log.group_appends import MarkerAppend, append_group
 from odradek.log.partition_log import PartitionLog
 from odradek.log.producer_state import BatchMetadata, CompletedTxn, ProducerAppendInfo, VerificationGuard
 from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.log.records.validation import AppendOrigin, UpConverted, check_for_follower, validate_for_leader
+from odradek.log.records.validation import AppendOrigin, UpConverted, check_for_follower
 
 logger = logging.getLogger("log.appends")
 
@@ -42,45 +41,10 @@ def append_as_leader(
     A writable buffer is changed in place. Raises what `log.records.validation` and `log.producer_state` raise, and
     `StorageError`.
     """
-    with log.lock:
-        if log.offline:
-            raise log.offline_error()
-        if log.metadata_dirty:
-            log.maybe_flush_metadata_file()
-        local = log.local
-        config = local.config
-        clock = log.env.clock
-        now_ms = clock.wall_ms()
-        validated = validate_for_leader(
-            records,
-            origin=origin,
-            config=config,
-            next_offset=local.end.message_offset,
-            leader_epoch=leader_epoch,
-            now_ms=now_ms,
-            now_ns=clock.monotonic_ns,
-        )
-        batch = validated.batch
-        data = validated.records
-        last_offset = batch.last_offset
-        if leader_epoch >= 0:
-            log.leader_epoch_cache.assign(leader_epoch, batch.base_offset)
-        info = LogAppendInfo(
-            batch.base_offset,
-            last_offset,
-            batch.max_timestamp,
-            last_offset,
-            validated.log_append_time,
-            log.log_start_offset,
-            leader_epoch,
-            len(data),
-            False,
-            validated.conversion,
-        )
-        _write(log, info, data, (batch,), origin, verification_guard, now_ms, transaction_version)
-    if last_offset + 1 - local.recovery_point >= config.flush_messages:
-        log.flush()
-    return info
+    append = MarkerAppend(records, False, transaction_version)
+    append.guard = verification_guard
+    append_group(log, [append], leader_epoch, origin)
+    return append.info(log.log_start_offset, leader_epoch)
 
 
 def append_as_follower(log: PartitionLog, records: Buffer) -> LogAppendInfo:
@@ -215,22 +179,6 @@ def _check_producer(
     assert isinstance(batch, RecordBatch)
     producers = log.producers
     producer_id = batch.producer_id
-    if origin is AppendOrigin.CLIENT:
-        entry = producers.last_entry(producer_id)
-        if entry is not None:
-            duplicate = entry.find_duplicate(batch)
-            if duplicate is None and entry.is_cut and entry.is_out_of_order(batch):
-                recall_earlier_batches(entry, log.local.segments)
-                duplicate = entry.find_duplicate(batch)
-            if duplicate is not None:
-                return duplicate
-        # A late write is rejected below, for its epoch.
-        is_late = entry is not None and entry.has_ended(batch.producer_epoch)
-        if batch.is_transactional and not is_late and not producers.is_verified(batch, guard):
-            raise InvalidTxnStateError(
-                f"{log.topic_partition}: the transaction of producer {producer_id} with epoch "
-                f"{batch.producer_epoch} is not verified"
-            )
     update = updates.get(producer_id)
     if update is None:
         update = updates[producer_id] = producers.prepare_update(producer_id, origin)

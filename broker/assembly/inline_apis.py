@@ -14,57 +14,25 @@ from odradek.broker.api.metadata import creates_topics_of
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.produce_outline import has_more_than
-from odradek.broker.requests.produce_topics import TOPIC_IDS_VERSION, name_topics
 from odradek.broker.turns.fetch import FetchGroups
 from odradek.broker.turns.offset_commit import MAX_COMMIT_BYTES, OffsetCommitGroups
-from odradek.broker.turns.produce import ProduceGroups, is_quick_to_append
+from odradek.broker.turns.produce import ProduceGroups
 from odradek.broker.turns.share import ShareGroups
 from odradek.log.config import MAX_INT64
-from odradek.log.records.batch import ATTRIBUTES_OFFSET, HEADER_SIZE, MAGIC_OFFSET
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.inline import GroupHandler, InlineRule, at_most
 from odradek.network.server.request import Request
 
-MAX_PRODUCE_BYTES = 1 << 20
-MAX_PRODUCE_PARTITIONS = 100
-"""Of a request beyond `OUTLINE_ABOVE`: decoded and appended in some milliseconds."""
-OUTLINE_ABOVE = 1 << 14
-"""Bytes of a Produce that can hold very many partitions; what is smaller holds less than 500."""
 MAX_BYTES = 1 << 16
 """Of a request without records, before it is decoded: some milliseconds."""
 MAX_METADATA_TOPICS = 100
 MAX_SESSION_PARTITIONS = 1_000
-_CODEC_AT = ATTRIBUTES_OFFSET + 1
-_NOT_INLINE = 0x07 | 0x10  # compressed or transactional
 _AS_IT_IS = ("producer", "uncompressed")
 
 
 def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None = None) -> InlineRule:
     """With `serve`, the dispatcher's, share fetches and acknowledgements are handled in groups too."""
     compresses_offsets = broker.config.get_int("offsets.topic.compression.codec") != 0
-
-    def produce(request: Request) -> bool:
-        """Uncompressed batches of the current format, for topics that neither compress them nor are flushed record by
-        record."""
-        if request.size > OUTLINE_ABOVE and (
-            request.size > MAX_PRODUCE_BYTES
-            or has_more_than(MAX_PRODUCE_PARTITIONS, request.body, request.header.api_version)
-        ):
-            return False
-        if request.header.api_version >= TOPIC_IDS_VERSION:
-            name_topics(request.message, broker.metadata_cache.snapshot)
-        for topic in request.message.topic_data:
-            for data in topic.partition_data:
-                records = data.records
-                if records is None or len(records) < HEADER_SIZE or records[MAGIC_OFFSET] != 2:
-                    return False
-                if records[_CODEC_AT] & _NOT_INLINE:
-                    return False
-                log = broker.replica_manager.partitions.log_of(topic.name, data.index)
-                if log is None or not is_quick_to_append(log.config):
-                    return False
-        return True
 
     def fetch(request: Request) -> bool:
         """Also what a session has from before: a request of 40 bytes may ask for very many partitions. For clients of
@@ -95,7 +63,6 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
 
     rule = InlineRule(
         {
-            ApiKey.PRODUCE: produce,
             ApiKey.FETCH: fetch,
             ApiKey.API_VERSIONS: at_most(MAX_BYTES),
             ApiKey.METADATA: metadata,
@@ -103,7 +70,7 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
             ApiKey.HEARTBEAT: at_most(MAX_BYTES),
         }
     )
-    rule.groups[ApiKey.PRODUCE] = ProduceGroups(broker, rule).handle
+    rule.groups[ApiKey.PRODUCE] = ProduceGroups(broker).handle
     rule.groups[ApiKey.FETCH] = FetchGroups(broker).handle
     if not compresses_offsets:
         rule.groups[ApiKey.OFFSET_COMMIT] = OffsetCommitGroups(broker).handle

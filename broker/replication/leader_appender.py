@@ -7,8 +7,10 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
 
+from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.metrics import ReplicaMetrics
+from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, ReplicatedCallback
@@ -36,13 +38,26 @@ class LeaderAppender:
         self._metrics = metrics
         self._action_queue = action_queue
 
-    def append(self, tp: TopicPartition, group: Sequence[Append], origin: AppendOrigin) -> tuple[bool, int]:
-        """Append batches to one partition and set the outcome of each.
+    def refusal(
+        self, tp: TopicPartition, records: Any, required_acks: int, internal_topics_allowed: bool
+    ) -> PartitionAppendResult | None:
+        """The result of a request that may not append at all, or None."""
+        if not -1 <= required_acks <= 1:
+            return PartitionAppendResult(ErrorCode.INVALID_REQUIRED_ACKS)
+        if tp[0] in INTERNAL_TOPICS and not internal_topics_allowed:
+            self._metrics.append_failed(tp.topic, ErrorCode.INVALID_TOPIC_EXCEPTION, len(records))
+            return PartitionAppendResult(ErrorCode.INVALID_TOPIC_EXCEPTION)
+        return None
+
+    def append(
+        self, tp: TopicPartition, group: Sequence[Append], origin: AppendOrigin, partition: Partition | None = None
+    ) -> tuple[bool, int]:
+        """Append batches to one partition, by default the one that `tp` names now, and set the outcome of each.
 
         Returns whether all were stored as sent, and the log start offset.
         """
         try:
-            size, log_start_offset, moved = self._partitions.get_or_raise(tp).append_group(group, origin)
+            size, log_start_offset, moved = (partition or self._partitions.get_or_raise(tp)).append_group(group, origin)
         except Exception as error:
             for append in group:
                 append.outcome = error
@@ -78,7 +93,9 @@ class LeaderAppender:
         """The outcome of an append in the terms of a response."""
         outcome = append.outcome
         if outcome is None:
-            return PartitionAppendResult(_NONE, append.first_offset, append.last_offset, -1, log_start_offset)
+            result = PartitionAppendResult(_NONE, append.first_offset, append.last_offset, -1, log_start_offset)
+            result.conversion = None if append.checked is None else append.checked.conversion
+            return result
         if isinstance(outcome, Exception):
             code, message = error_of(outcome)
             record_errors: Sequence[Any] = getattr(outcome, "record_errors", ())

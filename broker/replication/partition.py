@@ -17,9 +17,9 @@ from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import CommittedIsr, IsrState, LeaderAndIsr, LeaderRecoveryState
 from odradek.broker.replication.partition_environment import PartitionEnvironment
 from odradek.log import appends
+from odradek.log._leader_appends import Append, check_appends, flush_appends, is_flush_due, write_appends
 from odradek.log.append_info import LogAppendInfo
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
-from odradek.log.group_appends import Append, append_group
 from odradek.log.offset_metadata import LogOffsetMetadata
 from odradek.log.partition_log import PartitionLog
 from odradek.log.producer_entry import VerificationGuard
@@ -33,6 +33,7 @@ from odradek.timer.sharing import shared
 logger = logging.getLogger("broker.replication.partition")
 
 NO_EPOCH = -1
+_NOT_YET, _ENOUGH = (False, ErrorCode.NONE), (True, ErrorCode.NONE)
 
 
 class Partition:
@@ -274,31 +275,43 @@ class Partition:
         of the log.
         """
         append = Append(records, required_acks == -1, guard=guard)
-        with self.lock:
-            _, log_start_offset, moved = self.append_group([append], origin)
-            return append.info(log_start_offset, self.leader_epoch), moved
+        _, log_start_offset, moved = self.append_group([append], origin)
+        return append.info(log_start_offset, self.leader_epoch), moved
 
     def append_group(self, group: Sequence[Append], origin: AppendOrigin) -> tuple[int, int, bool]:
         """Append batches in order and set the outcome of each. Raises NOT_LEADER_OR_FOLLOWER.
 
         Returns the bytes written (-1 unless every batch was stored as sent), the log start offset, and whether the high
-        watermark moved.
+        watermark moved. The batches are checked before the lock is taken, and flushed after it is released.
         """
+        log = self.log
+        if log is not None:
+            check_appends(log, group, origin)
         with self.lock:
-            log = self.log
-            if log is None or self.leader_id != self.environment.broker_id:
+            if log is None or self.log is None or self.leader_id != self.environment.broker_id:
                 raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-            in_sync = len(self.isr_state.isr)
-            if in_sync >= log.config.min_insync_replicas or in_sync >= self.effective_min_isr:
-                size = append_group(log, group, self.leader_epoch, origin)
+            log, epoch, in_sync = self.log, self.leader_epoch, len(self.isr_state.isr)
+            if in_sync >= log.local.config.min_insync_replicas or in_sync >= self.effective_min_isr:
+                size = write_appends(log, group, epoch, origin)
             else:
                 size = -1
-                append_group(log, self._refuse_acks_all(group), self.leader_epoch, origin)
+                write_appends(log, self._refuse_acks_all(group), epoch, origin)
             if size < 0 and all(isinstance(append.outcome, Exception) for append in group):
                 return size, log.log_start_offset, False
             if self.remote_replicas:
                 self.end_rests()
-            return size, log.log_start_offset, self.maybe_advance_high_watermark()
+            if not is_flush_due(log):
+                return size, log.log_start_offset, self.maybe_advance_high_watermark()
+            written = log.log_end_offset_metadata
+        if not flush_appends(log, group):
+            return -1, log.log_start_offset, False
+        with self.lock:
+            if self.log is not log or self.leader_epoch != epoch:
+                return size, log.log_start_offset, False
+            if self.remote_replicas or not is_flush_due(log):
+                return size, log.log_start_offset, self.maybe_advance_high_watermark()
+            # A later append is not flushed yet.
+            return size, log.log_start_offset, self._advance_alone(log, written)
 
     def _refuse_acks_all(self, group: Sequence[Append]) -> list[Append]:
         """Fail the appends that need more in-sync replicas than there are; returns the others."""
@@ -367,16 +380,18 @@ class Partition:
 
     def has_enough_replicas(self, required_offset: int) -> tuple[bool, ErrorCode]:
         """Whether an acks=all append up to `required_offset` may be answered, and with what."""
-        log = self.leader_log()
-        if log is None:
+        log = self.log
+        if log is None or self.leader_id != self.environment.broker_id:
             return True, ErrorCode.NOT_LEADER_OR_FOLLOWER
         if log.high_watermark < required_offset:
-            return False, ErrorCode.NONE
+            return _NOT_YET
+        if log.local.config.min_insync_replicas <= len(self.isr_state.maximal):
+            return _ENOUGH
         with self.lock:
             if self.log is None:
                 return True, ErrorCode.NOT_LEADER_OR_FOLLOWER
             if self.effective_min_isr <= len(self.isr_state.maximal):
-                return True, ErrorCode.NONE
+                return _ENOUGH
         return True, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND
 
     # ------------------------------------------------------------------ high watermark
@@ -391,11 +406,11 @@ class Partition:
         log = self.log
         if log is None or self.leader_id != self.environment.broker_id:
             return False
-        maximal = self.isr_state.maximal
-        if not {*self.assignment}.issuperset(maximal):
-            return False
         if not self.remote_replicas:
-            return log.maybe_increment_high_watermark(log.log_end_offset_metadata) is not None
+            return self._advance_alone(log, log.local.end)
+        maximal = self.isr_state.maximal
+        if not maximal.issubset(self.assignment):
+            return False
         if self.is_under_min_isr:
             return False
         environment = self.environment
@@ -415,6 +430,10 @@ class Partition:
             return False
         self.end_rests()
         return True
+
+    def _advance_alone(self, log: PartitionLog, mark: LogOffsetMetadata) -> bool:
+        """`maybe_advance_high_watermark` up to `mark`, for a leader without followers."""
+        return self.isr_state.maximal.issubset(self.assignment) and log.maybe_increment_high_watermark(mark) is not None
 
     def recheck_high_watermark(self) -> None:
         """Move the high watermark where only time, or the end of a broker, has freed it: no fetch need ever follow."""

@@ -55,7 +55,6 @@ from odradek.timer.worker import Workers
 logger = logging.getLogger("broker.replication.replica_manager")
 
 ALL_REPLICAS: Final = -1
-_VALID_ACKS = (-1, 0, 1)
 _METRICS_FLUSH_MS = 1000
 
 
@@ -260,16 +259,11 @@ class ReplicaManager:
 
         Purgatory checks that the append calls for are put on the action queue: the caller may hold locks.
         """
-        if required_acks not in _VALID_ACKS:
-            callback({tp: PartitionAppendResult(ErrorCode.INVALID_REQUIRED_ACKS) for tp in entries})
-            return
         appender = self.appender
         results: dict[TopicPartition, PartitionAppendResult] = {}
         for tp, records in entries.items():
-            if not internal_topics_allowed and tp.topic in INTERNAL_TOPICS:
-                refused = ErrorCode.INVALID_TOPIC_EXCEPTION
-                results[tp] = PartitionAppendResult(refused)
-                self.metrics.append_failed(tp.topic, refused, len(records))
+            if (refusal := appender.refusal(tp, records, required_acks, internal_topics_allowed)) is not None:
+                results[tp] = refusal
                 continue
             if transaction_version:
                 append: Append = MarkerAppend(records, required_acks == ALL_REPLICAS, transaction_version)

@@ -45,6 +45,10 @@ class DelayedAppends(DelayedOperation):
         self._callback = callback
 
     def try_complete(self) -> bool:
+        return self.release_replicated() and self.force_complete()
+
+    def release_replicated(self) -> bool:
+        """Call back for the appends whose wait is over. Returns whether this has released the last of them."""
         waiting = self._waiting
         if not waiting:
             return False
@@ -62,7 +66,7 @@ class DelayedAppends(DelayedOperation):
         released = self._take(count)
         if released:
             self._callback(released, error)
-        return not self._waiting and self.force_complete()
+        return not self._waiting
 
     def _take(self, count: int | None) -> list[Append]:
         with self._waiting_lock:

@@ -7,8 +7,10 @@ from collections.abc import Callable
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import PartitionAppendResult
+from odradek.broker.replication.waiting.delayed_appends import DelayedAppends
+from odradek.log.group_appends import Append
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.purgatory import DelayedOperation
 
 ProduceCallback = Callable[[dict[TopicPartition, PartitionAppendResult]], None]
@@ -30,33 +32,25 @@ class DelayedProduce(DelayedOperation):
     ) -> None:
         super().__init__(timeout_ms)
         self._results = results
-        self._partitions = partitions
-        self._metrics = metrics
         self._callback = callback
-        self._pending = [tp for tp, result in results.items() if result.error is ErrorCode.NONE]
-        for tp in self._pending:
-            results[tp].error = ErrorCode.REQUEST_TIMED_OUT
+        # One wait for each partition. They are checked and expired from here, and are in no purgatory themselves.
+        self._waits = []
+        for tp, result in results.items():
+            if result.error is ErrorCode.NONE:
+                append = Append(None, True, result)
+                append.last_offset = result.last_offset
+                result.error = ErrorCode.REQUEST_TIMED_OUT
+                self._waits.append(DelayedAppends(timeout_ms, tp, [append], partitions, metrics, _set_error))
 
     def try_complete(self) -> bool:
-        still_pending = []
-        for tp in self._pending:
-            result = self._results[tp]
-            try:
-                partition = self._partitions.get_or_raise(tp)
-                done, error = partition.has_enough_replicas(result.last_offset + 1)
-            except ApiError as failure:
-                done, error = True, failure.code
-            if done:
-                result.error = error
-            else:
-                still_pending.append(tp)
-        self._pending = still_pending
-        return self.force_complete() if not still_pending else False
+        self._waits = [wait for wait in self._waits if not wait.release_replicated()]
+        return not self._waits and self.force_complete()
 
     def on_complete(self) -> None:
+        for wait in self._waits:
+            wait.on_complete()
         self._callback(self._results)
 
-    def on_expiration(self) -> None:
-        self._metrics.produce_expired.mark()
-        for tp in self._pending:
-            self._metrics.produce_expired_for(tp).mark()
+
+def _set_error(appends: list[Append], error: ErrorCode) -> None:
+    appends[0].sender.error = error

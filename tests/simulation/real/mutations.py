@@ -25,7 +25,7 @@ from odradek.broker.replication import become_leader_or_follower
 from odradek.broker.replication.partition import Partition
 from odradek.broker.transactions import state_manager
 from odradek.broker.transactions.coordinator import TransactionCoordinator
-from odradek.log import appends, local_log
+from odradek.log import _leader_appends, local_log
 from odradek.log.cleaner import swap
 from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.survivors import RetentionRules
@@ -80,7 +80,7 @@ def a_repeated_batch_is_taken_for_a_gap(patch: Patch) -> None:
 
 @mutation(Invariant.IDEMPOTENCE, ONE_BROKER)
 def earlier_batches_are_not_looked_for(patch: Patch) -> None:
-    patch.setattr(appends, "recall_earlier_batches", lambda entry, segments: None)
+    patch.setattr(_leader_appends, "recall_earlier_batches", lambda entry, segments: None)
 
 
 @mutation(Invariant.IDEMPOTENCE, ONE_BROKER)

@@ -1,0 +1,182 @@
+"""The responses to Produce requests whose appends are over."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Final
+
+from odradek.broker.replication.results import PartitionAppendResult
+from odradek.broker.requests._failures import call_of, fail_call, fail_request
+from odradek.broker.requests._produce.admission import Produce
+from odradek.broker.requests._produce.wire import SUCCESS_LAYOUTS
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.leader_hints import current_leader, endpoints
+from odradek.broker.requests.produce_topics import TOPIC_IDS_VERSION
+from odradek.broker.requests.quota_call import QuotaCall
+from odradek.broker.requests.registry import Call
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.produce import (
+    BatchIndexAndErrorMessage,
+    LeaderIdAndEpoch,
+    NodeEndpoint,
+    PartitionProduceResponse,
+    ProduceRequest,
+    ProduceResponse,
+    TopicProduceResponse,
+)
+from odradek.network.server.request import Request
+
+Results = dict[TopicPartition, PartitionAppendResult]
+
+_NONE: Final = ErrorCode.NONE
+
+
+def respond_to_all(broker: BrokerContext, produces: Iterable[Produce]) -> None:
+    """Respond to requests of one turn, or to a single one."""
+    quotas = broker.quotas
+    has_quotas = quotas.produce.is_active or quotas.request.is_active
+    successes: dict[int, tuple[list[Request], list[bytes]]] = {}  # by the number of partitions, as errors are counted
+    for produce in produces:
+        request = produce.request
+        try:
+            is_plain = produce.call is None and not produce.failures and produce.topics and produce.topics[0][1]
+            if is_plain and has_quotas:
+                call = QuotaCall(request, None, broker)
+                if call.charge(has_response=produce.acks != 0):
+                    call.request, produce.call, is_plain = request.message, call, False
+            if not is_plain:
+                _respond_by_codec(broker, produce)
+            elif produce.acks:
+                frame, count = _success(produce), len(produce.admitted)
+                requests, frames = successes.get(count) or successes.setdefault(count, ([], []))
+                requests.append(request)
+                frames.append(frame)
+            else:
+                request.dequeued_ns = request.dequeued_ns or request.received_ns
+                request.respond(None)
+        except Exception as error:
+            fail(broker, produce, error)
+        else:
+            produce.release()
+    for count, (requests, frames) in successes.items():
+        requests[0].responder.respond_group(requests, frames, (0,) * count)
+
+
+def fail(broker: BrokerContext, produce: Produce, error: Exception) -> None:
+    """Fail the request as a whole."""
+    produce.release()
+    if produce.call is None:
+        fail_request(produce.request, broker, error)
+    else:
+        fail_call(produce.call, error)
+
+
+def _success(produce: Produce) -> bytes:
+    header = produce.request.header
+    layout = SUCCESS_LAYOUTS[header.api_version]
+    partition, partition_end = layout.partition, layout.partition_end
+    parts: list[Any] = []
+    for _, head, entries in produce.topics:
+        parts.append(head)
+        for entry in entries:
+            target, details = entry.target, entry.outcome
+            append_time = -1 if details is None else details.log_append_time  # type: ignore[union-attr]  # no error
+            parts += partition(target.index, entry.first_offset, append_time, target.log_start_offset), partition_end
+        parts.append(layout.topic_end)
+    parts.append(layout.end)
+    body = b"".join(parts)
+    topic_count = len(produce.topics) + layout.count_bias
+    return layout.start(layout.start_size + len(body), header.correlation_id, topic_count) + body
+
+
+def _respond_by_codec(broker: BrokerContext, produce: Produce) -> None:
+    call = produce.call = produce.call or call_of(produce.request, broker)
+    appender = broker.replica_manager.appender
+    results: Results = {}
+    names = {}
+    for key, _, entries in produce.topics:
+        for entry in entries:
+            target = entry.target
+            result = produce.failures.get(entry) or appender.result(target.tp, entry, target.log_start_offset)
+            result.conversion = None  # `check_batches` has counted it
+            results[target.tp], names[key] = result, target.tp.topic
+    if call.header.api_version >= TOPIC_IDS_VERSION:
+        for topic in call.request.topic_data:  # the metadata may no longer have the id
+            topic.name = names.get(topic.topic_id, "")
+    respond_with(call, results)
+
+
+def respond_with(call: Call[ProduceRequest], results: Results) -> None:
+    """Respond with a result for each partition of the request, whose topics have their names."""
+    request = call.request
+    if request.acks == 0:
+        for result in results.values():
+            call.raw.converted(result.conversion)
+        if any(result.error is not _NONE for result in results.values()):
+            call.close_connection(_answer_of(results))
+        else:
+            call.respond(None)
+        return
+    topics = []
+    leaders: set[int] | None = None
+    for topic in request.topic_data:
+        name = topic.name
+        partitions = []
+        for data in topic.partition_data:
+            number = data.index
+            result = results[name, number]  # type: ignore[index]  # a plain tuple is an equal key, made faster
+            answer = PartitionProduceResponse(
+                index=number,
+                base_offset=result.base_offset,
+                log_append_time_ms=result.log_append_time_ms,
+                log_start_offset=result.log_start_offset,
+            )
+            if result.conversion is not None:
+                call.raw.converted(result.conversion)
+            if result.error is not _NONE:
+                version = call.header.api_version
+                _set_error(answer, result, version)
+                if result.error is ErrorCode.NOT_LEADER_OR_FOLLOWER and version >= 10:
+                    leader = current_leader(call, TopicPartition(name, number), LeaderIdAndEpoch)
+                    leaders = leaders or set()
+                    leaders.add(leader.leader_id)
+                    answer.current_leader = leader
+            partitions.append(answer)
+        topics.append(TopicProduceResponse(name=name, topic_id=topic.topic_id, partition_responses=partitions))
+    # Of one topic, as nearly always, `partitions` are all that were asked for.
+    if len(topics) != 1 or len(partitions) != len(results):
+        topics = _once(topics)
+    response = ProduceResponse(responses=topics)
+    if leaders is not None:
+        response.node_endpoints = endpoints(call, leaders, NodeEndpoint)
+    call.respond(response)
+
+
+def _answer_of(results: Results) -> ProduceResponse:
+    """What acks=0 is not sent, with all that is counted of it."""
+    answers = [PartitionProduceResponse(index=tp.partition, error_code=result.error) for tp, result in results.items()]
+    return ProduceResponse(responses=[TopicProduceResponse(name="", partition_responses=answers)])
+
+
+def _once(topics: list[TopicProduceResponse]) -> list[TopicProduceResponse]:
+    """Each topic and each partition once, whatever the request repeats: of a partition's batches the last was taken."""
+    merged: dict[tuple[str, bytes], dict[int, PartitionProduceResponse]] = {}
+    for topic in topics:
+        answers = merged.setdefault((topic.name, topic.topic_id), {})
+        answers.update((answer.index, answer) for answer in topic.partition_responses)
+    return [
+        TopicProduceResponse(name=name, topic_id=topic_id, partition_responses=list(answers.values()))
+        for (name, topic_id), answers in merged.items()
+    ]
+
+
+def _set_error(answer: PartitionProduceResponse, result: PartitionAppendResult, version: int) -> None:
+    answer.error_code = result.error
+    answer.error_message = result.error_message
+    answer.record_errors = [
+        BatchIndexAndErrorMessage(batch_index=error.batch_index, batch_index_error_message=error.message)
+        for error in result.record_errors
+    ]
+    if result.error is ErrorCode.KAFKA_STORAGE_ERROR and version < 4:
+        answer.error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER
