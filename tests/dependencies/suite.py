@@ -9,6 +9,7 @@ SUITE = {
     "kazoo": [_SMOKE],
     "crc32c": [_SMOKE],
     "cramjam": [_CODECS],
+    "zstandard": [_CODECS, "tests/unit/log/records/test_expansion.py"],
     "lz4": [_CODECS],
     "backports.zstd": [_CODECS],
     "google-re2": ["tests/unit/broker/telemetry/test_match.py"],

@@ -15,7 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from odradek.log.errors import DecompressionError, RecordTooLargeError, UnknownCompressionError
-from odradek.log.records import compression
+from odradek.log.records import _codec_readers
 from odradek.log.records.compression import Codec, codec_for, codec_named, compress, decompress, decompress_into
 from odradek.log.records.xxhash32 import xxh32
 
@@ -217,13 +217,22 @@ def _outcome(codec: Codec, packed: bytes, limit: int) -> bytes | type[Exception]
         return type(error)
 
 
+def _outcome_of_reader(codec: Codec, packed: bytes, limit: int) -> bytes | type[Exception]:
+    try:
+        return b"".join(_codec_readers.READERS[codec](packed, limit))
+    except DecompressionError:
+        return DecompressionError
+    except _codec_readers.OverLimit:
+        return RecordTooLargeError
+
+
 def _lz4_frame(*blocks: tuple[bytes, bool]) -> bytes:
     """A frame of (content, is stored) blocks."""
     body = b"".join(struct.pack("<I", len(block) | stored << 31) + block for block, stored in blocks)
     return bytes.fromhex("04224d18604082") + body + bytes(4)
 
 
-def test_lz4_in_one_call_decides_as_block_by_block(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lz4_in_one_call_decides_as_block_by_block() -> None:
     rng = random.Random(5)
     small, full, oversized = (lz4.block.compress(b"ab" * n, store_size=False) for n in (50, 32_768, 32_769))
     refers_back = b"\x04\x08\x00\x50hello"  # a match that begins before its block
@@ -235,13 +244,12 @@ def test_lz4_in_one_call_decides_as_block_by_block(monkeypatch: pytest.MonkeyPat
     ]
     frames = [_lz4_frame(*blocks) for count in (0, 1, 2) for blocks in itertools.product(kinds, repeat=count)]
     for good in (_lz4_frame((small, False)), _lz4_frame((full, False), (b"stored", True), (small, False))):
-        assert compression._decompress_usual_lz4(good, 1 << 20) is not None
+        assert _outcome_of_reader(Codec.LZ4, good, 1 << 20)[:100] == b"ab" * 50
         frames += [good + b"trailing", *(good[:cut] for cut in range(len(good)))]
         frames += [good[:at] + bytes([good[at] ^ bit]) + good[at + 1 :] for at in range(len(good)) for bit in (1, 0x80)]
     cases = list(itertools.product(frames, (99, 65_536, 131_072, 1 << 20)))
     found = [hash(_outcome(Codec.LZ4, *case)) for case in cases]
-    monkeypatch.setattr(compression, "_decompress_usual_lz4", lambda *_: None)
-    assert found == [hash(_outcome(Codec.LZ4, *case)) for case in cases]
+    assert found == [hash(_outcome_of_reader(Codec.LZ4, *case)) for case in cases]
 
 
 def test_many_small_lz4_blocks_do_not_reserve_a_full_block_each() -> None:
@@ -257,9 +265,7 @@ def test_many_small_lz4_blocks_do_not_reserve_a_full_block_each() -> None:
 @pytest.mark.parametrize("size", [100, 32_760, 32_768, 32_769, 100_000])
 @pytest.mark.parametrize("window_log", [17, 27, 28])
 @pytest.mark.parametrize("declared", [None, -1, 0, 1])
-def test_zstd_in_one_call_decides_as_slice_by_slice(
-    size: int, window_log: int, declared: int | None, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_zstd_in_one_call_decides_as_slice_by_slice(size: int, window_log: int, declared: int | None) -> None:
     """Frames of one raw block, with a content size that is absent, wrong or right."""
     content_size = b"" if declared is None else struct.pack("<I", size + declared)
     header = b"\x28\xb5\x2f\xfd" + bytes([0x80 if content_size else 0, window_log - 10 << 3]) + content_size
@@ -269,5 +275,4 @@ def test_zstd_in_one_call_decides_as_slice_by_slice(
     frames += [compress(Codec.ZSTD, bytes(40_000)) + frame]
     cases = list(itertools.product(frames, (size - 1, size, 1 << 20)))
     found = [_outcome(Codec.ZSTD, *case) for case in cases]
-    monkeypatch.setattr(compression, "_is_large_zstd_frame", lambda _: False)
-    assert found == [_outcome(Codec.ZSTD, *case) for case in cases]
+    assert found == [_outcome_of_reader(Codec.ZSTD, *case) for case in cases]
