@@ -9,13 +9,20 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from odradek.log.errors import InvalidRecordError
-from odradek.log.records import record_walk
+from odradek.log.records import _python_walk, record_walk
+from odradek.log.records._python_walk import _walk
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.columns import count_up, extremes
 from odradek.log.records.record import BatchBuilder, Record, iter_records
-from odradek.log.records.record_walk import WalkResult, _walk, walk_records
+from odradek.log.records.record_walk import WalkResult, walk_records
 from odradek.log.records.uneven_walk import walk_uneven
 from odradek.log.records.varint import decode_varint, encode_varlong
+
+
+@pytest.fixture(autouse=True)
+def _in_python(monkeypatch: pytest.MonkeyPatch) -> None:
+    """These tests cover the Python walk; test_native_walk.py compares the C module with it."""
+    monkeypatch.setattr(record_walk, "summarize", _python_walk.summarize)
 
 
 def _batch(records: list[tuple[Any, ...]]) -> RecordBatch:
@@ -220,8 +227,8 @@ def _outcome(data: bytes, count: int) -> WalkResult | None:
 
 def _by_record(data: bytes, count: int, monkeypatch: pytest.MonkeyPatch) -> WalkResult | None:
     with monkeypatch.context() as patch:
-        patch.setattr(record_walk, "walk_uneven", lambda *_: None)
-        patch.setattr(record_walk, "_run", lambda *_: None)
+        patch.setattr(_python_walk, "walk_uneven", lambda *_: None)
+        patch.setattr(_python_walk, "_run", lambda *_: None)
         return _outcome(data, count)
 
 
@@ -392,14 +399,14 @@ def test_equal_records_take_one_run_for_each_width_of_the_offset_delta(
     count: int, runs: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lengths: list[int] = []
-    run = record_walk._run
+    run = _python_walk._run
 
     def counted(*args: Any) -> tuple[int, int, int, bool] | None:
         found = run(*args)
         lengths.append(found[0] if found else 0)
         return found
 
-    monkeypatch.setattr(record_walk, "_run", counted)
+    monkeypatch.setattr(_python_walk, "_run", counted)
     walk_records(bytes(_batch([(1000, None, bytes(100), (), 0)] * count).payload), count)
     assert (len(lengths), sum(lengths)) == (runs, count)
 

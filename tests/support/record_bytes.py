@@ -1,0 +1,71 @@
+"""Seeded record bytes for the record walks: valid ones in every legal encoding, and damaged ones."""
+
+from odradek.log.errors import InvalidRecordError
+
+_EDGES = [0, 1, -1, 63, 64, -65, 8191, 8192, 2**31 - 1, -(2**31)]
+_LONG_EDGES = [*_EDGES, 2**31, 2**34, 2**63 - 1, -(2**63)]
+
+
+def _varint(rng, odd, value, bits=32):
+    """With probability `odd` the number is padded, and a last possible byte gets bits that readers drop."""
+    zigzag = (value << 1 ^ value >> 63) & (1 << bits) - 1
+    width, most = max(1, -(-zigzag.bit_length() // 7)), -(-bits // 7)
+    if rng.random() < odd:
+        width = rng.randint(width, most)
+        if width == most:
+            zigzag |= rng.getrandbits(7 * most - bits) << bits
+    return bytes(zigzag >> 7 * at & 0x7F | (at < width - 1) << 7 for at in range(width))
+
+
+def _field(rng, odd, size):
+    if size is None:
+        return _varint(rng, odd, rng.choice((-2, -(2**31))) if rng.random() < odd else -1)
+    return _varint(rng, odd, size) + rng.randbytes(size)
+
+
+def valid_records(rng):
+    """A list of encoded records, of one shape or of many."""
+    count = rng.choice((0, 1, 1, 2, 3, 5, 10, 30, 70, 150))
+    odd = rng.choice((0, 0, 0.01, 0.3))
+    keys, values = (rng.sample((None, 0, 1, 7, 63, 64, 200), rng.choice((1, 1, 3))) for _ in range(2))
+    if count < 10 and rng.random() < 0.1:
+        values = [8100, 8185, 8192]
+    headers = rng.choice(((0,), (0,), (1,), (0, 1), (0, 2, 6)))
+    records = []
+    for index in range(count):
+        body = rng.randbytes(1)
+        body += _varint(rng, odd, rng.choice(_LONG_EDGES) if rng.random() < odd else index // 3, 64)
+        body += _varint(rng, odd, rng.choice(_EDGES) if rng.random() < odd else index)
+        body += _field(rng, odd, rng.choice(keys)) + _field(rng, odd, rng.choice(values))
+        body += _varint(rng, odd, header_count := rng.choice(headers))
+        for _ in range(header_count):
+            body += _field(rng, odd, rng.choice(keys) or 0) + _field(rng, odd, rng.choice(values))
+        records.append(_varint(rng, odd, len(body)) + body)
+    return records
+
+
+def damaged(rng, records):
+    """(bytes, count) with one change, mostly among the lengths at either end of a record."""
+    data, count = bytearray(b"".join(records)), len(records)
+    border = sum(map(len, records[: rng.randint(0, count)]))
+    at = max(0, min(len(data) - 1, border + rng.randint(-4, 9) if rng.random() < 0.8 else rng.randint(0, len(data))))
+    match rng.randrange(7) if data else 0:
+        case 0:
+            count += rng.choice((-1, 1, 2**31))
+        case 1:
+            del data[at:]
+        case 2:
+            data[at:at] = rng.choice((b"\0", b"\x80", b"\xff" * 5))
+        case 3:
+            data[at] = rng.choice((0, 1, 2, 0x7F, 0x80, 0xFE, 0xFF))
+        case _:
+            data[at] ^= 1 << rng.randrange(8)
+    return bytes(data), count
+
+
+def verdict(summarize, *arguments):
+    """The summary, or None if the records are refused."""
+    try:
+        return summarize(*arguments)
+    except InvalidRecordError:
+        return None
