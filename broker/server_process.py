@@ -21,6 +21,7 @@ from odradek.broker.server import BrokerServer
 from odradek.broker.start_failures import config_explained, explain
 from odradek.broker.stop_signals import catch_stop_signals
 from odradek.controller.zk.session import SessionExpiredError
+from odradek.log.records._summary import FALLBACK_NOTICE
 from odradek.network.allocator import TRIM_CHECK_MS, QuietTrim, keep_freed_memory
 from odradek.timer.worker import Worker
 
@@ -80,6 +81,8 @@ def run_server(
 def _run(config: KafkaConfig, make_server: Callable[..., BrokerServer]) -> int:
     keep_freed_memory()
     stop = catch_stop_signals()
+    if FALLBACK_NOTICE is not None:
+        logger.warning("%s", FALLBACK_NOTICE)
     server = make_server(config, must_stop=stop.has_come)
     Worker("watchdog", server.watch, server.clock).start()  # runs until the process exits
     try:

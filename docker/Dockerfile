@@ -8,14 +8,32 @@ FROM ${BASE_IMAGE} AS build
 ARG PIP_ARGS=""
 ARG EXTRAS=""
 COPY docker/wheelhouse /wheelhouse
+# The wheel may be tagged for the platform of the host, so it is installed under a name that pip accepts everywhere.
 RUN set -- /wheelhouse/odradek-*.whl \
     && { [ $# = 1 ] && [ -f "$1" ] || { echo "docker/wheelhouse must hold one wheel of odradek: run make wheelhouse" >&2; exit 1; }; } \
+    && wheel="/tmp/$(basename "$1" | cut -d- -f1,2)-py3-none-any.whl" && cp "$1" "$wheel" \
     && python3 -m venv /opt/odradek \
     && /opt/odradek/bin/python -m pip install --no-cache-dir --disable-pip-version-check --find-links /wheelhouse ${PIP_ARGS} \
-        "$1[security,oauth,zookeeper-sasl$(echo "${EXTRAS}" | tr '[' , | tr -d ']')]" \
+        "$wheel[security,oauth,zookeeper-sasl$(echo "${EXTRAS}" | tr '[' , | tr -d ']')]" \
     && /opt/odradek/bin/python -m pip uninstall --yes --quiet pip setuptools
-# 5 MB that a broker never loads.
-RUN cd /opt/odradek/lib/python3*/site-packages && rm -rf pygments/lexers/__pycache__ kazoo/tests \
+# The C module is compiled here if the wheel has none that this platform loads. The compiler stays in this stage.
+RUN cd /opt/odradek/lib/python3*/site-packages && python=/opt/odradek/bin/python \
+    && if ! $python -c 'import odradek.log.records._walk' 2>/dev/null; then \
+        include=$($python -c 'import sysconfig; print(sysconfig.get_path("include"))') \
+        && missing="$(command -v cc >/dev/null || echo gcc libc6-dev) $([ -f "$include/Python.h" ] || echo python3-dev)" \
+        && { [ "$missing" = " " ] || { apt-get update && apt-get install --yes --no-install-recommends $missing; }; } \
+        && cc -O2 -shared -fPIC -I"$include" odradek/log/records/_walk.c -o odradek/log/records/_walk.abi3.so \
+        && $python -c 'import odradek.log.records._walk'; \
+    fi
+# 17 MB of debug symbols. A build without an index keeps them if the base image has no strip.
+RUN cd /opt/odradek/lib/python3*/site-packages \
+    && if ! command -v strip >/dev/null && [ "${PIP_ARGS#*--no-index}" = "${PIP_ARGS}" ]; then \
+        apt-get update && apt-get install --yes --no-install-recommends binutils || echo "debug symbols are kept" >&2; \
+    fi \
+    && if command -v strip >/dev/null; then find zstandard lz4 msgpack -name '*.so' -exec strip --strip-debug {} +; fi \
+    && /opt/odradek/bin/python -c 'import zstandard, lz4.block, lz4.frame, msgpack'
+# 17 MB that a broker never loads.
+RUN cd /opt/odradek/lib/python3*/site-packages && rm -rf pygments/lexers/__pycache__ kazoo/tests zstandard/_cffi.* \
     && find odradek/spark_jobs -name __pycache__ -prune -exec rm -rf {} +
 
 FROM ${BASE_IMAGE}

@@ -21,6 +21,8 @@ PACKAGES = ("log", "network", "spark_jobs", "timer")
 MODULES = ("_odradek_aliases.py", "pyspark_odradek.py", "pyspark_odradek_segments.py")
 # The zip precedes an installed Odradek on the driver's path, and must not hide the modules that it lacks.
 _EXTEND_PATH = b'\n__path__ = __import__("pkgutil").extend_path(__path__, __name__)\n'
+# Python imports no extension module from a zip, and executors may run on another platform.
+_LEFT_OUT = (".pyc", ".c", ".so")
 # The same content gives the same zip.
 _DATE = (1980, 1, 1, 0, 0, 0)
 # Spark's two zips go from the path, on which Spark may put them twice; what users have put there stays.
@@ -45,7 +47,7 @@ def build_zip(target: Path) -> int:
     """Write the zip and return how many files are in it."""
     package = Path(__file__).absolute().parents[1]
     paths = [path for name in PACKAGES for path in (package / name).rglob("*") if path.is_file()]
-    paths = [path for path in paths if path.suffix != ".pyc" and "__pycache__" not in path.parts]
+    paths = [path for path in paths if path.suffix not in _LEFT_OUT and "__pycache__" not in path.parts]
     paths += [package.parent / name for name in MODULES]
     files = {str(path.relative_to(package.parent)): path.read_bytes() for path in paths}
     files["odradek/__init__.py"] = (package / "__init__.py").read_bytes() + _EXTEND_PATH

@@ -32,7 +32,7 @@ def _select() -> tuple[Summarize, str | None]:
             )
     from odradek.log.records._python_walk import summarize as in_python
 
-    return in_python, f"Produced records are validated in Python, which is slower, because {cause}"
+    return in_python, f"produced records are validated in Python, which is slower, because {cause}"
 
 
 summarize, FALLBACK_NOTICE = _select()

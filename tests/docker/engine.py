@@ -20,8 +20,8 @@ from tests.reference import kafka
 from tests.support.cluster import CLOCK, ROOT
 from tests.support.paths import LOCK
 
-BASE_TAG = "odradek-test-base:1"
-PACKAGES = "python3,python3-venv,openjdk-17-jre-headless"
+BASE_TAG = "odradek-test-base:2"
+PACKAGES = "binutils,python3,python3-venv,openjdk-17-jre-headless"
 SUITE = "bookworm"
 ENGINE_TIMEOUT_MS = 60_000
 
@@ -130,7 +130,7 @@ def build_base(own: Engine, directory: Path) -> None:
     """The base image of all containers of the test: a minimal Debian with Python and Java."""
     if own.has_image(BASE_TAG):
         return
-    archive = kafka.cache_folder() / f"base-{SUITE}.tar"
+    archive = kafka.cache_folder() / f"base-{SUITE}-2.tar"
     if not archive.exists():
         if shutil.which("debootstrap") is None:
             raise EngineUnavailableError("debootstrap is not installed: apt-get install debootstrap")

@@ -41,6 +41,8 @@ def test_life_of_the_cluster(stack: Stack, spark_wheelhouse: Callable[[], None])
 
     # The image: small, not root, nothing to be written but the volume and memory, and it says how it is.
     assert stack.image_bytes("broker-0") < 60_000_000
+    native = "from odradek.log.records._summary import IS_NATIVE; print(IS_NATIVE)"
+    assert stack.exec("broker-0", "python", "-c", native).strip() == "True"
     assert stack.exec("broker-0", "id", "-u").strip() == "10001"
     write = "for place in / /opt /etc /tmp /var/lib/odradek/data; do echo > $place/tried && echo $place; done; true"
     assert stack.exec("broker-0", "sh", "-c", write).split() == ["/tmp", "/var/lib/odradek/data"]

@@ -5,6 +5,7 @@ import zipfile
 from _odradek_aliases import PACKAGES
 from tests.installation.environments import build
 from tests.support.fetched import extract
+from tests.support.native_walk import MODULE
 from tests.support.paths import ROOT
 
 
@@ -21,7 +22,9 @@ def test_every_file_of_the_top_level_folders_is_installed_below_odradek(wheel):
     files = (path for package in PACKAGES for path in (ROOT / package).rglob("*") if "__pycache__" not in path.parts)
     expected = {f"odradek/{path.relative_to(ROOT)}" for path in files if path.is_file()}
     assert "odradek/broker/console/static/index.html" in expected
-    assert {name for name in contents(wheel) if name.count("/") > 1 and name.startswith("odradek/")} == expected
+    found = {name for name in contents(wheel) if name.count("/") > 1 and name.startswith("odradek/")}
+    # The C module depends on a compiler; test_c_module.py covers it.
+    assert found - {MODULE} == expected - {MODULE}
     assert "odradek/py.typed" in contents(wheel)
 
 

@@ -3,13 +3,17 @@
 import gzip
 import struct
 
+import cramjam
 import lz4.frame
-import snappy
 import zstandard
 
 
+def _snappy(data):
+    return bytes(cramjam.snappy.compress_raw(data))
+
+
 def _xerial(data):
-    blocks = [snappy.compress(data[at : at + 32768]) for at in range(0, len(data), 32768)]
+    blocks = [_snappy(data[at : at + 32768]) for at in range(0, len(data), 32768)]
     return b"\x82SNAPPY\0" + struct.pack(">ii", 1, 1) + b"".join(struct.pack(">i", len(b)) + b for b in blocks)
 
 
@@ -41,7 +45,7 @@ def _zstd_small_window(data):
 FRAMINGS = {
     "gzip": (1, lambda data: gzip.compress(data, 1, mtime=0)),
     "snappy-xerial": (2, _xerial),
-    "snappy-raw": (2, snappy.compress),
+    "snappy-raw": (2, _snappy),
     "lz4": (3, _lz4(store_size=False)),
     "lz4-content-size": (3, _lz4(store_size=True)),
     "lz4-large-blocks": (3, _lz4_stream(block_size=lz4.frame.BLOCKSIZE_MAX4MB, content_checksum=True)),

@@ -1,28 +1,33 @@
 """Compiles the C record walk from the checkout's source, whatever the environment has installed."""
 
+import os
 import shutil
-import subprocess
 import sysconfig
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
+from unittest import mock
 
-import pytest
+from hatch_build import compile_walk
+from tests.support.paths import ROOT
+from tests.support.prerequisites import unavailable
 
-SOURCE = Path(__file__).parents[2] / "log" / "records" / "_walk.c"
+MODULE = "odradek/log/records/_walk.abi3.so"
+SOURCE = ROOT / "log" / "records" / "_walk.c"
 INCLUDE = Path(sysconfig.get_path("include"))
 
-needs_compiler = pytest.mark.skipif(
-    not (shutil.which("cc") and (INCLUDE / "Python.h").exists()), reason="needs a C compiler and Python's headers"
-)
+
+def require_compiler():
+    if not (shutil.which("cc") and (INCLUDE / "Python.h").exists()):
+        unavailable("a C compiler and Python's headers are not installed: apt-get install gcc libc6-dev python3-dev")
 
 
 def compiled(directory):
     """The module's `summarize`. A compiler warning is an error here."""
     target = directory / "_walk.abi3.so"
-    flags = ["-O2", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", f"-I{INCLUDE}"]
-    if sysconfig.get_platform().startswith("macosx"):
-        flags += ["-undefined", "dynamic_lookup"]
-    subprocess.run(["cc", *flags, SOURCE, "-o", target], check=True)
+    require_compiler()
+    with mock.patch.dict(os.environ, CC="cc", CFLAGS="-Wall -Wextra -Werror"):
+        failure = compile_walk(SOURCE, target)
+    assert failure is None, failure
     spec = spec_from_file_location("_walk", target)
     module = module_from_spec(spec)
     spec.loader.exec_module(module)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import subprocess
 import sys
+import zipfile
 from pathlib import Path
 
+from odradek.spark_jobs import package
 from odradek.spark_jobs.package import build_zip
 
 
@@ -26,3 +28,14 @@ def test_the_zip_is_enough_to_read(tmp_path: Path) -> None:
     first = target.read_bytes()
     build_zip(target)
     assert target.read_bytes() == first
+
+
+def test_the_zip_is_pure_python(tmp_path: Path, monkeypatch) -> None:
+    records = ["odradek/log/records/" + name for name in ("_summary.py", "_walk.c", "_walk.abi3.so")]
+    for name in ("odradek/__init__.py", "odradek/spark_jobs/__init__.py", *package.MODULES, *records):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).touch()
+    monkeypatch.setattr(package, "__file__", str(tmp_path / "odradek/spark_jobs/package.py"))
+    build_zip(tmp_path / "odradek.zip")
+    with zipfile.ZipFile(tmp_path / "odradek.zip") as archive:
+        assert [name for name in archive.namelist() if "records" in name] == records[:1]

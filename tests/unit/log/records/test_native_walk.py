@@ -12,7 +12,7 @@ import pytest
 from odradek.log.records import _python_walk, _summary
 from odradek.log.records.batch import HEADER_SIZE, RecordBatch
 from odradek.log.records.record import BatchBuilder, encode_record, iter_records
-from tests.support.native_walk import compiled, needs_compiler
+from tests.support.native_walk import compiled
 from tests.support.record_bytes import damaged, valid_records, verdict
 
 RECORD = encode_record(0, 5, b"key", b"value")
@@ -23,7 +23,7 @@ def native(tmp_path_factory):
     return compiled(tmp_path_factory.mktemp("walk"))
 
 
-@pytest.fixture(params=[pytest.param("c", marks=needs_compiler), "python"])
+@pytest.fixture(params=["c", "python"])
 def summarize(request):
     return request.getfixturevalue("native") if request.param == "c" else _python_walk.summarize
 
@@ -100,7 +100,6 @@ def test_wrong_arguments_raise_type_error(summarize, arguments):
         summarize(*arguments)
 
 
-@needs_compiler
 def test_the_buffer_is_released_after_success_and_failure(native):
     data = bytearray(RECORD)
     references = sys.getrefcount(data)
@@ -109,7 +108,6 @@ def test_the_buffer_is_released_after_success_and_failure(native):
     assert sys.getrefcount(data) == references
 
 
-@needs_compiler
 def test_other_threads_run_during_a_large_walk(native):
     """With a switch interval of an hour, the other thread runs only if the walk releases the GIL."""
     data, gate, ran = RECORD * 500_000, threading.Lock(), []

@@ -1,0 +1,44 @@
+"""A libFuzzer target for the C record walk; test_record_walk_sanitized.py builds the module and runs this.
+
+Arguments: the instrumented module, the shared library with libFuzzer, then libFuzzer's own.
+An input is one byte for the record count, then the records.
+"""
+
+import ctypes
+import os
+import sys
+import traceback
+from importlib.util import module_from_spec, spec_from_file_location
+
+from odradek.log.records import _python_walk
+from tests.support.record_bytes import verdict
+
+
+def main(module_path, fuzzer_path, *options):
+    fuzzer = ctypes.CDLL(fuzzer_path, ctypes.RTLD_GLOBAL)
+    spec = spec_from_file_location("_walk", module_path)
+    native = module_from_spec(spec)
+    spec.loader.exec_module(native)
+
+    @ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t)
+    def compare(address, size):
+        try:
+            if size:
+                data = ctypes.string_at(address, size)
+                # libFuzzer allocates exactly the input, while `bytes` has a spare byte that would hide an overread.
+                exact = (ctypes.c_char * size).from_address(address)
+                found = verdict(native.summarize, exact, data[0], 1, size)
+                expected = verdict(_python_walk.summarize, data, data[0], 1, size)
+                assert found == expected, f"C: {found}, Python: {expected}"
+        except BaseException:
+            traceback.print_exc()
+            os.abort()  # libFuzzer saves the input
+        return 0
+
+    arguments = [os.fsencode(each) for each in (sys.executable, *options)]
+    argv = ctypes.pointer(ctypes.cast((ctypes.c_char_p * (len(arguments) + 1))(*arguments), ctypes.c_void_p))
+    return fuzzer.LLVMFuzzerRunDriver(ctypes.byref(ctypes.c_int(len(arguments))), argv, compare)
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
