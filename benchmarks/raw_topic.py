@@ -15,8 +15,13 @@ from typing import Any
 from benchmarks.raw_clients import CLIENT_ID, WAIT_S, Committer, Fetcher, Producer, connect, records_in
 from benchmarks.targets import CLOCK, cpu_seconds
 from odradek.broker.dev.polling import wait_until
-from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
+from odradek.network.protocol.messages.create_topics import (
+    CreatableReplicaAssignment,
+    CreatableTopic,
+    CreatableTopicConfig,
+    CreateTopicsRequest,
+)
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
@@ -51,7 +56,7 @@ class RawTopic:
     def __init__(self, brokers: Brokers, client: ClusterClient, name: str, partitions: int, stack: ExitStack) -> None:
         self.name = name
         self._brokers = brokers
-        self._client = client
+        self.client = client
         self._stack = stack
         self._producers: list[tuple[Producer, int]] = []
         self._committers: list[Committer] = []
@@ -62,25 +67,25 @@ class RawTopic:
 
         if not _wait(has_leaders):
             raise RuntimeError(f"{name} has partitions without a leader")
-        self._metadata = client.topic(name)
+        self.metadata = client.topic(name)
         if not _wait(lambda: len(self.end_offsets()) == partitions):
             raise RuntimeError(f"the leaders of {name} do not serve it")
 
     def producer(
         self, version: int, partition: int, batch: bytes, acks: int, *, idempotent: bool = False, tls: bool = False
     ) -> Producer:
-        identity = self._producer_id() if idempotent else (-1, -1)
+        identity = self.producer_id() if idempotent else (-1, -1)
         producer = Producer(self._to_leader(partition, tls), version, self.name, partition, batch, acks, identity)
         self._producers.append((producer, records_in(batch)))
         return producer
 
     def fetcher(self, version: int, partition: int, batch: bytes) -> Fetcher:
-        return Fetcher(self._to_leader(partition), version, self.name, self._metadata.topic_id, partition, batch)
+        return Fetcher(self._to_leader(partition), version, self.name, self.metadata.topic_id, partition, batch)
 
     def committer(self, version: int, group: str) -> Committer:
         if not _wait(lambda: not self._committed(group).error_code):
             raise RuntimeError(f"the coordinator of {group} did not load")
-        address = self._client.coordinator(group)
+        address = self.client.coordinator(group)
         sock = self._stack.enter_context(connect(address.host, address.port))
         self._committers.append(Committer(sock, version, group, self.name))
         return self._committers[-1]
@@ -88,13 +93,13 @@ class RawTopic:
     def end_offsets(self) -> dict[int, int]:
         """The high watermark of each partition whose leader responds without an error."""
         by_leader: dict[int, list[ListOffsetsPartition]] = {}
-        for number, each in self._metadata.partitions.items():
+        for number, each in self.metadata.partitions.items():
             entry = ListOffsetsPartition(partition_index=number, timestamp=_LATEST)
             by_leader.setdefault(each.leader, []).append(entry)
         found: dict[int, int] = {}
         for leader, entries in by_leader.items():
             topics = [ListOffsetsTopic(name=self.name, partitions=entries)]
-            response = self._client.call_broker(leader, ListOffsetsRequest(replica_id=-1, topics=topics))
+            response = self.client.call_broker(leader, ListOffsetsRequest(replica_id=-1, topics=topics))
             found |= {
                 each.partition_index: each.offset for each in response.topics[0].partitions if not each.error_code
             }
@@ -105,24 +110,32 @@ class RawTopic:
         expected: Counter[int] = Counter()
         for producer, records in self._producers:
             expected[producer.partition] += producer.acknowledged * records
-        if not _wait(lambda: Counter(self.end_offsets()) == expected):
-            raise RuntimeError(f"the end offsets are {self.end_offsets()}, acknowledged were {dict(expected)}")
+        self.expect_ends(expected)
         for each in self._committers:
             offset = self._committed(each.group).topics[0].partitions[0].committed_offset
             if offset != each.acknowledged:
                 raise RuntimeError(f"{each.group} is at offset {offset}, acknowledged was {each.acknowledged}")
 
+    def expect_ends(self, expected: Counter[int]) -> None:
+        """Wait until the partitions have these end offsets."""
+        if not _wait(lambda: Counter(self.end_offsets()) == expected):
+            raise RuntimeError(f"the end offsets are {self.end_offsets()}, acknowledged were {dict(expected)}")
+
     def _committed(self, group: str) -> Any:
         topics = [OffsetFetchRequestTopic(name=self.name, partition_indexes=[0])]
         request = OffsetFetchRequest(group_id=group, topics=topics)
-        return self._client.call_broker(self._client.coordinator(group).id, request, max_version=7)
+        return self.client.call_broker(self.client.coordinator(group).id, request, max_version=7)
 
-    def _producer_id(self) -> tuple[int, int]:
-        request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
+    def producer_id(self, transactional_id: str | None = None) -> tuple[int, int]:
+        """A new producer id and its epoch."""
+        request = InitProducerIdRequest(transactional_id=transactional_id, transaction_timeout_ms=60_000)
         responses = []
 
         def is_granted() -> bool:
-            responses.append(self._client.call_any(request))
+            if transactional_id is None:
+                responses.append(self.client.call_any(request))
+            else:
+                responses.append(self.client.call_coordinator(transactional_id, TRANSACTION_COORDINATOR, request))
             return not responses[-1].error_code
 
         if not _wait(is_granted):
@@ -130,15 +143,27 @@ class RawTopic:
         return responses[-1].producer_id, responses[-1].producer_epoch
 
     def _to_leader(self, partition: int, tls: bool = False) -> socket.socket:
-        address = self._client.brokers()[self._metadata.partitions[partition].leader]
+        return self.connect(self.metadata.partitions[partition].leader, tls)
+
+    def connect(self, broker: int, tls: bool = False) -> socket.socket:
+        """A socket that is closed with the topic."""
+        address = self.client.brokers()[broker]
         port = self._brokers.tls_ports[address.port] if tls else address.port
         return self._stack.enter_context(connect(address.host, port, self._brokers.tls if tls else None))
 
 
 @contextmanager
-def raw_topic(brokers: Brokers, partitions: int = 1, replicas: int = 1) -> Iterator[RawTopic]:
+def raw_topic(
+    brokers: Brokers,
+    partitions: int = 1,
+    replicas: int = 1,
+    *,
+    configs: Mapping[str, str] | None = None,
+    assignment: Sequence[list[int]] = (),
+) -> Iterator[RawTopic]:
     """A new topic. At the end its clients are closed and it is deleted.
 
+    `assignment` lists the brokers of each partition, in place of `partitions` and `replicas`.
     The end waits for the files to go, so that removing them does not disturb the next measurement.
     """
     name = f"load-{next(_NUMBERS)}"
@@ -147,6 +172,13 @@ def raw_topic(brokers: Brokers, partitions: int = 1, replicas: int = 1) -> Itera
             ClusterClient(brokers.bootstrap, CLIENT_ID, CLOCK, topic_patience_ms=WAIT_S * 1000)
         )
         topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=replicas)
+        topic.configs = [CreatableTopicConfig(name=key, value=value) for key, value in (configs or {}).items()]
+        if assignment:
+            partitions, topic.num_partitions, topic.replication_factor = len(assignment), -1, -1
+            topic.assignments = [
+                CreatableReplicaAssignment(partition_index=number, broker_ids=each)
+                for number, each in enumerate(assignment)
+            ]
         result = client.call_controller(CreateTopicsRequest(topics=[topic])).topics[0]
         if result.error_code:
             raise RuntimeError(f"the topic was not created: {result}")

@@ -6,9 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from benchmarks.charts import figure
 from benchmarks.rounds import flagged
-from benchmarks.suite_results import FLAGS, Results, Row
-
-TITLES = {"odradek": "Odradek", "kafka": "Kafka"}
+from benchmarks.suite_results import FLAGS, TITLES, Results, Row
 
 
 def markdown(results: Results) -> str:

@@ -17,8 +17,12 @@ CHANGED = 0.1
 FLAGS = {
     "invalid": "other processes and steal used more than 5% of the cores during the measurement",
     "unsettled": "the warm-up ended before three successive windows agreed within 10%",
+    "compiling": "the JVM's compilers still used more than 10% of a core",
+    "client-bound": "the load generator used more than 85% of a core",
 }
 """What a figure can be flagged with, and what that means."""
+
+TITLES = {"odradek": "Odradek", "pure": "Odradek without C", "kafka": "Kafka"}
 
 
 @dataclass(frozen=True)
@@ -32,6 +36,8 @@ class Row:
     spread: dict[str, tuple[float, float]] = field(default_factory=dict)
     flags: dict[str, list[str]] = field(default_factory=dict)
     """Of `FLAGS`, by target."""
+    ratios: dict[str, float] = field(default_factory=dict)
+    """By target: the median of the rounds' ratios to Kafka, where the part computes it."""
 
     def has(self, flag: str) -> bool:
         """Whether the figure of any target has this flag."""
@@ -41,7 +47,7 @@ class Row:
     def of_kafka(self) -> float | None:
         """How many times Kafka's this is; None if one of them is missing or nothing."""
         ours, theirs = self.values.get("odradek"), self.values.get("kafka")
-        return ours / theirs if ours is not None and theirs else None
+        return self.ratios.get("odradek", ours / theirs) if ours is not None and theirs else None
 
     @property
     def is_short(self) -> bool:

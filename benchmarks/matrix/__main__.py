@@ -1,0 +1,5 @@
+"""Runs the workload matrix."""
+
+from benchmarks.matrix import main
+
+main()

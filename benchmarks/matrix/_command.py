@@ -1,0 +1,198 @@
+"""Odradek beside Apache Kafka on a matrix of realistic workloads. docs/performance.md describes cells and method.
+
+    python -m benchmarks.matrix                          the fixed cells, about eight minutes
+    python -m benchmarks.matrix --seed 7 --cells 10      other cells, under four minutes
+    python -m benchmarks.matrix --tree ../previous       another source tree as a further target
+    python -m benchmarks.matrix --targets odradek --only produce-lz4-10x3-c20 --rounds 1 --seconds 20
+                                                         one cell without Kafka, long enough for a profiler
+
+The targets are `odradek`, `pure` (Odradek with ODRADEK_NO_EXTENSIONS=1) and `kafka`. The brokers' process ids are
+printed before each cell, and its figures after it. The result files are rewritten after every cell.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import signal
+import sys
+import time
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+
+from benchmarks.matrix._cells import FIXED, Cell, drawn, selected
+from benchmarks.matrix._clusters import KAFKA, ODRADEK, PURE, Target, Variant, available, targets_of
+from benchmarks.matrix._measure import STEP_LIMIT_S, Matrix, Plan, limited
+from benchmarks.matrix._report import cell_lines, summary, summary_lines, tables, targets_in
+from benchmarks.raw_comparison import compare
+from benchmarks.rounds import Comparison, Outcome, log
+from benchmarks.small_requests import WORKLOADS
+from benchmarks.suite_results import Row
+from benchmarks.warm_up import QUICK, Limits
+from odradek.log.files.handles import raise_descriptor_limit
+from tests.support.paths import ROOT
+
+VARIANTS = {each.name: each for each in (ODRADEK, PURE, KAFKA)}
+QUICK_PLAN = Plan(seconds=0.1, rounds=1, jvm_s=0, jvm_each_s=0, spare_s=0)
+LATENCY = next(each for each in WORKLOADS if each.name == "modern end-to-end latency")
+MAX_DRAWN = 1000
+
+
+@dataclass
+class Result:
+    """Everything measured so far."""
+
+    failures: dict[str, str]
+    rows: list[Row] = field(default_factory=list)
+    latency: Outcome = field(default_factory=Outcome)
+    extension: dict[str, bool] = field(default_factory=dict)
+    """Whether each Odradek target had the C extension loaded."""
+
+    def to_json(self) -> str:
+        found = {name: summary(self.rows, name) for name in targets_in(self.rows) if name != KAFKA.name}
+        return json.dumps({**asdict(self), "summary": {name: each and asdict(each) for name, each in found.items()}})
+
+    def write(self, path: Path) -> None:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(self.to_json())
+        path.with_suffix(".md").write_text("\n".join(tables(self.rows)) + "\n", encoding="utf-8")
+
+
+def _positive(text: str) -> int:
+    if not text.isdecimal() or not int(text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a positive integer")
+    return int(text)
+
+
+def add_target_options(parser: argparse.ArgumentParser) -> None:
+    """The options that `variants_of` reads."""
+    parser.add_argument("--targets", default=",".join(VARIANTS), help="comma-separated (%(default)s)")
+    parser.add_argument("--tree", type=Path, action="append", default=[], help="another source tree; repeatable")
+    parser.add_argument("--kafka-setting", action="append", default=[], metavar="KEY=VALUE", help="repeatable")
+
+
+def variants_of(options: argparse.Namespace) -> list[Variant]:
+    """Kafka comes last. Raises ValueError."""
+    names = list(filter(None, options.targets.split(",")))
+    if unknown := set(names) - set(VARIANTS):
+        raise ValueError(f"no such target: {', '.join(sorted(unknown))}")
+    variants = [each for each in (ODRADEK, PURE) if each.name in names]
+    for tree in map(Path.resolve, options.tree):
+        if not (tree / "odradek" / "__main__.py").is_file():
+            raise ValueError(f"{tree} is not a source tree of Odradek")
+        taken = tree.name in (*VARIANTS, *(each.name for each in variants))
+        variants.append(Variant(f"{tree.name}-{len(variants)}" if taken else tree.name, tree=tree))
+    if not all("=" in each for each in options.kafka_setting):
+        raise ValueError("--kafka-setting takes KEY=VALUE")
+    if KAFKA.name in names:
+        settings = dict(each.split("=", 1) for each in options.kafka_setting)
+        variants.append(replace(KAFKA, settings={**KAFKA.settings, **settings}))
+    if not (variants := available(variants)):
+        raise ValueError("there is no target to measure")
+    return variants
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="python -m benchmarks.matrix", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    add = parser.add_argument
+    add("--only", default="", help="comma-separated: names of any cells, or parts of the names that --list shows")
+    add("--seed", type=int, help="draw cells from this seed instead of the fixed ones")
+    add("--cells", type=_positive, help="how many cells to draw (10)")
+    add("--list", action="store_true", help="print the names of the cells and exit")
+    add_target_options(parser)
+    add("--seconds", type=float, help=f"the length of a window ({Plan.seconds:g})")
+    add("--rounds", type=_positive, help=f"for every target ({Plan.rounds}, and {Plan.pure_rounds} for pure)")
+    add("--warm-up", type=float, help=f"Kafka's minimum shared warm-up in seconds ({Plan.jvm_s:g})")
+    add("--spare", type=float, help=f"seconds a cell for longer warm-ups and repeated rounds ({Plan.spare_s:g})")
+    add("--limit", type=float, default=float("inf"), help="start no cell after this many seconds")
+    add("--latency", action="store_true", help="also measure end-to-end latency on the warm single brokers")
+    add("--quick", action="store_true", help="one short round without warm-up, to see that everything runs")
+    add("--output", type=Path, default=ROOT / "build" / "bench" / "matrix.json", help="Markdown is written beside it")
+    add("--json", action="store_true", help="one object on standard output, and the text on standard error")
+    return parser
+
+
+def _plan(options: argparse.Namespace) -> Plan:
+    plan = QUICK_PLAN if options.quick else Plan()
+    if any(each is not None and not 0 <= each < 86_400 for each in (options.seconds, options.warm_up, options.spare)):
+        raise ValueError("--seconds, --warm-up and --spare take a number of seconds")
+    if options.seconds:
+        plan = replace(plan, seconds=options.seconds)
+    if options.rounds:
+        plan = replace(plan, rounds=options.rounds, pure_rounds=options.rounds)
+    if options.warm_up is not None:
+        plan = replace(plan, jvm_s=options.warm_up, jvm_each_s=min(Plan.jvm_each_s, options.warm_up))
+    return plan if options.spare is None else replace(plan, spare_s=options.spare)
+
+
+def _cells(options: argparse.Namespace) -> list[Cell]:
+    if options.cells and (options.seed is None or options.cells > MAX_DRAWN):
+        raise ValueError(f"--cells needs --seed, and is at most {MAX_DRAWN}")
+    return selected(FIXED if options.seed is None else drawn(options.seed, options.cells or 10), options.only)
+
+
+def _latency(targets: Sequence[Target], plan: Plan) -> Outcome:
+    limits = Limits(jvm_s=0, jvm_each_s=plan.jvm_each_s, extra_s=2, spare_s=4) if plan.jvm_each_s else QUICK
+    comparison = Comparison(plan.rounds, limits)
+    brokers = {each.name: each.brokers for each in targets if each.name != PURE.name and each.is_running}
+    with limited(STEP_LIMIT_S + 10 * plan.rounds * plan.seconds):
+        compare(comparison, replace(LATENCY, name="end-to-end latency", length=1), brokers, plan.seconds)
+    return comparison.outcome
+
+
+def _run(cells: Sequence[Cell], variants: Sequence[Variant], plan: Plan, options: argparse.Namespace) -> Result:
+    matrix, began = Matrix(plan, len(cells)), time.monotonic()
+    result = Result(matrix.failures)
+    out = sys.stderr if options.json else sys.stdout
+    for count in sorted({cell.brokers for cell in cells}):
+        own = [cell for cell in cells if cell.brokers == count]
+        with targets_of(variants, count) as everything:
+            targets = [each for each in everything if matrix.start(each)]
+            for target in targets:
+                matrix.warm(target, own)
+            for cell in own:
+                if (elapsed := time.monotonic() - began) > options.limit:
+                    matrix.fail(cell.name, TimeoutError(f"not started within {options.limit:g} s"))
+                    continue
+                pids = ", ".join(f"{each.name} {' '.join(map(str, each.brokers.pids))}" for each in targets)
+                print(f"{cell.name}  (at {elapsed:.0f} s; pids: {pids})", file=out, flush=True)
+                if rows := matrix.measure(cell, targets):
+                    print(*cell_lines(rows), sep="\n", file=out, flush=True)
+                result.rows += rows
+                result.extension |= {
+                    each.name: each.has_extension() for each in targets if each.is_running and not each.is_jvm
+                }
+                result.write(options.output)
+            if options.latency and count == 1:
+                result.latency = _latency(targets, plan)
+                result.failures.update(result.latency.failures)
+    result.write(options.output)
+    print(*summary_lines(result.rows), sep="\n", file=out)
+    for name, is_loaded in result.extension.items():
+        print(f"{name} ran {'with' if is_loaded else 'without'} the C extension", file=out)
+    log(f"{time.monotonic() - began:.0f} s; the results are in {options.output} and the .md file beside it")
+    return result
+
+
+def main() -> None:
+    """Run it from the command line."""
+    parser = _parser()
+    options = parser.parse_args()
+    try:
+        cells, plan = _cells(options), _plan(options)
+        if options.list:
+            print(*(cell.name for cell in cells), sep="\n")
+            return
+        variants = variants_of(options)
+    except ValueError as error:
+        parser.error(str(error))
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that the brokers are stopped
+    raise_descriptor_limit(4096)
+    result = _run(cells, variants, plan, options)
+    if options.json:
+        print(result.to_json(), flush=True)
+    elif result.failures:
+        sys.exit("\n".join(f"{name} failed: {text}" for name, text in result.failures.items()))
