@@ -1,32 +1,25 @@
-"""Appending to a partition log: as a leader, who checks and numbers records, and as a follower, who copies them.
+"""Appending to a partition log as a leader, which checks and numbers records.
 
-Both do the same things in the same order, because a failed check must leave what Kafka leaves: leader epoch, size
-limit, roll, producer state, write, and then what follows from the new log end offset.
+The order matters, because a failed check must leave what Kafka leaves: leader epoch, size limit, roll, producer state,
+write, and then what follows from the new log end offset.
 """
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Sequence
 
 from odradek.log.append_info import LogAppendInfo
 from odradek.log.earlier_batches import recall_earlier_batches
 from odradek.log.errors import (
     InvalidTxnStateError,
-    NoDescriptorError,
-    OffsetsOutOfOrderError,
     RecordBatchTooLargeError,
-    UnexpectedAppendOffsetError,
 )
-from odradek.log.files.segment import MAX_RELATIVE_OFFSET
-from odradek.log.follower_appends import append_continuation
+from odradek.log.follower_appends import append_as_follower as append_as_follower
 from odradek.log.partition_log import PartitionLog
 from odradek.log.producer_state import BatchMetadata, CompletedTxn, ProducerAppendInfo, VerificationGuard
 from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.log.records.validation import AppendOrigin, UpConverted, check_for_follower, validate_for_leader
-
-logger = logging.getLogger("log.appends")
+from odradek.log.records.validation import AppendOrigin, UpConverted, validate_for_leader
 
 
 def append_as_leader(
@@ -83,73 +76,6 @@ def append_as_leader(
     return info
 
 
-def append_as_follower(log: PartitionLog, records: Buffer) -> LogAppendInfo:
-    """Write batches as the leader sent them.
-
-    Raises `UnexpectedAppendOffsetError` if they start below the log end, `CorruptRecordError`,
-    `OffsetsOutOfOrderError`, `StorageError`.
-    """
-    info = append_continuation(log, records) or _append_any_batches(log, records)
-    if info.valid_bytes and log.local.unflushed_messages >= log.local.config.flush_messages:
-        log.flush()
-    return info
-
-
-def _append_any_batches(log: PartitionLog, records: Buffer) -> LogAppendInfo:
-    found = check_for_follower(records)
-    if not found.batches:
-        return LogAppendInfo(log_start_offset=log.log_start_offset)
-    data = memoryview(records)[: found.valid_bytes]
-    with log.lock:
-        if log.offline:
-            raise log.offline_error()
-        if log.metadata_dirty:
-            log.maybe_flush_metadata_file()
-        info = LogAppendInfo(
-            found.first_offset,
-            found.last_offset,
-            found.max_timestamp,
-            found.shallow_offset_of_max_timestamp,
-            -1,
-            log.log_start_offset,
-            found.batches[-1].partition_leader_epoch,
-            found.valid_bytes,
-        )
-        if not found.offsets_increase:
-            raise OffsetsOutOfOrderError(
-                f"{log.topic_partition}: offsets of the batches do not increase from {found.first_offset} to "
-                f"{found.last_offset}"
-            )
-        if found.first_offset < log.log_end_offset:
-            raise UnexpectedAppendOffsetError(
-                f"{log.topic_partition}: batches from offset {found.first_offset} cannot follow the log end offset "
-                f"{log.log_end_offset}",
-                found.first_offset,
-                found.last_offset,
-            )
-        _note_epochs(log, found.batches)
-        try:
-            _write(log, info, data, found.batches, AppendOrigin.REPLICATION, None, log.env.clock.wall_ms())
-        except NoDescriptorError:
-            log.leader_epoch_cache.truncate_from_end(log.log_end_offset)
-            raise
-    return info
-
-
-def _note_epochs(log: PartitionLog, batches: Sequence[RecordBatch | LegacyBatch]) -> None:
-    epochs = log.leader_epoch_cache
-    for batch in batches:
-        if batch.magic >= 2:
-            if batch.partition_leader_epoch >= 0:
-                epochs.assign(batch.partition_leader_epoch, batch.base_offset)
-        elif not epochs.is_empty:
-            # Data of an old format knows no epochs, so what is known of them does not hold for it.
-            logger.warning(
-                "%s: clearing the leader epoch cache because a batch uses an old message format", log.topic_partition
-            )
-            epochs.clear()
-
-
 def _write(
     log: PartitionLog,
     info: LogAppendInfo,
@@ -169,7 +95,7 @@ def _write(
         )
     try:
         if local.segments.active.should_roll(info.max_timestamp, info.last_offset, size, now_ms):
-            log.roll(_base_for_roll(log, info, batches))
+            log.roll(info.first_offset)
         updates: dict[int, ProducerAppendInfo] | None = None
         completed: list[CompletedTxn] = []
         for batch in batches:
@@ -187,19 +113,6 @@ def _write(
         log.after_append(info.last_offset, updates, completed)
     except OSError as error:
         raise log.storage_error(f"appending to {log.topic_partition}", error) from error
-
-
-def _base_for_roll(log: PartitionLog, info: LogAppendInfo, batches: Sequence[RecordBatch | LegacyBatch]) -> int:
-    """The new segment's base: the first offset, which a follower does not know of a wrapper in an old format.
-
-    Where the leader has compacted offsets away it is the log end offset, if the indexes can reach that far: recovery
-    takes offsets that are missing between unflushed segments for lost.
-    """
-    if log.active_segment.size and info.last_offset - log.log_end_offset <= MAX_RELATIVE_OFFSET:
-        return log.log_end_offset
-    if batches[0].magic >= 2:
-        return info.first_offset
-    return max(0, info.last_offset - MAX_RELATIVE_OFFSET)
 
 
 def _check_producer(

@@ -1,69 +1,163 @@
-"""The usual append of a follower, checked in one pass: batches that simply continue the log.
+"""Appending to a partition log as a follower, which stores batches as its leader sent them.
 
-They are whole and valid, of the current format and of the log's last leader epoch, outside transactions, and each
-continues its producer's sequence. Anything else is left, untouched, to the general checks in `log.appends`.
+The order is the leader's, because a failed check must leave what Kafka leaves: leader epoch, size limit, roll, producer
+state, write, and then what follows from the new log end offset.
 """
 
 from __future__ import annotations
 
+import logging
 from typing import Final
 
 from odradek.log.append_info import LogAppendInfo
-from odradek.log.partition_log import PartitionLog
-from odradek.log.producer_entry import ProducerStateEntry
-from odradek.log.records.batch import (
-    ATTRIBUTES_OFFSET,
-    CONTROL_MASK,
-    HEADER,
-    HEADER_SIZE,
-    LOG_OVERHEAD,
-    TRANSACTIONAL_MASK,
-    Buffer,
+from odradek.log.errors import (
+    NoDescriptorError,
+    OffsetsOutOfOrderError,
+    RecordBatchTooLargeError,
+    UnexpectedAppendOffsetError,
 )
-from odradek.log.records.checksum import crc32c
+from odradek.log.files.segment import MAX_RELATIVE_OFFSET
+from odradek.log.partition_log import PartitionLog
+from odradek.log.producer_entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, ProducerStateEntry
+from odradek.log.records._replicated import Produced, scan
+from odradek.log.records.batch import CONTROL_MASK, MAX_INT32, TRANSACTIONAL_MASK, Buffer, RecordBatch, peek
+from odradek.log.records.validation import AppendOrigin
 
-_HEADER: Final = HEADER.unpack_from
+logger = logging.getLogger("log.appends")
+
 _OF_TRANSACTIONS: Final = TRANSACTIONAL_MASK | CONTROL_MASK
+_new: Final = tuple.__new__
+
+_Continued = dict[int, tuple[ProducerStateEntry, list[BatchMetadata]]]
+
+
+def append_as_follower(log: PartitionLog, records: Buffer) -> LogAppendInfo:
+    """Write the complete batches among `records`.
+
+    Raises `UnexpectedAppendOffsetError` if they start below the log end, `CorruptRecordError`,
+    `OffsetsOutOfOrderError`, `StorageError`.
+    """
+    view = memoryview(records)
+    size, first, last, max_timestamp, offset_of_max, increase, epochs, produced = scan(view)
+    if not size:
+        return LogAppendInfo(log_start_offset=log.log_start_offset)
+    last_epoch = epochs[-1][0]
+    local = log.local
+    with log.lock:
+        if log.offline:
+            raise log.offline_error()
+        if log.metadata_dirty:
+            log.maybe_flush_metadata_file()
+        if not increase:
+            raise OffsetsOutOfOrderError(
+                f"{log.topic_partition}: offsets of the batches do not increase from {first} to {last}"
+            )
+        if first < local.end.message_offset:
+            raise UnexpectedAppendOffsetError(
+                f"{log.topic_partition}: batches from offset {first} cannot follow the log end offset "
+                f"{log.log_end_offset}",
+                first,
+                last,
+            )
+        for epoch, offset in epochs:
+            if epoch is None:
+                _forget_epochs(log)
+            elif epoch >= 0:
+                log.leader_epoch_cache.assign(epoch, offset)
+        info = LogAppendInfo(
+            first, last, max_timestamp, offset_of_max, -1, log.log_start_offset,
+            -1 if last_epoch is None else last_epoch, size,
+        )  # fmt: skip
+        try:
+            _write(log, info, view if size == len(view) else view[:size], produced, epochs[0][0] is None)
+        except NoDescriptorError:
+            log.leader_epoch_cache.truncate_from_end(log.log_end_offset)
+            raise
+    if last + 1 - local.recovery_point >= local.config.flush_messages:
+        log.flush()
+    return info
 
 
 def append_continuation(log: PartitionLog, records: Buffer) -> LogAppendInfo | None:
-    """None, having changed nothing, unless the batches simply continue the active segment. Raises `StorageError`."""
-    view, size = memoryview(records), len(records)
-    with log.lock:
-        local, latest_epoch = log.local, log.latest_epoch
-        first_offset = next_offset = local.end.message_offset
-        if log.offline or log.metadata_dirty or not size:
-            return None
-        at, max_timestamp, offset_of_max = 0, -1, -1
-        sequences: dict[int, tuple[ProducerStateEntry, int]] = {}
-        written: list[tuple[ProducerStateEntry, int, int, int]] = []
-        while at + HEADER_SIZE <= size:
-            base, length, leader_epoch, magic, crc, attributes, delta, _, timestamp, producer, epoch, sequence, _ = (
-                _HEADER(view, at)
-            )
-            end = at + LOG_OVERHEAD + length
-            if magic != 2 or base != next_offset or leader_epoch != latest_epoch or attributes & _OF_TRANSACTIONS:
-                return None
-            if delta < 0 or not at + HEADER_SIZE <= end <= size or crc32c(view[at + ATTRIBUTES_OFFSET : end]) != crc:
-                return None
-            at, next_offset = end, base + delta + 1
-            if timestamp > max_timestamp:
-                max_timestamp, offset_of_max = timestamp, base + delta
-            if producer >= 0:
-                entry: ProducerStateEntry | None
-                if producer in sequences:
-                    entry, expected = sequences[producer]
-                    if sequence != expected or epoch != entry.producer_epoch:
-                        return None
-                elif (entry := log.producers.continued_entry(producer, epoch, sequence)) is None:
-                    return None
-                sequences[producer] = entry, sequence + delta + 1
-                written.append((entry, base + delta, delta, timestamp))
-        if at != size or not log.write_to_active(view, first_offset, next_offset - 1, max_timestamp, offset_of_max):
-            return None
-        for entry, last_offset, delta, timestamp in written:
-            entry.add_next(last_offset, delta, timestamp)
-        log.after_append(next_offset - 1, None, ())
-        return LogAppendInfo(
-            first_offset, next_offset - 1, max_timestamp, offset_of_max, -1, log.log_start_offset, leader_epoch, size
+    """`append_as_follower` of batches that begin at the log end offset; None, having changed nothing, for others."""
+    head = peek(records)
+    return append_as_follower(log, records) if head is not None and head[0] == log.log_end_offset else None
+
+
+def _forget_epochs(log: PartitionLog) -> None:
+    """Data of an old format has no leader epochs, so what is known of them does not hold for it."""
+    if not log.leader_epoch_cache.is_empty:
+        logger.warning(
+            "%s: clearing the leader epoch cache because a batch uses an old message format", log.topic_partition
         )
+        log.leader_epoch_cache.clear()
+
+
+def _write(log: PartitionLog, info: LogAppendInfo, data: memoryview, produced: list[Produced], is_old: bool) -> None:
+    local, size, last = log.local, info.valid_bytes, info.last_offset
+    if size > local.config.segment_bytes:
+        raise RecordBatchTooLargeError(
+            f"{log.topic_partition}: the batches ({size} bytes) exceed segment.bytes ({local.config.segment_bytes})"
+        )
+    try:
+        if local.segments.active.should_roll(info.max_timestamp, last, size, log.env.clock.wall_ms()):
+            log.roll(_base_for_roll(log, info, is_old))
+        continued: _Continued = {}
+        updates, completed = _check_producers(log, data, produced, continued) if produced else (None, ())
+        try:
+            local.append(info.first_offset, last, info.max_timestamp, info.offset_of_max_timestamp, data)
+        except OSError as error:
+            raise log.access_error(f"appending to {log.topic_partition}", error) from error
+        for entry, batches in continued.values():
+            entry.batches.extend(batches)
+            entry.last_timestamp = batches[-1][3]
+        log.after_append(last, updates or None, completed)
+    except OSError as error:
+        raise log.storage_error(f"appending to {log.topic_partition}", error) from error
+
+
+def _base_for_roll(log: PartitionLog, info: LogAppendInfo, is_old: bool) -> int:
+    """The new segment's base: the first offset, which a follower does not know of a wrapper in an old format.
+
+    Where the leader has compacted offsets away it is the log end offset, if the indexes can reach that far: recovery
+    takes offsets that are missing between unflushed segments for lost.
+    """
+    if log.active_segment.size and info.last_offset - log.log_end_offset <= MAX_RELATIVE_OFFSET:
+        return log.log_end_offset
+    return max(0, info.last_offset - MAX_RELATIVE_OFFSET) if is_old else info.first_offset
+
+
+def _check_producers(
+    log: PartitionLog, data: memoryview, produced: list[Produced], continued: _Continued
+) -> tuple[dict[int, ProducerAppendInfo], list[CompletedTxn]]:
+    """Collect what the batches change, without changing it.
+
+    A follower checks no sequences, so a data batch that keeps its producer's epoch and transaction only has to be
+    remembered, in `continued`. From any other batch on, the producer's batches go through `ProducerAppendInfo`.
+    """
+    producers = log.producers
+    updates: dict[int, ProducerAppendInfo] = {}
+    completed: list[CompletedTxn] = []
+    for position, attributes, last_offset, delta, timestamp, producer, epoch, sequence in produced:
+        if producer not in updates:
+            entry = producers.last_entry(producer)
+            if (
+                entry is not None
+                and entry.producer_epoch == epoch
+                and attributes & _OF_TRANSACTIONS
+                == (0 if entry.current_txn_first_offset is None else TRANSACTIONAL_MASK)
+                and 0 <= sequence <= MAX_INT32 - delta
+            ):
+                batch = _new(BatchMetadata, (sequence + delta, last_offset, delta, timestamp))
+                if producer in continued:
+                    continued[producer][1].append(batch)
+                else:
+                    continued[producer] = entry, [batch]
+                continue
+            update = updates[producer] = producers.prepare_update(producer, AppendOrigin.REPLICATION)
+            if producer in continued:
+                update.updated.last_timestamp = continued[producer][1][-1].timestamp
+        transaction = updates[producer].append(RecordBatch(data, position))
+        if transaction is not None:
+            completed.append(transaction)
+    return updates, completed

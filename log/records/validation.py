@@ -20,6 +20,7 @@ from odradek.log.errors import (
     RecordFault,
     RecordTooLargeError,
 )
+from odradek.log.records._replicated import scan
 from odradek.log.records.batch import (
     ATTRIBUTES_OFFSET,
     CODEC_MASK,
@@ -484,21 +485,7 @@ def check_for_follower(records: Buffer) -> FollowerBatches:
     `first_offset` is the base offset of the first batch; for an old format, whose wrappers carry their last offset
     only, it is the last offset of the first batch. With no complete batch all offsets are -1.
     """
-    batches: list[RecordBatch | LegacyBatch] = []
-    last_offset = first_offset = -1
-    max_timestamp, offset_of_max = NO_TIMESTAMP, -1
-    increase, codec, position = True, 0, 0
-    for batch in iter_entries(records):
-        batch.ensure_valid()
-        batch_last = batch.last_offset
-        if not batches:
-            first_offset = batch.base_offset if batch.magic >= 2 else batch_last
-        elif batch_last <= last_offset:
-            increase = False
-        last_offset = batch_last
-        if batch.max_timestamp > max_timestamp:
-            max_timestamp, offset_of_max = batch.max_timestamp, batch_last
-        codec = batch.codec or codec
-        position = batch.position + batch.size_in_bytes
-        batches.append(batch)
-    return FollowerBatches(batches, position, first_offset, last_offset, max_timestamp, offset_of_max, increase, codec)
+    size, first_offset, last_offset, max_timestamp, offset_of_max, increase, _, _ = scan(memoryview(records))
+    batches = list(iter_entries(records))
+    codec = next((batch.codec for batch in reversed(batches) if batch.codec), 0)
+    return FollowerBatches(batches, size, first_offset, last_offset, max_timestamp, offset_of_max, increase, codec)

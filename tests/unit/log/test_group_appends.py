@@ -1,4 +1,4 @@
-"""A group of batches, and a follower's continuation, leave what appending them the general way leaves."""
+"""A group of batches leaves what appending them the general way leaves."""
 
 import errno
 import os
@@ -108,28 +108,6 @@ def test_a_group_has_the_outcomes_and_the_bytes_of_its_batches_one_by_one(tmp_pa
         assert contents(grouped, offset)[:1] == contents(alone, offset)[:1]
     for timestamp in range(T0, producers.now + 2, 3):
         assert fetch_offset_by_timestamp(grouped, timestamp) == fetch_offset_by_timestamp(alone, timestamp)
-
-
-@pytest.mark.parametrize("seed", range(6))
-def test_a_follower_stores_a_continuation_as_it_stores_any_batches(tmp_path, seed, monkeypatch):
-    config, producers = CONFIGS[seed % 3], Producers(seed)
-    leader, general, quick = (Harness(tmp_path / name, config).open() for name in ("leader", "general", "quick"))
-    continued, continuation = [], appends.append_continuation
-
-    def only_for_quick(log, records):
-        continued.append(continuation(log, records) if log is quick else None)
-        return continued[-1]
-
-    monkeypatch.setattr(appends, "append_continuation", only_for_quick)
-    for turn in range(120):
-        append_group(leader, [Append(producers.batch(), False) for _ in range(3)], turn // 50, CLIENT)
-        data = bytearray(leader.read(general.log_end_offset, producers.random.choice((150, 9000, 9000))).records.read())
-        if data and producers.random.random() < 0.1:
-            data[-1] ^= 1
-        expected = outcome_of(lambda: appends.append_as_follower(general, data))  # noqa: B023
-        assert outcome_of(lambda: appends.append_as_follower(quick, data)) == expected  # noqa: B023
-    assert stored(quick) == stored(general)
-    assert sum(each is not None for each in continued) > 10
 
 
 def test_a_hundred_producers_share_one_write(tmp_path, writes):
