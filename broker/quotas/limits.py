@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 DEFAULT: Final = "<default>"
 """In place of a name: all that have no quota of their own. Real names are percent-encoded, so none looks like this."""
+_MAX_FOUND = 10_000
 
 
 class Share(NamedTuple):
@@ -22,6 +23,7 @@ class Limits:
 
     def __init__(self) -> None:
         self._limits: Mapping[tuple[str | None, str | None], float] = {}
+        self._found: dict[tuple[str, str], Share | None] = {}  # replaced after `_limits`, so it is never older
 
     def set(self, user: str | None, client_id: str | None, limit: float | None) -> bool:
         """Set a quota, or remove it; returns whether anything changed. One writer at a time."""
@@ -32,6 +34,7 @@ class Limits:
         if limit is not None:
             changed[key] = limit
         self._limits = changed
+        self._found = {}
         return True
 
     @property
@@ -43,6 +46,16 @@ class Limits:
 
         A quota for each of many is not shared among them: a default gives each the same.
         """
+        found = self._found
+        try:
+            return found[user, client_id]
+        except KeyError:
+            if len(found) >= _MAX_FOUND:
+                found.clear()
+            share = found[user, client_id] = self._find(user, client_id)
+            return share
+
+    def _find(self, user: str, client_id: str) -> Share | None:
         limits = self._limits
         for quota_user, quota_client, shared_by_clients, shared_by_users in (
             (user, client_id, False, False),

@@ -25,20 +25,23 @@ class QuotaRate:
     one that runs: so it may use at once what the window allows.
     """
 
-    __slots__ = ("_samples", "_window", "bound")
+    __slots__ = ("_earlier_sum", "_samples", "_window", "bound")
 
     def __init__(self, bound: float, window: Window) -> None:
         self.bound = bound
         self._window = window
         self._samples: deque[list[float]] = deque()
         """[start in ms, sum, how many, the last one's ms], oldest first."""
+        self._earlier_sum = 0.0  # of all samples but the last
 
     def record(self, value: float, now_ms: float) -> None:
         """Count; a negative value takes back."""
-        self._expire(now_ms)
-        if not self._samples or now_ms - self._samples[-1][0] >= self._window.size_ms:
-            self._samples.append([now_ms, 0.0, 0, now_ms])
-        sample = self._samples[-1]
+        samples = self._samples
+        if not samples or now_ms - samples[-1][0] >= self._window.size_ms:
+            self._expire(now_ms)
+            self._earlier_sum = sum(sample[1] for sample in samples)
+            samples.append([now_ms, 0.0, 0, now_ms])
+        sample = samples[-1]
         sample[1] += value
         sample[2] += 1
         sample[3] = now_ms
@@ -47,7 +50,7 @@ class QuotaRate:
         """The rate now."""
         self._expire(now_ms)
         elapsed = self._elapsed_ms(now_ms)
-        return sum(sample[1] for sample in self._samples) * 1000 / elapsed if elapsed else 0.0
+        return (self._earlier_sum + self._samples[-1][1]) * 1000 / elapsed if elapsed and self._samples else 0.0
 
     def mean(self, now_ms: float) -> float:
         """What was counted at a time, on average; 0 if nothing was."""
@@ -81,6 +84,7 @@ class QuotaRate:
         limit = now_ms - self._window.samples * self._window.size_ms
         while self._samples and self._samples[0][3] <= limit:
             self._samples.popleft()
+            self._earlier_sum = sum(sample[1] for sample in list(self._samples)[:-1])
 
 
 class SimpleRate(QuotaRate):

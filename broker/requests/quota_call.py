@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from odradek.network.server.request import Request
 
 _PERCENT_OF_A_NANOSECOND: Final = 100 / 1e9
+_PRODUCE: Final = int(ApiKey.PRODUCE)
 
 sanitized = lru_cache(maxsize=4096)(paths.sanitize)
 
@@ -62,15 +63,19 @@ class QuotaCall(Call[Any]):
     def charge(self, *, has_response: bool) -> int:
         """Count the request, which `respond` otherwise does; returns the throttle time in milliseconds."""
         self._charged = True
-        waits = [(self.throttle_time_ms, self._quotas.mutation)]
-        if self.header.api_key == ApiKey.PRODUCE:
-            waits.append((self._quotas.produce.record(self._user, self._client, self.size), self._quotas.produce))
-        if has_response:
-            waits.append((self._request_time(), self._quotas.request))
-        self._wait_for(waits)
+        quotas = self._quotas
+        is_produce = self.header.api_key == _PRODUCE
+        bytes_delay = quotas.produce.record(self._user, self._client, self.raw.size) if is_produce else 0
+        time_delay = self._request_time() if has_response else 0
+        if self.throttle_time_ms or bytes_delay or time_delay:
+            self._wait_for(
+                [(self.throttle_time_ms, quotas.mutation), (bytes_delay, quotas.produce), (time_delay, quotas.request)]
+            )
         return self.throttle_time_ms
 
     def _request_time(self) -> int:
+        if not self._quotas.request.is_active:
+            return 0
         raw = self.raw
         end = raw.local_done_ns if raw.local_done_ns > raw.dequeued_ns else raw.responder.now_ns()
         used = (end - raw.dequeued_ns) * _PERCENT_OF_A_NANOSECOND if raw.dequeued_ns else 0.0

@@ -6,7 +6,7 @@ most values of a batch are equal.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any
@@ -28,8 +28,7 @@ TYPE = "RequestMetrics"
 _MS = 1_000_000
 _PENDING_BOUND = 1024
 _GROUPED_BOUND = 8192
-_SIZE_AT = 6
-_VERSION_AND_SIZE = attrgetter("header.api_version", "size")
+_VERSION, _SIZE, _CONVERSION = attrgetter("header.api_version"), attrgetter("size"), attrgetter("conversion")
 _HISTOGRAMS = (
     "RequestBytes",
     "RequestQueueTimeMs",
@@ -61,7 +60,10 @@ class RequestMetrics:
         self._log = request_log()
         self.is_logging = self._log is not None
         """Whether a request log wants each request with its own times, so that `record_group` will not do."""
-        self._groups: dict[tuple[Any, ...], list[tuple[int, int]]] = {}
+        self._groups: dict[tuple[Any, ...], list[int]] = {}  # the versions of requests that are alike
+        # By the names that requests count as. Nearly all differ in these, so they are counted apart from the rest.
+        self._sizes: defaultdict[tuple[str, ...], list[int]] = defaultdict(list)
+        self._converted: defaultdict[tuple[str, ...], list[tuple[int, int] | None]] = defaultdict(list)
         self._grouped = 0
         self._pending: list[tuple[Any, ...]] = []
         self._histograms: dict[str, tuple[Histogram, ...]] = {}
@@ -77,12 +79,13 @@ class RequestMetrics:
         if self._log is not None:
             self._log(request, done_ns)
         header = request.header
+        self._sizes[request.metric_names].append(request.size)
+        self._converted[request.metric_names].append(request.conversion)
         pending = self._pending
         pending.append(
             (
                 request.metric_names,
                 header.api_version,
-                request.size,
                 request.received_ns,
                 request.dequeued_ns,
                 request.local_done_ns,
@@ -92,7 +95,6 @@ class RequestMetrics:
                 request.throttle_time_ms,
                 header.api_key,
                 request.error_codes,
-                request.conversion,
                 request.connection,
             )
         )
@@ -108,7 +110,9 @@ class RequestMetrics:
             first.metric_names, first.header.api_key, error_codes, (handled - received) // _MS,
             max(0, ready_ns - handled) // _MS, (done_ns - ready_ns) // _MS, (done_ns - received) // _MS,
         )  # fmt: skip
-        self._groups.setdefault(alike, []).extend(map(_VERSION_AND_SIZE, requests))
+        self._groups.setdefault(alike, []).extend(map(_VERSION, requests))
+        self._sizes[first.metric_names].extend(map(_SIZE, requests))
+        self._converted[first.metric_names].extend(map(_CONVERSION, requests))
         self._grouped += len(requests)
         if self._grouped >= _GROUPED_BOUND:
             self.flush()
@@ -120,17 +124,14 @@ class RequestMetrics:
         pending, self._pending = self._pending, []
         groups, self._groups, self._grouped = self._groups, {}, 0
         counts: Counter[tuple[Any, ...]] = Counter()
-        for (names, key, codes, local, remote, sending, total), members in groups.items():
-            for (version, size), count in Counter(members).items():
-                counts[names, version, key, codes, None, None, size, 0, local, remote, 0, 0, sending, total] += count
+        for (names, key, codes, local, remote, sending, total), versions in groups.items():
+            for version, count in Counter(versions).items():
+                counts[names, version, key, codes, None, 0, local, remote, 0, 0, sending, total] += count
         short: dict[tuple[Any, ...], int] = {}
-        for (
-            names, version, size, received, dequeued, local, ready, taken, done, throttle, key, codes, conversion,
-            connection
-        ) in pending:  # fmt: skip
-            if 0 <= taken - received < _MS and conversion is None and version > LAST_DEPRECATED.get(key, -1):
+        for names, version, received, dequeued, local, ready, taken, done, throttle, key, codes, connection in pending:
+            if 0 <= taken - received < _MS and version > LAST_DEPRECATED.get(key, -1):
                 # As most are: answered within a millisecond, so that what came before the sending took none.
-                alike = names, version, key, codes, size, throttle, (done - taken) // _MS, (done - received) // _MS
+                alike = names, version, key, codes, throttle, (done - taken) // _MS, (done - received) // _MS
                 short[alike] = short.get(alike, 0) + 1
                 continue
             # A handler that answered before it returned did all its work locally.
@@ -140,11 +141,9 @@ class RequestMetrics:
                 version,
                 key,
                 codes,
-                conversion and (round(conversion[0] / _MS), conversion[1]),
                 (connection.software_name, connection.software_version)
                 if version <= LAST_DEPRECATED.get(key, -1)
                 else None,
-                size,
                 (dequeued - received) // _MS if dequeued > received else 0,
                 (local_end - dequeued) // _MS if local_end > dequeued > 0 else 0,
                 (ready - local_end) // _MS if ready > local_end > 0 else 0,
@@ -154,23 +153,27 @@ class RequestMetrics:
                 (done - received) // _MS if done > received else 0,
             )
             counts[values] += 1
-        for (names, version, key, codes, size, throttle, sending, total), count in short.items():
-            counts[names, version, key, codes, None, None, size, 0, 0, 0, throttle, 0, sending, total] += count
+        for (names, version, key, codes, throttle, sending, total), count in short.items():
+            counts[names, version, key, codes, None, 0, 0, 0, throttle, 0, sending, total] += count
         self._feed(counts)
+        self._feed_sizes()
+
+    def _feed_sizes(self) -> None:
+        for names, sizes in self._sizes.items():
+            self.request_bytes += sum(sizes)
+            for name in names:
+                _update_all(self._of(name)[0], sizes)
+                if name in _WITH_RECORDS:
+                    conversions = [conversion or _NO_CONVERSION for conversion in self._converted[names]]
+                    times, memory = self._conversions(name)
+                    _update_all(times, [time_ns and round(time_ns / _MS) for time_ns, _ in conversions])
+                    _update_all(memory, [size for _, size in conversions])
+        self._sizes.clear()
+        self._converted.clear()
 
     def _feed(self, counts: Counter[tuple[Any, ...]]) -> None:
-        """Sizes are fed apart from the rest: they differ far more often."""
-        sizes: Counter[tuple[tuple[str, ...], int]] = Counter()
-        but_for_size: Counter[tuple[Any, ...]] = Counter()
-        for values, count in counts.items():
-            sizes[values[0], values[_SIZE_AT]] += count
-            but_for_size[values[:_SIZE_AT] + values[_SIZE_AT + 1 :]] += count
-        for (names, size), count in sizes.items():
-            self.request_bytes += size * count
-            for name in names:
-                self._of(name)[0].update(size, count)
         errors: Counter[tuple[int, int]] = Counter()
-        for (names, version, key, codes, conversion, client, *times), count in but_for_size.items():
+        for (names, version, key, codes, client, *times), count in counts.items():
             for code in codes:
                 errors[key, code] += count
             self.requests += count
@@ -180,9 +183,6 @@ class RequestMetrics:
                 self._rate(name, version).mark(count)
                 if client is not None:
                     self._deprecated.mark(name, version, client, count)
-                if name in _WITH_RECORDS:
-                    for histogram, value in zip(self._conversions(name), conversion or _NO_CONVERSION, strict=True):
-                        histogram.update(value, count)
         for (key, code), count in errors.items():
             self._error(key, code).mark(count)
 
@@ -216,6 +216,11 @@ class RequestMetrics:
             found = self._metrics.meter(GROUP, TYPE, "ErrorsPerSec", request=API[key].name, error=error)
             self._errors[(key, code)] = found
         return found
+
+
+def _update_all(histogram: Histogram, values: list[int]) -> None:
+    for value, count in Counter(values).items():
+        histogram.update(value, count)
 
 
 def parts_ns(request: Request, done_ns: int) -> tuple[int, int, int, int, int, int]:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log import appends, earlier_batches
+from odradek.log import _leader_appends, earlier_batches
 from odradek.log.append_info import LogAppendInfo
 from odradek.log.appends import append_as_follower, append_as_leader
 from odradek.log.earlier_batches import MAX_INDEX_ENTRIES
@@ -171,7 +171,7 @@ def test_a_repeat_of_the_last_batch_asks_nothing(harness: Harness, monkeypatch: 
     log = harness.open()
     produce(log, 0)
     log = restarted(harness, log)
-    monkeypatch.setattr(appends, "recall_earlier_batches", None)
+    monkeypatch.setattr(_leader_appends, "recall_earlier_batches", None)
     assert produce(log, 0).duplicate
     assert not produce(log, 1).duplicate
 

@@ -103,7 +103,7 @@ def test_a_group_has_the_outcomes_and_the_bytes_of_its_batches_one_by_one(tmp_pa
         successes, shared = successes + written, shared + written - (len(writes) - before)
     assert stored(grouped) == stored(alone)
     assert successes > 30
-    assert (shared > 0) == (config in CONFIGS[:3])
+    assert (shared > 0) == (config is not CONFIGS[-1])
     for offset in range(alone.log_end_offset):
         assert contents(grouped, offset)[:1] == contents(alone, offset)[:1]
     for timestamp in range(T0, producers.now + 2, 3):

@@ -10,11 +10,8 @@ import pytest
 from odradek.broker.assembly import inline_apis
 from odradek.broker.requests.context import BrokerContext
 from odradek.log.config import LogConfig
-from odradek.log.records.record import Record
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.network.server.request import Request
-from tests.support.batches import build_batch
 
 SESSIONS = {1: inline_apis.MAX_SESSION_PARTITIONS, 2: inline_apis.MAX_SESSION_PARTITIONS + 1}
 
@@ -57,43 +54,14 @@ def allows(request: object, config: LogConfig | None = PLAIN, offsets_codec: int
         ApiKey.METADATA,
         ApiKey.HEARTBEAT,
         ApiKey.API_VERSIONS,
-        ApiKey.PRODUCE,
         ApiKey.OFFSET_COMMIT,
     ],
     ids=lambda key: key.name,
 )
 def test_a_large_request_is_not_even_decoded(key: ApiKey) -> None:
-    limits = {ApiKey.PRODUCE: inline_apis.MAX_PRODUCE_BYTES, ApiKey.OFFSET_COMMIT: inline_apis.MAX_COMMIT_BYTES}
+    limits = {ApiKey.OFFSET_COMMIT: inline_apis.MAX_COMMIT_BYTES}
     limit = limits.get(key, inline_apis.MAX_BYTES)
     assert not allows(Undecoded(key, limit + 1))
-
-
-@pytest.mark.parametrize(
-    ("topics", "partitions", "allowed"),
-    [(1, 1, True), (1, inline_apis.MAX_PRODUCE_PARTITIONS, False), (inline_apis.MAX_PRODUCE_PARTITIONS, 1, False)],
-)
-def test_a_produce_of_very_many_partitions_is_not_even_decoded(topics: int, partitions: int, allowed: bool) -> None:
-    records = build_batch([Record(0, 1_000, b"k", bytes(inline_apis.OUTLINE_ABOVE))])
-    each = [PartitionProduceData(index=number, records=records) for number in range(partitions)]
-    message = ProduceRequest(
-        acks=1,
-        timeout_ms=1_000,
-        topic_data=[TopicProduceData(name="t", partition_data=each) for _ in range(topics)],
-    )
-    encoded = memoryview(message.encode(9))
-    decoded = []
-
-    class Sent(Undecoded):
-        body = encoded
-
-        @property
-        def message(self) -> Any:
-            decoded.append(1)
-            return ProduceRequest.decode(self.body, 9)
-
-    size = min(len(Sent.body), inline_apis.MAX_PRODUCE_BYTES)
-    assert allows(Sent(ApiKey.PRODUCE, size)) is allowed
-    assert bool(decoded) is allowed
 
 
 @pytest.mark.parametrize(("session", "allowed"), [(0, True), (-1, True), (1, True), (2, False), (3, True)])
@@ -114,29 +82,6 @@ def test_what_has_to_be_rewritten_for_an_old_client_is_not_read_on_the_loop(vers
         message=SimpleNamespace(session_id=0),
     )
     assert allows(request) is allowed
-
-
-@pytest.mark.parametrize(
-    ("configs", "allowed"),
-    [
-        ({}, True),
-        ({"compression.type": "uncompressed"}, True),
-        ({"message.timestamp.type": "LogAppendTime"}, True),
-        ({"compression.type": "gzip"}, False),
-        ({"cleanup.policy": "compact"}, False),
-        ({"flush.messages": "1"}, False),
-    ],
-    ids=str,
-)
-def test_a_produce_that_the_topic_makes_long_is_not_run_on_the_loop(configs: dict[str, str], allowed: bool) -> None:
-    records = memoryview(build_batch([Record(0, 1_000, b"k", b"v")]))
-    topic = SimpleNamespace(name="t", partition_data=[SimpleNamespace(index=0, records=records)])
-    request = SimpleNamespace(
-        header=SimpleNamespace(api_key=ApiKey.PRODUCE, api_version=9),
-        size=200,
-        message=SimpleNamespace(topic_data=[topic]),
-    )
-    assert allows(request, LogConfig.from_mapping(configs)) is allowed
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,5 @@
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from odradek.log.config import LogConfig
@@ -14,7 +12,7 @@ from odradek.log.errors import (
     RecordTooLargeError,
     UnknownCompressionError,
 )
-from odradek.log.records import validation
+from odradek.log.records import _rebuilding
 from odradek.log.records.batch import DELETE_HORIZON_MASK, LOG_APPEND_TIME, Buffer, RecordBatch, write_header
 from odradek.log.records.compression import Codec
 from odradek.log.records.old_formats import encode_message, encode_wrapper
@@ -87,16 +85,16 @@ def test_recompression_of_whole_batches_gives_what_building_all_records_gives(
     ]
     sent = bytes(build_batch(many, codec=source, producer_id=5, producer_epoch=1, base_sequence=9))
     looks: list[bool] = []
-    first_delta = validation._begins_with_base_timestamp
+    first_delta = _rebuilding._begins_with_base_timestamp
 
     def look(plain: bytes) -> bool:
         looks.append(first_delta(plain))
         return looks[-1]
 
-    monkeypatch.setattr(validation, "_begins_with_base_timestamp", look)
+    monkeypatch.setattr(_rebuilding, "_begins_with_base_timestamp", look)
     at_once = _validate(sent, compression_type=name)
     assert looks == [True] * (source is not target)
-    monkeypatch.setattr(validation, "_begins_with_base_timestamp", lambda plain: False)
+    monkeypatch.setattr(_rebuilding, "_begins_with_base_timestamp", lambda plain: False)
     one_by_one = _validate(sent, compression_type=name)
     assert bytes(at_once.records) == bytes(one_by_one.records)
     assert at_once.conversion == one_by_one.conversion
@@ -376,25 +374,32 @@ def test_builder_levels_are_the_topics() -> None:
 )
 @pytest.mark.parametrize("timestamps", [[5], [5, 9, 7], [-1], [0, -1]], ids=str)
 @pytest.mark.parametrize("damage", [None, 10, 22, 30, -1])
-def test_the_short_way_decides_as_the_long_way(
-    change: dict[str, Any], timestamps: list[int], damage: int | None, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_batch_is_stored_as_sent_or_refused_untouched(change, timestamps, damage):
     first = change.get("base_offset", 0)
     records = [Record(first + at, when, b"k", b"v" * 20, ()) for at, when in enumerate(timestamps)]
     data = build_batch(records, **change)
     if damage is not None:
         data[damage] ^= 0x41
+    buffer = bytearray(data)
 
-    def outcome() -> tuple[object, ...]:
-        copy = bytearray(data)
-        try:
-            done = validate_for_leader(
-                copy, origin=AppendOrigin.CLIENT, config=LogConfig(), next_offset=100, leader_epoch=3, now_ms=1
-            )
-        except LogError as error:
-            return type(error), str(error), bytes(copy)
-        return bytes(done.records), done.source_codec, done.log_append_time, done.rebuilt, done.first_offset
+    def validate():
+        return validate_for_leader(
+            buffer, origin=AppendOrigin.CLIENT, config=LogConfig(), next_offset=100, leader_epoch=3, now_ms=1
+        )
 
-    short = outcome()
-    monkeypatch.setattr("odradek.log.records.validation._plain_batch", lambda records, max_bytes: None)
-    assert short == outcome()
+    is_invalid = first or "control" in change or change.get("base_sequence") == -1
+    if damage is not None or is_invalid:
+        is_corrupt = damage not in (None, 10) and not first  # damage at 10 makes the batch incomplete
+        with pytest.raises(CorruptRecordError if is_corrupt else InvalidRecordError):
+            validate()
+        assert buffer == data
+        return
+    done = validate()
+    assert (done.first_offset, done.log_append_time, done.rebuilt) == (100, -1, False)
+    assert (done.source_codec, done.max_timestamp) == (
+        change.get("codec", 0),
+        change.get("log_append_time", max(timestamps)),
+    )
+    assert done.batch.is_valid()
+    unchanged = 61 if "log_append_time" in change else 16  # the type becomes CreateTime
+    assert done.records[unchanged:] == data[unchanged:]
