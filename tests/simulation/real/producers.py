@@ -2,18 +2,27 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections import deque
+from random import Random
 from typing import NamedTuple
 
 from odradek.log.producer_entry import NUM_BATCHES_TO_RETAIN
+from odradek.log.records.compression import Codec
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from odradek.network.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
 from odradek.network.protocol.messages.end_txn import EndTxnRequest
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
-from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from odradek.network.protocol.messages.produce import (
+    PartitionProduceData,
+    PartitionProduceResponse,
+    ProduceRequest,
+    TopicProduceData,
+)
 from odradek.network.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequest,
     TxnOffsetCommitRequestPartition,
@@ -52,8 +61,11 @@ class Producer(Client):
     what is looked back over).
     """
 
+    codecs: tuple[Codec, ...] = (Codec.NONE,)
+
     def __init__(self, cluster: Cluster, name: str, history: History, topic: str = "queue") -> None:
         super().__init__(cluster, name, history)
+        self.shapes = Random(f"{cluster.seed} {name} shapes")
         self.topic = topic
         self.sequences: dict[int, int] = {}
         self.count = 0
@@ -75,13 +87,21 @@ class Producer(Client):
         return None if answer.error_code else (answer.producer_id, answer.producer_epoch)
 
     def send(self, partition: int, count: int) -> None:
+        self._deliver(partition, *self._number(partition, count))
+
+    def _number(self, partition: int, count: int) -> tuple[int, list[bytes]]:
+        """The first sequence and the values of the partition's next batch."""
         first = self.count
         self.count += count
         values = [b"%s:%d" % (self.name.encode(), first + at) for at in range(count)]
         sequence = self.sequences.get(partition, 0)
         self.sequences[partition] = sequence + count
         self.history.sent(self.topic, partition, values)
-        offset = self.until(lambda: self.produce(partition, _without_keys(values), sequence))
+        return sequence, values
+
+    def _deliver(self, partition: int, sequence: int, values: list[bytes], offset: int | None = None) -> None:
+        if offset is None:
+            offset = self.until(lambda: self.produce(partition, _without_keys(values), sequence))
         self.history.acknowledged(self.topic, partition, offset, values)
         recent = self.recent.setdefault(partition, deque(maxlen=NUM_BATCHES_TO_RETAIN))
         recent.append(Sent(sequence, values, offset))
@@ -94,25 +114,49 @@ class Producer(Client):
             )
 
     def produce(self, partition: int, pairs: Pairs, sequence: int, transactional_id: str | None = None) -> int | None:
+        return self._produce({partition: (pairs, sequence)}, transactional_id)[partition]
+
+    def _produce(self, batches: dict[int, tuple[Pairs, int]], transactional_id: str | None) -> dict[int, int | None]:
+        """One request to the leader of the first partition; the offset of each batch that it acknowledges."""
         now = self.clock.wall_ms()
-        records = [Record(at, now, key, value) for at, (key, value) in enumerate(pairs)]
-        batch = build_batch(
-            records,
-            producer_id=self.id,
-            producer_epoch=self.epoch,
-            base_sequence=sequence,
-            transactional=transactional_id is not None,
-        )
-        data = [PartitionProduceData(index=partition, records=batch)]
+        data = [
+            PartitionProduceData(
+                index=partition,
+                records=build_batch(
+                    [Record(at, now, key, value) for at, (key, value) in enumerate(pairs)],
+                    codec=self.shapes.choice(self.codecs),
+                    producer_id=self.id,
+                    producer_epoch=self.epoch,
+                    base_sequence=sequence,
+                    transactional=transactional_id is not None,
+                ),
+            )
+            for partition, (pairs, sequence) in batches.items()
+        ]
         request = ProduceRequest(
             transactional_id=transactional_id,
             acks=-1,
             timeout_ms=2_000,
             topic_data=[TopicProduceData(name=self.topic, partition_data=data)],
         )
-        leader, where = self.leader(self.topic, partition), TopicPartition(self.topic, partition)
-        is_deposed = not self.cluster.leads(where, leader)
-        answer = self.ask(leader, request, 9).responses[0].partition_responses[0]
+        leader = self.leader(self.topic, data[0].index)
+        is_deposed = {each: not self.cluster.leads(TopicPartition(self.topic, each), leader) for each in batches}
+        return {
+            answer.index: self._offset(
+                answer, batches[answer.index][0], leader, is_deposed[answer.index], transactional_id
+            )
+            for answer in self.ask(leader, request, 9).responses[0].partition_responses
+        }
+
+    def _offset(
+        self,
+        answer: PartitionProduceResponse,
+        pairs: Pairs,
+        leader: int,
+        is_deposed: bool,
+        transactional_id: str | None,
+    ) -> int | None:
+        partition, where = answer.index, TopicPartition(self.topic, answer.index)
         code = ErrorCode.of(answer.error_code)
         if code is ErrorCode.NONE:
             return int(answer.base_offset)
@@ -132,12 +176,30 @@ class Producer(Client):
     def refused(self, code: ErrorCode) -> None: ...
 
 
+class WideProducer(Producer):
+    """Compresses, and first tries to write to all partitions in one request. What that leaves is sent one by one."""
+
+    codecs = tuple(Codec)
+
+    def send(self, partition: int, count: int) -> None:
+        others = [each for each in range(PARTITIONS) if each != partition and self.shapes.random() < 0.7]
+        numbered = {each: self._number(each, count) for each in (partition, *others)}
+        offsets: dict[int, int | None] = {}
+        with contextlib.suppress(ConnectionFailed):
+            batches = {each: (_without_keys(values), sequence) for each, (sequence, values) in numbered.items()}
+            offsets = self._produce(batches, None)
+        for each in sorted(numbered, key=lambda each: offsets.get(each) is None):
+            self._deliver(each, *numbered[each], offsets.get(each))
+
+
 class GiveUp(Exception):
     """This transaction can't go on."""
 
 
 class Transactions(Producer):
     """Writes the same number into every partition in a transaction, at times as an offset too, and ends it."""
+
+    codecs = tuple(Codec)
 
     def __init__(self, cluster: Cluster, name: str, history: History) -> None:
         super().__init__(cluster, name, history, "bank")

@@ -30,7 +30,7 @@ from tests.simulation.real.faults import Faults
 from tests.simulation.real.group_history import GroupHistory
 from tests.simulation.real.history import History
 from tests.simulation.real.members import Member, Offsets
-from tests.simulation.real.producers import LastStableOffset, Producer, Transactions
+from tests.simulation.real.producers import LastStableOffset, Producer, Transactions, WideProducer
 from tests.simulation.real.readers import LastReader, Reader
 from tests.simulation.real.tables import TABLE, LastTableReader, TableHistory, TableReader, TableWriter, compare_tables
 from tests.simulation.real.trimming import TRIMMED, Trimmer
@@ -140,8 +140,7 @@ class Run:
 
     def _start_clients(self) -> None:
         cluster, history, several = self.cluster, self.history, len(self.cluster.brokers) >= 3
-        for number in (1, 2):
-            self.clients.append(Producer(cluster, f"p{number}", history))
+        self.clients += [Producer(cluster, "p1", history), WideProducer(cluster, "p2", history)]
         self.clients.append(TableWriter(cluster, "k1", self.tables))
         self.clients.append(Trimmer(cluster, "w1", history))
         self.clients.append(DiskMover(cluster, "d1", history))

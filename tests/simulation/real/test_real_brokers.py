@@ -11,7 +11,17 @@ import subprocess
 import sys
 
 from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.messages.offset_commit import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+)
+from tests.simulation.real.administrators import Admin
+from tests.simulation.real.brokers import Cluster
+from tests.simulation.real.client import Client
+from tests.simulation.real.history import History
 from tests.simulation.real.run import Plan, run
+from tests.support.wire import batch, fetch_request, produce_request
 
 
 def simulate(*arguments: str) -> str:
@@ -42,14 +52,52 @@ def test_short_requests_run_inline_and_the_others_on_the_handler_pool() -> None:
     outcome = run(0, Plan(duration_ms=6_000, faults=frozenset()))
     assert outcome.problem is None
     assert {ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.METADATA, ApiKey.OFFSET_COMMIT} <= set(outcome.inline_requests)
-    assert {ApiKey.PRODUCE, ApiKey.LEADER_AND_ISR} <= set(outcome.queued_requests)
+    assert ApiKey.LEADER_AND_ISR in outcome.queued_requests
     assert ApiKey.LEADER_AND_ISR not in outcome.inline_requests
-    # Whether two requests meet in a turn depends on the seed, and changes with the code.
-    ungrouped = {ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.OFFSET_COMMIT} - set(outcome.grouped_requests)
-    for seed in range(1, 10):
-        if ungrouped:
-            ungrouped -= set(run(seed, Plan(duration_ms=6_000, faults=frozenset())).grouped_requests)
-    assert not ungrouped
+    assert ApiKey.PRODUCE not in outcome.queued_requests
+
+
+class Once(Client):
+    """Connects, and sends one request when it is told to."""
+
+    def __init__(self, cluster, name, request, version):
+        super().__init__(cluster, name, History(cluster.note))
+        self.request, self.version = request, version
+        self.is_connected = self.may_send = False
+
+    def work(self):
+        self.committed_offset("g", "queue", 0)
+        self.is_connected = True
+        while not self.may_send:
+            self.pause(1)
+        self.response = self.ask(1, self.request, self.version)
+
+
+def test_requests_that_arrive_during_a_pause_are_handled_in_groups(tmp_path):
+    commit = OffsetCommitRequest(
+        group_id="g", topics=[OffsetCommitRequestTopic(name="queue", partitions=[OffsetCommitRequestPartition()])]
+    )
+    requests = [(produce_request("queue", batch([b"v"])), 9), (fetch_request("queue", 0), 12), (commit, 8)]
+    config = dict.fromkeys(
+        ("min.insync.replicas", "default.replication.factor", "offsets.topic.replication.factor"), "1"
+    )
+    with Cluster(0, tmp_path, 1, config) as cluster:
+        runtime = cluster.runtime
+        cluster.start()
+        admin = Admin(cluster, "admin", History(cluster.note))
+        admin.start()
+        assert runtime.run(lambda: admin.done, 30_000)
+        clients = [Once(cluster, f"c{number}", *each) for number, each in enumerate(requests * 2)]
+        for client in clients:
+            client.start()
+        assert runtime.run(lambda: all(client.is_connected for client in clients), 30_000)
+        runtime.pause(cluster.brokers[1].process)
+        for client in clients:
+            client.may_send = True
+        assert not runtime.run(lambda: any(client.done for client in clients), 200)
+        runtime.resume(cluster.brokers[1].process)
+        assert runtime.run(lambda: all(client.done for client in clients), 30_000)
+    assert cluster.net.grouped_requests == {ApiKey.PRODUCE: 2, ApiKey.FETCH: 2, ApiKey.OFFSET_COMMIT: 2}
 
 
 def test_five_brokers_keep_what_they_acknowledged() -> None:

@@ -26,6 +26,7 @@ SETTINGS = {
     "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer",
     "super.users": "User:ANONYMOUS;User:admin",
     "replica.lag.time.max.ms": "3600000",
+    "log.retention.ms": "-1",
 }
 
 
