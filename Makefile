@@ -2,10 +2,14 @@
 # make bench         figures beside Apache Kafka's, up to 25 minutes on a quiet machine: build/bench/index.html; FORM=--quick in two
 # make up            the same cluster in the foreground until Ctrl-C
 # make test          lint, types and the tests that need only Python, in three processes (WORKERS=3)
-# make test-system   the other tests: mixed clusters, containers, the browser, Kerberos; .ci/run installs what they need
+# make test-system   the rest of CI: a mixed cluster, upgrades, the browser, a campaign; .ci/install has what they need
+# make test WITH=system     both in one run, as in CI
+# make test-fallback the unit tests of records and appends without the C extension
+# make test-long     all other tests, suite by suite; SUITE='mixed spark' selects some
 # make contract      the tests that run on both Odradek and Apache Kafka, with Kafka's half and bulk volumes
 # make check         lint, types and unit tests
 # One suite, whatever the tier of its tests:
+#   make applications  Kafka Connect, Flink, Kafka Streams and other applications
 #   make clients       client libraries, consumer groups and the operator's commands
 #   make cluster       several brokers, also mixed with Apache Kafka's
 #   make faults        killed brokers, hostile clients and full disks
@@ -39,9 +43,10 @@ BIN := $(VENV)/bin
 # Tests run in so many processes side by side, each taking whole files.
 WORKERS ?= 3
 PYTEST := $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
-SUITES := installation clients cluster console faults fuzz campaign soak operations simulation spark docker reference zookeeper site
+FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/test_*append*.py) tests/unit/log/test_partition_log.py
+SUITES := applications installation clients cluster console faults fuzz campaign soak operations simulation spark docker reference zookeeper site
 
-.PHONY: help run up bench test test-system contract lock check lint types unit dependencies spark-versions docs $(SUITES) clean
+.PHONY: help run up bench test test-system test-fallback test-long contract lock check lint types unit dependencies spark-versions docs $(SUITES) clean
 .PHONY: wheelhouse cluster-upgrade cluster-kafka cluster-migration cluster-migration-test cluster-up cluster-secure cluster-monitoring cluster-spark cluster-down cluster-logs cluster-test
 
 help:
@@ -107,16 +112,22 @@ docs: $(VENV)/.test
 	NO_MKDOCS_2_WARNING=1 $(BIN)/python -m mkdocs build
 
 test: $(VENV)/.test lint types
-	$(PYTEST) -m 'not system' tests
+	$(if $(filter-out system,$(WITH)),$(error WITH is empty or system; `make test-long` runs the long tier))
+	$(PYTEST) -m '$(if $(WITH),not long,not system)' tests
 	@echo
-	@echo "Left out, and how to run it (.ci/run lists the system packages that these need):"
-	@echo "  make test-system    mixed clusters with Apache Kafka, containers, the console in a browser, Kerberos,"
-	@echo "                      fault campaigns, fuzzing, runbooks, upgrades, and the longer cluster and Spark tests"
-	@echo "  make contract       Apache Kafka's half of the contract tests, and their bulk volumes"
-	@echo "  make dependencies   a smoke suite on the lowest and the newest dependencies"
+	@echo "Left out, and how to run it (.ci/install lists the system packages that these need):"
+	@$(if $(WITH),,echo "  make test-system    the rest of CI: a mixed cluster, upgrades, the console in a browser, a fault campaign")
+	@echo "  make test-long      all other tests, suite by suite; docs/testing.md lists the suites"
 
 test-system: $(VENV)/.test
-	$(PYTEST) -m 'system and not on_kafka' tests
+	$(PYTEST) -m 'system and not long' tests
+
+# Without the C extension, the Python fallback reads and appends records.
+test-fallback: $(VENV)/.test
+	ODRADEK_NO_EXTENSIONS=1 $(BIN)/python -m pytest -m 'not system' $(FALLBACK_TESTS)
+
+test-long: $(VENV)/.test
+	$(BIN)/python -m tests.long --workers $(WORKERS) $(SUITE)
 
 # The local cluster in containers. Settings: docker/.env; KEEP_DATA=no lets cluster-down remove the volumes.
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)

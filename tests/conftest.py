@@ -19,6 +19,7 @@ from tests import tiers
 from tests.reference.kafka import cache_folder
 from tests.support.cluster import Cluster, running_cluster
 from tests.support.left_open import librdkafka_threads
+from tests.support.minutes import BUDGETS, Minutes
 from tests.support.paths import ROOT
 from tests.support.prerequisites import provide_java
 from tests.support.zookeeper_servers import ZooKeepers, zookeeper_kinds
@@ -43,8 +44,13 @@ def pytest_configure(config: pytest.Config) -> None:
         "markers", "both_zookeepers: runs on the embedded ZooKeeper and on a real one (default: the embedded one)"
     )
     config.addinivalue_line("markers", "system: needs more than Python, or takes long; see tests/tiers.py")
+    config.addinivalue_line("markers", "long: runs in `make test-long`, not in CI; see tests/tiers.py")
     config.addinivalue_line("markers", "contract: runs on Odradek and on Apache Kafka")
     config.addinivalue_line("markers", "on_kafka: a contract test run on Apache Kafka alone, which checks the test")
+    config.addinivalue_line("markers", "without_kafka4: its clusters lack the feature, as those of Apache Kafka 3.9 do")
+    config.pluginmanager.register(Minutes())
+    # An assertion that fails in a thread would otherwise be only a warning.
+    config.addinivalue_line("filterwarnings", "error::pytest.PytestUnhandledThreadExceptionWarning")
     scratch = tempfile.TemporaryDirectory(prefix="odradek-java-")
     config.add_cleanup(scratch.cleanup)
     provide_java(scratch.name)
@@ -69,12 +75,18 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    tiers.mark(item, item.path.relative_to(ROOT / "tests").as_posix())
+    path = item.path.relative_to(ROOT / "tests").as_posix()
+    tiers.mark(item, path)
+    if tiers.tier_of(item) == tiers.LONG and tiers.suite_of(path) not in BUDGETS[tiers.LONG]:
+        raise pytest.UsageError(f"{path} has long tests: add {tiers.suite_of(path)} to [long] in tests/budgets.toml")
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
     tiers.running = item
+    for skip in item.iter_markers("skip"):
+        if "empty parameter set" in skip.kwargs.get("reason", ""):
+            pytest.fail("the test has no cases: its parameters are empty", pytrace=False)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

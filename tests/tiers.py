@@ -1,17 +1,19 @@
-"""Which command runs which test. Every test belongs to exactly one tier.
+"""Which command runs which test. Every test belongs to exactly one tier and one suite.
 
-- No marker: `make test`. Needs only Python, and no root.
-- `system`: `make test-system`. Needs a system package, Apache Kafka or git history, or takes long.
-- `on_kafka`: `make contract`. Apache Kafka's half of a test that runs on both brokers; it checks the test.
+- Default: `make test`. Needs only Python, and no root.
+- System: `make test-system`, and CI. Needs a system package, Apache Kafka or git history, or takes long.
+- Long: `make test-long`. The system tests that CI has no time for; they have both markers, `system` and `long`.
 
-A test is `system` by its own marker, by the table below, or by a parameter or fixture that stands for Apache Kafka.
+A test is `system` by its own marker, by `BY_PATH`, or by a parameter or fixture that stands for Apache Kafka.
+It is `long` by its own marker, by `SYSTEM_OR_LONG`, or as Apache Kafka's half of a contract test (`on_kafka`).
 """
 
 import pytest
 
-DEFAULT, SYSTEM = "default", "system"
+DEFAULT, SYSTEM, LONG = "default", "system", "long"
 
 BY_PATH = {
+    "applications/": SYSTEM,
     "campaign/": SYSTEM,
     "campaign/test_checker.py": DEFAULT,
     "campaign/test_production_checks.py": DEFAULT,
@@ -46,6 +48,48 @@ BY_PATH = {
 }
 """Below `tests/`; the longest match decides, and a path without one is in the default tier."""
 
+SYSTEM_OR_LONG = {
+    "applications/": LONG,
+    "campaign/test_production.py": LONG,
+    "clients/": LONG,
+    "clients/test_consumer_protocol_off.py": SYSTEM,
+    "clients/test_kafka4_defaults.py": SYSTEM,
+    "cluster/": LONG,
+    "cluster/test_features.py": SYSTEM,
+    "cluster/test_rolling_replacement.py": SYSTEM,
+    "cluster/test_share_group_failover.py": SYSTEM,
+    "cluster/test_upgrade.py": SYSTEM,
+    "contract/": LONG,
+    "contract/test_acl_matrix.py": SYSTEM,
+    "contract/test_client_kcat.py": SYSTEM,
+    "docker/": LONG,
+    "faults/": LONG,
+    "faults/test_broker_kill.py": SYSTEM,
+    "fuzz/": LONG,
+    "fuzz/test_parsers.py": SYSTEM,
+    "installation/": LONG,
+    "operations/": LONG,
+    "reference/": LONG,
+    "simulation/real/test_planted_faults.py": LONG,
+    "site/": LONG,
+    "spark/": LONG,
+    "spark/test_stream.py": SYSTEM,
+    "zookeeper/": LONG,
+}
+"""For tests outside the default tier, by the start of `file::test`. The longest match decides; without one, system."""
+
+_MIXED = (
+    "asked_elsewhere", "dynamic_passwords", "group_configs_mixed", "group_handover", "group_moves", "in_force",
+    "kerberos_mixed", "log_dir_moves", "mixed_controllers", "mixed_permissions", "oauth_clients", "reassignment",
+    "reauthentication", "replication", "replication_throttle", "rolling_replacement", "sasl_mixed", "tls_mixed",
+    "topic_deletion", "transaction_moves", "znodes", "zookeeper_login", "zookeeper_tls",
+)  # fmt: skip
+SUITE_BY_FILE = {
+    **{f"cluster/test_{name}.py": "mixed" for name in _MIXED},
+    "cluster/test_benchmarks.py": "benchmarks",
+}
+"""The files whose suite is not named after their folder."""
+
 ON_BOTH_BROKERS = (
     "contract/",
     "clients/test_consumer_protocol.py",
@@ -72,9 +116,26 @@ def mark(item, path):
         item.add_marker("contract")
         if is_on_kafka:
             item.add_marker("on_kafka")
-    listed = BY_PATH.get(max(filter(path.startswith, BY_PATH), key=len, default=""))
-    if listed == SYSTEM or is_on_kafka or not _KAFKA_FIXTURES.isdisjoint(item.fixturenames):
+            item.add_marker(LONG)
+    needs_kafka = is_on_kafka or not _KAFKA_FIXTURES.isdisjoint(item.fixturenames)
+    if needs_kafka or _longest_match(BY_PATH, path) == SYSTEM or tier_of(item) != DEFAULT:
         item.add_marker(SYSTEM)
+        if _longest_match(SYSTEM_OR_LONG, f"{path}::{item.name}") == LONG:
+            item.add_marker(LONG)
+
+
+def _longest_match(table, name):
+    return table.get(max(filter(name.startswith, table), key=len, default=""))
+
+
+def tier_of(item):
+    """The tier that the markers of a collected test give it."""
+    return next((tier for tier in (LONG, SYSTEM) if item.get_closest_marker(tier)), DEFAULT)
+
+
+def suite_of(path):
+    """The suite of a file below `tests/`."""
+    return SUITE_BY_FILE.get(path, path.partition("/")[0])
 
 
 def check_system(prerequisite):

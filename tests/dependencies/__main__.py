@@ -38,7 +38,7 @@ def install(resolution):
     # gssapi is built from source, which is faster without optimization.
     environment = {"CFLAGS": "-O0 -g0", **os.environ}
     if subprocess.call([*pip, "install", *options, *map(str, requirements), *TEST_TOOLS], env=environment):
-        raise click.ClickException(f"pip could not install the {resolution} versions; .ci/run lists system packages")
+        raise click.ClickException(f"pip could not install the {resolution} versions; see .ci/install for packages")
     click.echo(f"{resolution}: {' '.join(subprocess.check_output([*pip, 'freeze'], text=True).split())}")
     return python
 

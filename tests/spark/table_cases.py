@@ -1,4 +1,4 @@
-"""Longer checks of `table` and `archive`, which CI does not run: python -m pytest tests/spark/table_cases.py
+"""Longer checks of `table` and `archive`, run by `make test-long SUITE=spark-tables`.
 
 ODRADEK_TEST_SPARK=4.0 runs the cases of tables on that minor version of Spark.
 """

@@ -1,4 +1,4 @@
-"""Every format and mode on other releases of PySpark. CI runs the oldest; `make spark-versions` runs them all."""
+"""Every format and mode on PySpark 4.0; `make spark-versions` runs all supported releases."""
 
 import json
 import os

@@ -62,7 +62,7 @@ class Kdc:
         if importlib.util.find_spec("gssapi") is None:
             missing.append("the module gssapi")
         if missing:
-            unavailable(f"{', '.join(missing)} not found: .ci/run says which packages have them")
+            unavailable(f"{', '.join(missing)} not found: .ci/install says which packages have them")
         self.directory = directory
         self.krb5_conf = directory / "krb5.conf"
         (self.port,) = free_ports(1)

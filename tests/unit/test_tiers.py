@@ -1,0 +1,42 @@
+"""The tiers lose no test, and the long tier reports every suite."""
+
+from click.testing import CliRunner
+
+from tests import long, tiers
+from tests.support.minutes import BUDGETS, table
+from tests.support.paths import ROOT
+
+TESTS = ROOT / "tests"
+
+
+def test_the_tables_name_tests_that_exist():
+    for entry in [*tiers.BY_PATH, *tiers.SYSTEM_OR_LONG, *tiers.ON_BOTH_BROKERS, *tiers.SUITE_BY_FILE]:
+        path, _, test = entry.partition("::")
+        assert path.endswith("/") or f"def {test.partition('[')[0]}" in (TESTS / path).read_text(), entry
+
+
+def test_files_that_pytest_does_not_find_run_in_a_suite():
+    with_tests = {path for path in TESTS.rglob("*.py") if "\ndef test_" in path.read_text(encoding="utf-8")}
+    hidden = {path.relative_to(ROOT).as_posix() for path in with_tests if not path.name.startswith("test_")}
+    named = {argument for _, arguments in long.SPECIAL.values() for argument in arguments}
+    assert hidden - named == {"tests/dependencies/smoke.py"}
+    assert long.SPECIAL.keys() <= set(long.SUITES)
+
+
+def test_the_manual_lists_every_long_suite():
+    manual = (ROOT / "docs" / "testing.md").read_text(encoding="utf-8")
+    assert [suite for suite in long.SUITES if f"`{suite}`" not in manual] == []
+
+
+def test_a_failed_suite_does_not_stop_the_others(monkeypatch):
+    monkeypatch.setattr(long, "passes", lambda suite, workers: suite != "mixed")
+    result = CliRunner().invoke(long.main, ["mixed", "spark"])
+    rows = [line.split() for line in result.output.splitlines() if line.startswith("long ")]
+    assert [(row[1], row[-1]) for row in rows] == [("mixed", "FAILED"), ("spark", "passed")]
+    assert result.exit_code == 1
+
+
+def test_an_overrun_is_reported():
+    budget = BUDGETS["default"]["unit"]
+    assert table({("default", "unit"): budget + 1})[1].endswith("over budget")
+    assert not table({("default", "unit"): budget})[1].endswith("over budget")
