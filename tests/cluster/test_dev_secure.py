@@ -184,7 +184,9 @@ def test_it_prints_what_it_has_written(secured: Secured) -> None:
 
 
 def test_a_restart_keeps_keys_passwords_and_what_was_changed(secured: Secured) -> None:
-    for file in [*secured.files.iterdir(), *secured.files.parent.glob("broker-*/server.properties")]:
+    properties = list(secured.files.parent.glob("broker-*/server.properties"))
+    assert properties
+    for file in [*secured.files.iterdir(), *properties]:
         mode = stat.S_IMODE(file.stat().st_mode)
         assert mode == 0o600 or file.name in PUBLIC, (file, oct(mode))
     assert stat.S_IMODE(secured.files.stat().st_mode) == 0o700

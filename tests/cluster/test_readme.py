@@ -27,7 +27,9 @@ def programs() -> list[str]:
 def test_a_cluster_in_a_program(tmp_path: Path) -> None:
     pytest.importorskip("confluent_kafka")
     environment = {**os.environ, **python_environment()}
-    subprocess.run([sys.executable, "-c", programs()[0]], timeout=150, check=True, cwd=tmp_path, env=environment)
+    program = programs()[0] + "    print(*producer.list_topics(timeout=30).topics)\n"
+    printed = subprocess.check_output([sys.executable, "-c", program], timeout=150, cwd=tmp_path, env=environment)
+    assert printed.split() == [b"greetings"]
 
 
 def test_a_fixture_in_a_test(tmp_path: Path) -> None:

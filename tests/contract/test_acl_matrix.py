@@ -48,7 +48,7 @@ def test_the_answers_are_those_of_kafka(secured: World, ask: Ask) -> None:
 @pytest.mark.parametrize("key", [ApiKey.FIND_COORDINATOR, ApiKey.DESCRIBE_ACLS, ApiKey.FETCH])
 def test_permissions_make_a_difference(secured: World, key: ApiKey) -> None:
     """So that equal answers are not only equally refused."""
+    ask = next(ask for ask in ASKS if ask.api == key)
     for kind in secured.brokers:
-        for ask in [ask for ask in ASKS if ask.api == key][:1]:
-            version = versions_of(ask, secured.highest[kind][key])[-1]
-            assert secured.answer(kind, "nothing", ask, version) != secured.answer(kind, "everything", ask, version)
+        version = versions_of(ask, secured.highest[kind][key])[-1]
+        assert secured.answer(kind, "nothing", ask, version) != secured.answer(kind, "everything", ask, version)

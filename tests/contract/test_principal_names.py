@@ -12,6 +12,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.name import _ASN1Type
 from cryptography.x509.oid import NameOID
+from py4j.protocol import Py4JJavaError
 
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.dev.java import find_java
@@ -78,7 +79,7 @@ def theirs(jvm: Any, rules: str, name: str) -> str | None:
     try:
         mapper = jvm.org.apache.kafka.common.security.ssl.SslPrincipalMapper.fromRules(rules)
         return str(mapper.getName(name))
-    except Exception:
+    except Py4JJavaError:
         return None
 
 

@@ -500,7 +500,7 @@ def test_no_impossible_frame_within_tls(secured: Secured, garbage: bytes) -> Non
         context.wrap_socket(sock, server_hostname="localhost") as tls,
     ):
         tls.sendall(garbage)
-        with contextlib.suppress(OSError):
+        with contextlib.suppress(ConnectionError, ssl.SSLError):
             assert tls.recv(1) == b""
     with secured.connect("OPEN", secured.keys.wrap()) as connection:
         assert is_served(connection)

@@ -34,6 +34,7 @@ from tests.support.bystander import Seen, resident_mb, watching
 from tests.support.cluster import CLOCK, HOST
 from tests.support.guarded import ADMIN, MUTUAL, OPEN, SECURE, Guarded, bearer, running_guarded, seen_topics
 from tests.support.prerequisites import require
+from tests.support.sockets import is_closed_by_peer
 
 GUESSES, GUESSING_MS, WAVE = 10_000, 20_000, 250
 LONGEST_MS = 10_000
@@ -89,12 +90,10 @@ def attack(guarded: Guarded, record_property: Callable[[str, object], None], req
     return Attack(guarded, record_property, request.node.name.removeprefix("test_"))
 
 
-def is_over(sock: socket.socket) -> bool:
-    """Whether the broker closes it, whatever it says before."""
-    with contextlib.suppress(OSError):
-        while sock.recv(65536):
-            pass
-    return True
+def test_a_connection_that_stays_open_is_not_taken_for_closed(attack: Attack) -> None:
+    with attack.connect(OPEN) as sock:
+        sock.settimeout(0.2)
+        assert not is_closed_by_peer(sock)
 
 
 def test_nobody_attacks(attack: Attack) -> None:
@@ -188,14 +187,15 @@ def test_garbage_instead_of_tls_and_within_it(attack: Attack) -> None:
             with attack.connect(SECURE) as sock:
                 sock.sendall(os.urandom(1 + number * 7))
                 sock.shutdown(socket.SHUT_WR)
-                assert is_over(sock)
+                assert is_closed_by_peer(sock)
         for number in range(100):
             with attack.connect(SECURE) as sock:
                 tls = context.wrap_socket(sock, server_hostname="localhost", do_handshake_on_connect=True)
                 raw = socket.socket(fileno=tls.detach())
                 with raw:  # past OpenSSL
+                    raw.settimeout(30)
                     raw.sendall(b"\x17\x03\x03" + (300).to_bytes(2, "big") + os.urandom(300 + number))
-                    assert is_over(raw)
+                    assert is_closed_by_peer(raw)
 
 
 def test_a_renegotiation_is_refused(attack: Attack) -> None:
@@ -218,11 +218,11 @@ def test_frames_that_are_too_large_before_authentication(attack: Attack, size: i
         for _ in range(300):
             with attack.connect(OPEN) as sock:
                 sock.sendall(data)
-                assert is_over(sock)
+                assert is_closed_by_peer(sock)
         for _ in range(50):
             with attack.connect(SECURE) as sock, context.wrap_socket(sock, server_hostname="localhost") as tls:
                 tls.sendall(data)
-                assert is_over(tls)
+                assert is_closed_by_peer(tls)
 
 
 def test_the_largest_frames_that_may_be_and_never_come(attack: Attack) -> None:

@@ -43,6 +43,7 @@ def commands_of(page: Path) -> list[str]:
 @pytest.mark.parametrize("page", PAGES)
 def test_commands(cluster: Cluster, page: str, tmp_path: Path) -> None:
     lines = commands_of(DOCS / page)
+    assert lines
     environment = {**os.environ, **python_environment(), "ODRADEK_BOOTSTRAP_SERVERS": cluster.bootstrap}
     tool = f'odradek() {{ "{sys.executable}" -m odradek "$@"; }}\n'
     for line in lines:
@@ -88,7 +89,9 @@ def test_one_broker_by_itself(tmp_path: Path) -> None:
 
 def test_zookeeper_of_one_node(tmp_path: Path) -> None:
     """Each line of the page, on a free port."""
-    for line in commands_of(DOCS / "zookeeper.md"):
+    lines = commands_of(DOCS / "zookeeper.md")
+    assert lines
+    for line in lines:
         words = shlex.split(line, comments=True)[1:]
         port = free_ports(1)[0] if "2181" in words else 0
         server = started(tmp_path, [str(port) if word == "2181" else word for word in words])

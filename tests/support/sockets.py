@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import ssl
 import struct
 import threading
 from collections.abc import Callable, Sequence
@@ -26,6 +27,18 @@ from odradek.timer.clock import SystemClock
 from odradek.timer.metrics import NULL_METRICS, Family
 
 WAIT_S = 60.0
+
+
+def is_closed_by_peer(sock):
+    """Whether the peer closes the connection within the socket's timeout. Bytes that come first are discarded."""
+    try:
+        while sock.recv(65536):
+            pass
+    except TimeoutError:
+        return False
+    except (ConnectionError, ssl.SSLError):  # a reset, or a TLS alert
+        pass
+    return True
 
 
 class Recorded:

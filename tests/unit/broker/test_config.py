@@ -6,7 +6,7 @@ import pytest
 
 from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.keys import ConfigError, parse_value
 from odradek.broker.config.listeners import SECURITY_PROTOCOLS, parse_endpoints
 from odradek.broker.config.topic_config import topic_defaults, validate_topic_overrides
 from odradek.broker.config.topic_keys import TOPIC_KEYS
@@ -173,9 +173,10 @@ def test_bad_topic_overrides(overrides: dict[str, str]) -> None:
 
 
 def test_good_topic_overrides() -> None:
-    validate_topic_overrides(
-        {"cleanup.policy": "compact,delete", "follower.replication.throttled.replicas": "0:1,1:2"}, config()
-    )
+    overrides = {"cleanup.policy": "compact,delete", "follower.replication.throttled.replicas": "0:1,1:2"}
+    validate_topic_overrides(overrides, config())
+    parsed = [parse_value(TOPIC_KEYS[name], text) for name, text in overrides.items()]
+    assert parsed == [["compact", "delete"], ["0:1", "1:2"]]
 
 
 def test_versions() -> None:

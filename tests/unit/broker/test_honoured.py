@@ -191,7 +191,9 @@ def test_keys_of_one_listener_are_refused_too(name: str, text: str) -> None:
 
 
 def test_a_protocol_that_no_listener_uses_is_no_harm() -> None:
-    KafkaConfig({**BASE, "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,OUT:SASL_SSL"})
+    config = KafkaConfig({**BASE, "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,OUT:SASL_SSL"})
+    assert config.protocol_map == {"PLAINTEXT": "PLAINTEXT", "OUT": "SASL_SSL"}
+    assert list(warnings(config.originals)) == []
 
 
 def test_dynamic_values_are_refused_too() -> None:

@@ -83,7 +83,10 @@ def test_a_changed_byte_never_crashes_the_walk(position: int) -> None:
         data[position] = value
         decoder = Decoder("t", 0, 0, 2**62, ALL)
         with contextlib.suppress(CorruptBatchError):
-            list(decoder.decode(bytes(data)))
+            batches = list(decoder.decode(bytes(data)))
+            assert sum(batch.num_rows for batch in batches) <= 2
+            for batch in batches:
+                batch.validate()
 
 
 def test_a_count_that_the_batch_can_not_hold_is_refused() -> None:

@@ -41,3 +41,5 @@ def test_what_the_file_says_and_what_is_built_in_may_be_said_again() -> None:
     name = "listener.name.new.plain.sasl.server.callback.handler.class"
     check(name, FILE[name])
     check("listener.name.new.oauthbearer.sasl.server.callback.handler.class", BUILT_IN)
+    with pytest.raises(ConfigError, match="can only be set in the broker's properties file"):
+        check(name, FILE[name] + "2")

@@ -30,6 +30,7 @@ class TestDoorkeeper:
     )
     def test_our_own_names_and_addresses_are_let_in(self, host: str) -> None:
         Doorkeeper("loopback", ["kafka.example"]).check(request(host=host))
+        assert Doorkeeper("loopback", []).knows(host) == (host != "kafka.example:1")
 
     @pytest.mark.parametrize(
         "host",
@@ -65,6 +66,8 @@ class TestPosts:
         check_post(request(method="POST", x_odradek_token="secret"), "secret")
         headers = {"origin": "http://localhost:8080", "sec_fetch_site": "same-origin", "x_odradek_token": "secret"}
         check_post(request(method="POST", **headers), "secret")
+        with pytest.raises(Problem, match="has expired"):
+            check_post(request(method="POST", **headers), "the token after a restart")
 
     @pytest.mark.parametrize(
         "headers",

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import math
 import struct
@@ -15,6 +14,7 @@ from hypothesis import strategies as st
 from odradek.broker.console.records.avro import MAX_ITEMS, AvroError, AvroSchema
 from odradek.broker.console.records.messagepack import MessagePackError, unpack
 from odradek.broker.console.records.values import FORMATS, Decoder, guess, hex_lines
+from tests.support.refusals import value_or_refusal
 
 
 def packed(value: Any) -> bytes:
@@ -74,8 +74,12 @@ class TestMessagePack:
 
     @given(st.binary(max_size=200))
     def test_whatever_bytes_are_a_value_or_refused(self, data: bytes) -> None:
-        with contextlib.suppress(MessagePackError):
+        try:
             unpack(data)
+        except MessagePackError:
+            return
+        with pytest.raises(MessagePackError, match="1 byte left over"):
+            unpack(data + b"\0")
 
     @given(VALUES.map(packed), st.data())
     def test_a_part_is_refused(self, data: bytes, draw: st.DataObject) -> None:
@@ -173,13 +177,11 @@ class TestAvro:
 
     @given(st.binary(max_size=200))
     def test_whatever_bytes_are_a_value_or_refused(self, data: bytes) -> None:
-        with contextlib.suppress(AvroError):
-            AvroSchema(ORDER).decode(data)
+        assert isinstance(value_or_refusal(AvroError, AvroSchema(ORDER).decode, data), dict | AvroError)
 
     @given(st.text() | VALUES.map(lambda value: json.dumps(value, default=str)))
     def test_whatever_text_is_a_schema_or_refused(self, schema: str) -> None:
-        with contextlib.suppress(AvroError):
-            AvroSchema(schema)
+        assert isinstance(value_or_refusal(AvroError, AvroSchema, schema), AvroSchema | AvroError)
 
     def test_items_that_take_no_bytes_have_an_end(self) -> None:
         with pytest.raises(AvroError, match="more than"):

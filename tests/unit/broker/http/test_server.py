@@ -195,5 +195,5 @@ def test_shutdown_closes_connections(server: HttpServer) -> None:
         server.shutdown()
         assert sock.recv(1000) == b""
     server.shutdown()
-    with pytest.raises(OSError):
+    with pytest.raises(ConnectionRefusedError):
         raw(server)

@@ -32,7 +32,7 @@ def test_round_trip(data: bytes, times: int, codec: Codec) -> None:
 @settings(max_examples=300, deadline=None)
 def test_garbage_raises_only_our_errors(data: bytes, codec: Codec) -> None:
     with contextlib.suppress(DecompressionError, RecordTooLargeError):
-        decompress(codec, data, 1_000_000)
+        assert len(decompress(codec, data, 1_000_000)) <= 1_000_000
 
 
 @pytest.mark.parametrize("codec", CODECS)

@@ -58,7 +58,8 @@ def decode(cls: type[Message], data: bytes, version: int) -> bool:
         message = cls.decode(data, version)
     except ProtocolError:
         return False
-    message.encode(version)
+    encoded = message.encode(version)
+    assert cls.decode(encoded, version).encode(version) == encoded
     return True
 
 
@@ -82,14 +83,15 @@ def test_no_prefix_of_a_message_decodes_to_the_same() -> None:
 
 
 def test_flipped_bytes() -> None:
-    generator = random.Random(3)
+    generator, outcomes = random.Random(3), set()
     for cls, version in every_version():
         if version not in (cls.MIN_VERSION, cls.FLEXIBLE_VERSION, cls.MAX_VERSION):
             continue
         data = full(cls, version).encode(version)
         for position in range(len(data)):
             for value in (0, 0xFF, generator.randrange(256)):
-                decode(cls, data[:position] + bytes([value]) + data[position + 1 :], version)
+                outcomes.add(decode(cls, data[:position] + bytes([value]) + data[position + 1 :], version))
+    assert outcomes == {True, False}
 
 
 @settings(max_examples=300, deadline=None, suppress_health_check=list(HealthCheck))
@@ -116,7 +118,7 @@ def test_garbage_frames(data: bytes, key: int, version: int) -> None:
 
 def test_damaged_captures() -> None:
     """Real frames with one byte changed, cut short or prolonged."""
-    generator = random.Random(4)
+    generator, tried, accepted = random.Random(4), 0, 0
     for path in sorted((GOLDEN / "wire").glob("*.txt")):
         key = int(path.name[:2])
         for line in path.read_text().splitlines():
@@ -129,6 +131,7 @@ def test_damaged_captures() -> None:
                 damaged[generator.randrange(len(damaged))] = generator.randrange(256)
                 if generator.random() < 0.3:
                     del damaged[generator.randrange(len(damaged)) :]
+                tried += 1
                 with suppress(ProtocolError):
                     if direction == ">":
                         header, start = decode_request_header(damaged)
@@ -136,6 +139,8 @@ def test_damaged_captures() -> None:
                             API[key].request.decode(damaged, version, start)
                     else:
                         decode_response(RequestHeader(key, version, 1), damaged)
+                    accepted += 1
+    assert 0 < accepted < tried
 
 
 # hostile lengths

@@ -1,6 +1,5 @@
 """The JSON form of values: round trips, accepted input, and errors."""
 
-import contextlib
 import io
 import json
 import subprocess
@@ -23,6 +22,7 @@ from odradek.network.schemas.values import (
 )
 from tests.support.avro_schemas import doubling, record
 from tests.support.cluster import python_environment
+from tests.support.refusals import value_or_refusal
 from tests.support.schema_registries import folder, framed
 
 NESTED = 'syntax = "proto3"; message O { I i = 1; } message I { string s = 1; int32 n = 2; }'
@@ -165,10 +165,9 @@ def test_protobuf_and_json_round_trip(formats, message, value):
 @given(payload=st.binary(), value=JSON_VALUES)
 def test_bad_input_raises_only_record_errors(formats, kind, payload, value):
     encode, decode = formats[kind]
-    with contextlib.suppress(RecordError):
-        decode(framed(1, payload))
-    with contextlib.suppress(RecordError):
-        encode(value)
+    value_or_refusal(RecordError, decode, framed(1, payload))
+    encoded = value_or_refusal(RecordError, encode, value)
+    assert isinstance(encoded, RecordError) or encoded.startswith(framed(1, b""))
 
 
 @given(st.lists(st.integers(0, 100_000), min_size=1, max_size=5).map(tuple))

@@ -130,7 +130,7 @@ def test_a_certificate_of_another_authority_is_refused(
         with connect(server, settings(stranger, authority).client_context()) as sock:
             sock.sendall(produce_frame(1))
             assert sock.recv(1) == b""
-    except OSError:
+    except (ConnectionError, ssl.SSLError):
         pass  # an alert, or a reset that overtook it
     eventually(lambda: server.connection_count() == 0, "closed")
     assert not broker.requests
