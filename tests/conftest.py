@@ -67,6 +67,19 @@ def pytest_configure(config: pytest.Config) -> None:
         processes.PORTS = processes.PORTS[number * size : (number + 1) * size]
 
 
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
+    """With `--dist loadfile`, the files of `tiers.SHARING_FIXTURES` go to one worker together."""
+    from xdist.scheduler import LoadFileScheduling
+
+    class SharingFixtures(LoadFileScheduling):
+        def _split_scope(self, nodeid: str) -> str:
+            path = super()._split_scope(nodeid)
+            return tiers.SHARING_FIXTURES.get(path.removeprefix("tests/"), path)
+
+    return SharingFixtures(config, log) if config.getoption("dist") == "loadfile" else None
+
+
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """A test marked `both_zookeepers` runs on each kind of server."""
     marked = metafunc.definition.get_closest_marker("both_zookeepers") is not None

@@ -90,6 +90,12 @@ SUITE_BY_FILE = {
 }
 """The files whose suite is not named after their folder."""
 
+SHARING_FIXTURES = {
+    **{f"spark/test_{name}.py": "Spark session" for name in ("batch", "sink", "stream")},
+    **{f"contract/test_{name}.py": "Kafka with ACLs" for name in ("acl_matrix", "acls", "quotas")},
+}
+"""Files that run on one worker, so that the JVM of their session fixture starts once."""
+
 ON_BOTH_BROKERS = (
     "contract/",
     "clients/test_consumer_protocol.py",
@@ -117,6 +123,8 @@ def mark(item, path):
         if is_on_kafka:
             item.add_marker("on_kafka")
             item.add_marker(LONG)
+    if "cluster_without_kafka4" in item.fixturenames:
+        item.add_marker("without_kafka4")
     needs_kafka = is_on_kafka or not _KAFKA_FIXTURES.isdisjoint(item.fixturenames)
     if needs_kafka or _longest_match(BY_PATH, path) == SYSTEM or tier_of(item) != DEFAULT:
         item.add_marker(SYSTEM)

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import confluent_kafka as confluent
+import pytest
 from confluent_kafka import admin
 
 from tests.support.cluster import running_cluster
 from tests.support.polling import eventually
+
+pytestmark = pytest.mark.without_kafka4
 
 SWITCH = "odradek features enable kafka4"
 

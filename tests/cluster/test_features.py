@@ -17,6 +17,8 @@ from tests.support.kafka4 import KAFKA4, SETTINGS
 from tests.support.polling import eventually
 from tests.support.share_member import ShareMember, new_group
 
+pytestmark = pytest.mark.without_kafka4
+
 SWITCH = "odradek features enable kafka4"
 
 

@@ -25,6 +25,8 @@ from odradek.network.protocol.messages.sync_group import SyncGroupRequest, SyncG
 from tests.support.cluster import CLOCK, HOST, Cluster
 from tests.support.groups import subscription
 
+pytestmark = pytest.mark.without_kafka4
+
 
 def call(cluster: Cluster, message: Any, version: int) -> Any:
     with Connection(HOST, cluster.brokers[0].port, "handover", CLOCK) as connection:

@@ -1,5 +1,7 @@
 """Transaction version 2 while the cluster changes: a coordinator is killed, and the feature is enabled."""
 
+import pytest
+
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from tests.support import wire
@@ -31,6 +33,7 @@ def test_the_next_coordinator_answers_a_retried_end_txn(make_cluster):
     assert values(read_committed(cluster.bootstrap, "t", [0])[0]) == ["first"]
 
 
+@pytest.mark.without_kafka4
 def test_transactions_that_are_open_when_the_feature_is_enabled_finish(make_cluster):
     cluster = make_cluster(["odradek"] * 2, settings={"transaction.state.log.num.partitions": "1"})
     create_topic(cluster, "t", [[0, 1], [1, 0]])

@@ -31,6 +31,8 @@ from tests.support.replication import (
 )
 from tests.support.zookeeper import zookeeper_client
 
+pytestmark = pytest.mark.without_kafka4
+
 
 def check_contents(bootstrap):
     """Everything that `release_data` wrote. Commits one more transaction."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterator
 from contextlib import ExitStack
 
@@ -10,7 +11,7 @@ import pytest
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.describe_groups import DescribeGroupsRequest
-from tests.support.cluster import CLOCK, HOST, Cluster, running_cluster
+from tests.support.cluster import CLOCK, HOST, WITHOUT_KAFKA4, Cluster, running_cluster
 from tests.support.consumer_member import RawMember, groups_everywhere, wait_assignable
 from tests.support.consumer_protocol import KINDS, OFFSETS_PARTITIONS, SESSION_TIMEOUT_MS, running_consumer_cluster
 from tests.support.kafka4 import running_kafka4
@@ -38,6 +39,26 @@ def cluster(
     name = f"{request.module.__name__.rpartition('.')[2]}-{kind}"
     with running_cluster([kind], tmp_path_factory.mktemp(name), f"{zookeeper}/{name}") as cluster:
         yield cluster
+
+
+@pytest.fixture(scope="session")
+def clusters_without_kafka4(zookeeper, tmp_path_factory):
+    """A function that gives the one broker of a kind, which starts when it is first asked for."""
+    with ExitStack() as stack:
+
+        @functools.cache
+        def of_kind(kind):
+            directory = tmp_path_factory.mktemp(f"without-kafka4-{kind}")
+            connect = f"{zookeeper}/{directory.name}"
+            return stack.enter_context(running_cluster([kind], directory, connect, WITHOUT_KAFKA4))
+
+        yield of_kind
+
+
+@pytest.fixture(params=["odradek", "kafka"])
+def cluster_without_kafka4(request, clusters_without_kafka4):
+    """One broker of each kind in turn that serves only Kafka 3.9's APIs. All files share it, so change nothing."""
+    return clusters_without_kafka4(request.param)
 
 
 @pytest.fixture(scope="session", params=KINDS)

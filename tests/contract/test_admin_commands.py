@@ -32,7 +32,8 @@ def topic(cluster: Cluster) -> str:
     return name
 
 
-def test_api_versions(cluster: Cluster) -> None:
+def test_api_versions(cluster_without_kafka4: Cluster) -> None:
+    cluster = cluster_without_kafka4
     rows = {row["api"]: row for row in odradek(cluster, "api-versions", "--json").json}
     assert rows["Produce"] == {"key": 0, "api": "Produce", "brokers": "0", "min": 0, "max": 11, "usable": 11}
     assert rows["Fetch"]["usable"] == 17

@@ -24,7 +24,7 @@ from tests.support.cluster import Cluster, Kind, running_cluster
 from tests.support.polling import eventually
 from tests.support.shape_cases import CASES, Case, World
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.system, pytest.mark.without_kafka4]
 
 # What says which entry an answer belongs to, and how it went.
 SHOWN = {

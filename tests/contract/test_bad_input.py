@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import struct
 from collections.abc import Iterator
 
@@ -160,17 +161,27 @@ def test_requests_of_one_connection_are_answered_in_order(broker: Broker, raw: R
     assert [raw.correlation_id() for _ in range(200)] == list(range(200))
 
 
-@pytest.mark.parametrize("version", [5, 100, 32767, -1])
-def test_api_versions_of_the_future_is_answered_in_version_0(broker: Broker, raw: RawClient, version: int) -> None:
+def check_response_in_version_0(raw: RawClient, version: int, newest: int) -> None:
     # From version 3 on the header ends with tagged fields (none here); what follows is never looked at.
     tags = b"\x00" if version >= 3 else b""
     raw.send(frame(header(API_VERSIONS, version, correlation_id=77) + tags + b"not a body at all"))
     answer = raw.frame()
     correlation_id, error, count, key, low, high = struct.unpack(">ihihhh", answer)
     assert (correlation_id, error) == (77, ErrorCode.UNSUPPORTED_VERSION)
-    assert (count, key, low, high) == (1, API_VERSIONS, 0, 4)
+    assert (count, key, low, high) == (1, API_VERSIONS, 0, newest)
     raw.send(api_versions_frame(78))
     assert raw.correlation_id() == 78
+
+
+@pytest.mark.parametrize("version", [6, 100, 32767, -1])
+def test_api_versions_of_the_future_is_answered_in_version_0(broker: Broker, raw: RawClient, version: int) -> None:
+    check_response_in_version_0(raw, version, newest=5 if broker.kind == "odradek" else 4)
+
+
+@pytest.mark.parametrize("version", [5, 100, 32767, -1])
+def test_without_kafka4_api_versions_5_is_of_the_future(cluster_without_kafka4: Cluster, version: int) -> None:
+    with contextlib.closing(RawClient(cluster_without_kafka4.brokers[0].port)) as raw:
+        check_response_in_version_0(raw, version, newest=4)
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ it offers none of the APIs, `test_discovery.py` compares both kinds.
 from __future__ import annotations
 
 import gzip
+import subprocess
 import urllib.request
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -33,9 +34,12 @@ from tests.contract.test_command_line import odradek
 from tests.reference import kafka
 from tests.support import wire
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster, running_cluster
+from tests.support.polling import eventually
 from tests.support.secured import connect_from
 
 confluent_kafka = pytest.importorskip("confluent_kafka")
+
+pytestmark = pytest.mark.without_kafka4
 
 KEYS = (71, 72, 74)
 CLIENT_METRICS = 16
@@ -239,18 +243,23 @@ def test_librdkafka_and_the_java_client_push_unasked(world: World) -> None:
     assert wait_until(has_pushed, CLOCK, WAIT_MS)
     assert producer.flush(30) == 0
     sent = "org_apache_kafka_producer_record_send_total"
-    records = 0
-    # On a busy machine the tool can finish before its first push.
-    while records < 5 * RECORDS and not pushed(world, "java").get(sent):
-        done = kafka.run_tool(
-            "org.apache.kafka.tools.ProducerPerformance", "--topic", topic, "--num-records", str(RECORDS),
-            "--record-size", "50", "--throughput", "150", "--producer-props",
-            f"bootstrap.servers={world.cluster.bootstrap}", "client.id=java",
-        )  # fmt: skip
-        assert done.returncode == 0, done.stderr
-        records += RECORDS
-    # Differences that are added up. The push with which the client ends does not come while another is pending.
-    assert 0 < pushed(world, "java")[sent] <= records
+    command = kafka.java_command(
+        kafka.require(), "kafka.tools.ConsoleProducer", "--bootstrap-server", world.cluster.bootstrap,
+        "--topic", topic, "--producer-property", "client.id=java", tool=True,
+    )  # fmt: skip
+    # A client can end before its first push, so this one runs until its input closes. Its pushes are differences,
+    # and their sum is exact only if the broker loses none.
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as java:
+        try:
+            for total in (RECORDS, 2 * RECORDS):
+                java.stdin.write(b"x\n" * RECORDS)
+                java.stdin.flush()
+                eventually(lambda total=total: pushed(world, "java").get(sent, 0) >= total, f"{total} records pushed")
+                assert pushed(world, "java")[sent] == total
+            java.stdin.close()
+            assert java.wait(60) == 0
+        finally:
+            java.kill()
 
 
 def test_everybody_may_push_and_not_everybody_may_list(world: World) -> None:

@@ -65,7 +65,8 @@ TELEMETRY = {
 
 
 @pytest.mark.parametrize("key", TELEMETRY)
-def test_client_telemetry_is_not_served_in_zookeeper_mode(broker: Broker, key: int) -> None:
+def test_client_telemetry_is_not_served_in_zookeeper_mode(cluster_without_kafka4: Cluster, key: int) -> None:
+    (broker,) = cluster_without_kafka4.brokers
     assert key not in {each.api_key for each in wire.call(broker, wire.ASK_VERSIONS, 3).api_keys}
     client = RawClient(broker.port)
     frame = struct.pack(">hhihb", key, 0, 1, -1, 0) + TELEMETRY[key]

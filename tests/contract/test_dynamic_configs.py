@@ -66,7 +66,8 @@ def test_throttle_rates_show_while_they_are_set(cluster: Cluster, keys: list[str
     assert wait_until(lambda: not {leader, follower} & described(cluster, keys).keys(), CLOCK, WAIT_MS)
 
 
-def test_groups_have_no_configs_without_the_consumer_protocol(cluster: Cluster) -> None:
+def test_groups_have_no_configs_without_the_consumer_protocol(cluster_without_kafka4: Cluster) -> None:
+    cluster = cluster_without_kafka4
     name = "consumer.session.timeout.ms"
     change = AlterableConfig(name=name, config_operation=SET, value="50000")
     resource = AlterConfigsResource(resource_type=GROUP, resource_name="g", configs=[change])

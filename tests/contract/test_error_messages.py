@@ -22,6 +22,8 @@ from tests.support.cluster import Broker, Cluster, Kind, running_cluster
 from tests.support.error_cases import CASES, COMPACTED, EMPTY, EXISTING, LIMITED, Case
 from tests.support.versions import versions_without_kafka4
 
+pytestmark = pytest.mark.without_kafka4
+
 MESSAGE = "error_message"
 
 # Both have a text here, in words of their own: Kafka's shows Scala's collections, or another class's name, or repeats

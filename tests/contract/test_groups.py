@@ -97,7 +97,9 @@ def ready(cluster: Cluster) -> Cluster:
         client.coordinator("any")
         end = time.monotonic() + 60
         while any(
-            client.call_coordinator(f"warm-{n}", 0, DescribeGroupsRequest(groups=[f"warm-{n}"])).groups[0].error_code
+            client.call_coordinator(f"warm-{n}", 0, DescribeGroupsRequest(groups=[f"warm-{n}"]), max_version=5)
+            .groups[0]
+            .error_code
             for n in range(100)
         ):
             assert time.monotonic() < end
@@ -503,7 +505,9 @@ def test_listing_groups(client: Client, group: str) -> None:
 
 def test_describing_what_is_not_there(client: Client, ready: Cluster) -> None:
     request = DescribeGroupsRequest(groups=["none-such", ""], include_authorized_operations=True)
-    for found in client.call(request, 5).groups:
+    groups = client.call(request, 5).groups
+    assert sorted(found.group_id for found in groups) == ["", "none-such"]
+    for found in groups:
         assert (found.error_code, found.group_state, found.members) == (0, "Dead", [])
         assert found.authorized_operations == 1 << 3 | 1 << 6 | 1 << 8
 

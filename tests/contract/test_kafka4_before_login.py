@@ -1,5 +1,7 @@
 """ApiVersions 5 on a SASL listener before authentication. Odradek only: Kafka 4.4 skips the destination check there."""
 
+import pytest
+
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, encode_request
@@ -28,6 +30,7 @@ def test_the_destination_is_checked(zookeeper, tmp_path):
         assert ask(guarded, 5, cluster_id=cluster_id, node_id=node).error_code == 0
 
 
+@pytest.mark.without_kafka4
 def test_without_the_feature_the_answer_is_in_version_0(zookeeper, tmp_path):
     with running_guarded(["odradek"], tmp_path, f"{zookeeper}/{wire.fresh_name()}") as guarded:
         response = ask(guarded, 0)

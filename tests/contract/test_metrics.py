@@ -41,6 +41,8 @@ from tests.support.prerequisites import require
 from tests.support.transactions import transactional_producer
 from tests.support.versions import versions_without_kafka4
 
+pytestmark = pytest.mark.without_kafka4
+
 TOPIC = "load"
 PAGE = ROOT / "docs" / "metrics.md"
 BATCH = 10

@@ -90,7 +90,8 @@ def kind_of(cluster: Cluster) -> str:
     return cluster.brokers[0].kind
 
 
-def test_every_api_of_apache_kafka_is_advertised(broker: Broker) -> None:
+def test_every_api_of_apache_kafka_is_advertised(cluster_without_kafka4: Cluster) -> None:
+    (broker,) = cluster_without_kafka4.brokers
     answer = wire.call(broker, ApiVersionsRequest(client_software_name="test", client_software_version="1"), 4)
     expected = {key: (0, last) for key, last in ADVERTISED.items()}
     if broker.kind == "odradek":

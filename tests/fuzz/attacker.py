@@ -10,7 +10,6 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.header import RequestHeader, decode_response, encode_request
 from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
@@ -18,7 +17,6 @@ from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeReques
 from tests.fuzz.control import LEAVES, good_frame
 from tests.fuzz.frames import Frame, any_frame
 from tests.support.cluster import CLOCK, HOST
-from tests.support.versions import versions_without_kafka4
 
 CONNECTIONS = 48
 PATIENCE_MS = 300
@@ -157,13 +155,6 @@ class Attacker:
         # A login that goes on speaks SASL's own frames, and a version from the future is answered in version 0.
         if ended == "answered" and data is not None and frame.header is not None and lane.kind in ("open", "inside"):
             try:
-                decode_response(_response_header(frame.header), data)
+                decode_response(frame.header, data)
             except ProtocolError as error:
                 self.faults.append(f"{frame.header}: {error}: {frame.data.hex()}")
-
-
-def _response_header(header):
-    """Without the kafka4 feature, a broker responds to the newer versions of ApiVersions in version 0."""
-    if header.api_key == ApiKey.API_VERSIONS and header.api_version not in versions_without_kafka4(header.api_key):
-        return RequestHeader(header.api_key, 0, header.correlation_id)
-    return header

@@ -7,17 +7,27 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from odradek.broker.dev.polling import wait_until
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    ReassignablePartition,
+    ReassignableTopic,
+)
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
+from odradek.network.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
 from tests.fuzz.attacker import Attacker
 from tests.fuzz.values import NAMES
 from tests.support import wire
 from tests.support.bystander import Seen, resident_mb, watching
-from tests.support.cluster import CLOCK
+from tests.support.cluster import KAFKA4
 from tests.support.guarded import ADMIN, OPEN, SECURE, Guarded, running_guarded
+from tests.support.polling import eventually
 
 BYSTANDER = "bystanders"
+_INTERNAL = ("__consumer_offsets", "__transaction_state", "__share_group_state")
 SETTINGS = {
+    **KAFKA4,
+    "share.coordinator.state.topic.num.partitions": "2",
     "auto.create.topics.enable": "false",
     "log.message.timestamp.type": "CreateTime",
     # What a group or a transaction may keep for long is bounded by the operator, and here he bounds it.
@@ -40,6 +50,20 @@ def under_fire(directory: Path, zookeeper: str) -> Iterator[UnderFire]:
             policy = {"cleanup.policy": "compact"} if "compacted" in name else {}
             wire.create_topic(guarded.cluster, name, partitions=2, configs=policy)
         yield UnderFire(guarded)
+
+
+def _cancel_reassignments(client: ClusterClient) -> None:
+    ongoing = client.call_controller(ListPartitionReassignmentsRequest(topics=None, timeout_ms=30_000)).topics
+    topics = [
+        ReassignableTopic(
+            name=topic.name,
+            partitions=[
+                ReassignablePartition(partition_index=each.partition_index, replicas=None) for each in topic.partitions
+            ],
+        )
+        for topic in ongoing
+    ]
+    client.call_controller(AlterPartitionReassignmentsRequest(topics=topics, timeout_ms=30_000))
 
 
 class UnderFire:
@@ -77,13 +101,27 @@ class UnderFire:
         return sum(1 for path in self.broker.data.iterdir() if path.is_dir())
 
     def forget_made(self) -> int:
-        """Delete the topics that frames have made, and wait until their files are gone; returns what is left."""
+        """Delete the topics that frames have made, and wait until their files are gone; returns the replicas left.
+
+        As in Kafka, a deletion waits for reassignments and for every replica's broker. So reassignments are
+        cancelled first, and a topic with a replica on an absent broker stays.
+        """
         with self.guarded.cluster.client() as client:
-            made = [name for name in client.metadata().topics if name not in (BYSTANDER, *NAMES) and name[0] != "_"]
-            deletion = DeleteTopicsRequest(topics=[DeleteTopicState(name=name) for name in made], timeout_ms=30_000)
+            _cancel_reassignments(client)
+            made = [
+                name
+                for name, topic in client.metadata().topics.items()
+                if name not in (BYSTANDER, *NAMES, *_INTERNAL)
+                and all(list(each.replicas) == [self.broker.broker_id] for each in topic.partitions.values())
+            ]
+            deletion = DeleteTopicsRequest(topics=[DeleteTopicState(name=name) for name in made], timeout_ms=0)
             client.call_controller(deletion)
-        wait_until(lambda: not list(self.broker.data.glob("*-delete")), CLOCK, 30_000)
-        wire.pause(2)
+
+        def left() -> list[str]:
+            names = [path.name for path in self.broker.data.iterdir()]
+            return [name for name in names if name.endswith("-delete") or name.rpartition("-")[0] in made]
+
+        eventually(lambda: not left(), lambda: f"the deletion of {left()}")
         return self.replicas()
 
     def tracebacks(self) -> list[str]:

@@ -14,7 +14,6 @@ from odradek.network.protocol.header import RequestHeader, encode_request
 from odradek.network.protocol.message import Struct
 from tests.fuzz.frames import BROKERS_OWN, LOGINS, Frame
 from tests.fuzz.values import PATIENCE, message
-from tests.support.versions import versions_without_kafka4
 
 ELEMENTS = 30_000
 """A frame of one or two megabytes, as an administrator of very many partitions may send."""
@@ -28,12 +27,11 @@ _MAKES = {
 
 
 def large_frames(seed: int) -> Iterator[Frame]:
-    """One for each array of each API, in its newest version without the `kafka4` feature."""
+    """One for each array of each API, in its newest version."""
     for spec in API.values():
-        versions = versions_without_kafka4(spec.key)
-        if spec.key in BROKERS_OWN or spec.key in LOGINS or not versions:
+        if spec.key in BROKERS_OWN or spec.key in LOGINS:
             continue
-        version = versions[-1]
+        version = spec.max_version
         for path in _arrays(spec.request, version):
             made = _plain(spec.request, version, random.Random(seed))
             holder = made

@@ -13,12 +13,24 @@ from odradek.broker.dev.polling import wait_until
 from odradek.log.records.compression import Codec
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, encode_request
+from odradek.network.protocol.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    ReassignablePartition,
+    ReassignableTopic,
+)
+from odradek.network.protocol.messages.create_topics import (
+    CreatableReplicaAssignment,
+    CreatableTopic,
+    CreateTopicsRequest,
+)
+from odradek.network.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
 from tests.fuzz.broker_under_fire import UnderFire, under_fire
 from tests.fuzz.crowd import QUESTION, Crowd, allow_descriptors
 from tests.fuzz.files import fuzz_files
 from tests.fuzz.record_data import bomb
 from tests.support import wire
 from tests.support.cluster import CLOCK, HOST
+from tests.support.polling import eventually
 
 FRAMES, FILES, SEED = 20_000, 8_000, 19
 LONGEST_MS = 10_000
@@ -52,6 +64,24 @@ def test_frames_end_in_an_answer_or_the_end_of_the_connection(target: UnderFire)
     more_threads, more_descriptors = target.counts()
     assert more_threads - threads < 20, "threads stay behind"
     assert more_descriptors - descriptors < 200, "descriptors stay behind"
+    replicas = target.replicas()
+    assert target.forget_made() < replicas
+
+
+def test_the_clean_up_does_not_wait_for_absent_brokers(target: UnderFire) -> None:
+    """Frames can assign a topic to a broker that does not exist, and leave it in reassignment."""
+    wire.create_topic(target.guarded.cluster, "deletable")
+    absent = CreatableReplicaAssignment(partition_index=0, broker_ids=[7])
+    stuck = CreatableTopic(name="stuck", num_partitions=-1, replication_factor=-1, assignments=[absent])
+    move = ReassignableTopic(name="stuck", partitions=[ReassignablePartition(partition_index=0, replicas=[0])])
+    with target.guarded.cluster.client() as client:
+        client.call_controller(CreateTopicsRequest(topics=[stuck], timeout_ms=0))
+        eventually(lambda: "stuck" in client.metadata().topics)
+        (moved,) = client.call_controller(AlterPartitionReassignmentsRequest(topics=[move])).responses
+        assert moved.partitions[0].error_code == 0
+        target.forget_made()
+        assert not list(target.broker.data.glob("deletable-*"))
+        assert not client.call_controller(ListPartitionReassignmentsRequest(topics=None)).topics
 
 
 @pytest.mark.parametrize("codec", [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD])

@@ -16,7 +16,7 @@ from pathlib import Path
 from odradek.broker.dev.cluster import small_cluster_settings
 from odradek.broker.dev.processes import free_ports
 from odradek.broker.dev.zookeeper import EmbeddedZooKeeper
-from tests.support.cluster import CLOCK, ROOT, SETTINGS, Broker, python_environment
+from tests.support.cluster import CLOCK, KAFKA4, ROOT, SETTINGS, Broker, python_environment
 
 PAGES = ROOT / "docs" / "operations"
 BROKERS = 4  # the last one joins when the cluster grows
@@ -57,6 +57,7 @@ class Machine:
         self._zookeeper: EmbeddedZooKeeper | None = None
         settings = {
             **small_cluster_settings(3),
+            **KAFKA4,
             **SETTINGS,
             "zookeeper.session.timeout.ms": "6000",
             "replica.lag.time.max.ms": "10000",

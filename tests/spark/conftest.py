@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from tests.spark import connector
-from tests.support.cluster import Cluster, python_environment, running_cluster
+from tests.support.cluster import KAFKA4, Cluster, python_environment, running_cluster
 
 
 @pytest.fixture(scope="session")
@@ -73,7 +73,7 @@ RACKS = {number: {"broker.rack": f"rack-{number}"} for number in range(3)}
 def cluster(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Three brokers of ours for most tests."""
     place = tmp_path_factory.mktemp("spark")
-    with running_cluster(["odradek"] * 3, place, f"{zookeeper}/spark", SETTINGS, RACKS) as cluster:
+    with running_cluster(["odradek"] * 3, place, f"{zookeeper}/spark", SETTINGS | KAFKA4, RACKS) as cluster:
         yield cluster
 
 

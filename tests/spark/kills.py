@@ -30,7 +30,7 @@ from odradek.broker.dev.polling import wait_until
 from odradek.broker.dev.processes import free_ports
 from tests.spark.standalone import SMALL_JVM, Standalone, standalone
 from tests.spark.topics import make_topic
-from tests.support.cluster import CLOCK, ROOT, Cluster, Kind, python_environment, running_cluster
+from tests.support.cluster import CLOCK, ROOT, Cluster, Kind, features_for, python_environment, running_cluster
 from tests.support.until_end import until_end
 from tests.support.zookeeper_servers import zookeeper_server
 
@@ -290,7 +290,9 @@ def main() -> None:
         zookeeper = zookeeper_server("embedded", directory / "zookeeper", free_ports(1)[0])
         stack.callback(zookeeper.stop)
         zookeeper.wait_until_ready(CLOCK)
-        cluster = stack.enter_context(running_cluster([kind] * 3, directory / "c", f"{zookeeper.connect}/kills"))
+        cluster = stack.enter_context(
+            running_cluster([kind] * 3, directory / "c", f"{zookeeper.connect}/kills", features_for([kind]))
+        )
         spark = stack.enter_context(standalone(directory / "s")) if options.spark == "standalone" else None
         result = run(cluster, directory, options.rounds, spark=spark, seed=options.seed, tell=True)
     print(f"killed {dict(result.killed)}; {result.batches} batches, {result.written} records read committed")

@@ -28,7 +28,7 @@ from tests.spark.s3 import BUCKET, s3_server
 from tests.spark.table_driver import SPARK_ARGUMENTS, jar_environment
 from tests.spark.tables import RELEASES, Record, committed_records, read_table, send
 from tests.spark.topics import make_topic
-from tests.support.cluster import CLOCK, running_cluster
+from tests.support.cluster import CLOCK, KAFKA4, running_cluster
 from tests.support.zookeeper_servers import zookeeper_server
 
 PARTITIONS, KEYS, BATCH_RECORDS = 2, 50, 200
@@ -140,7 +140,9 @@ def main():
         zookeeper = zookeeper_server("embedded", directory / "zookeeper", free_ports(1)[0])
         stack.callback(zookeeper.stop)
         zookeeper.wait_until_ready(CLOCK)
-        cluster = stack.enter_context(running_cluster(["odradek"] * 3, directory / "c", f"{zookeeper.connect}/tables"))
+        cluster = stack.enter_context(
+            running_cluster(["odradek"] * 3, directory / "c", f"{zookeeper.connect}/tables", KAFKA4)
+        )
         s3 = stack.enter_context(s3_server()) if "s3" in options.store else None
         for kind, store, mode in itertools.product(options.format, options.store, options.mode):
             scenario = Scenario(

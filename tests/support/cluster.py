@@ -16,6 +16,7 @@ from odradek.broker.dev.processes import ManagedProcess, free_ports, is_listenin
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import SystemClock
+from tests import tiers
 from tests.reference import kafka
 from tests.support.suspend import suspend
 from tests.support.zookeeper import zookeeper_client
@@ -30,6 +31,28 @@ STOP_TIMEOUT_S = 90.0
 CLOCK = SystemClock()
 # `Cluster.stop` stops all brokers at once: the last ones have nobody to hand their leaderships to.
 SETTINGS = {"controlled.shutdown.retry.backoff.ms": "500"}
+KAFKA4 = {"odradek.initial.features": "kafka4"}
+WITHOUT_KAFKA4 = {"odradek.initial.features": ""}
+_SMALL_INTERNAL_TOPICS = {
+    f"{topic}.num.partitions": "6"
+    for topic in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")
+}
+
+
+def features_for(kinds: Sequence[Kind]) -> dict[str, str]:
+    """Settings that enable `kafka4`, unless Apache Kafka 3.9 takes part."""
+    return {} if "kafka" in kinds else KAFKA4
+
+
+def _test_defaults(kinds: Sequence[Kind]) -> dict[str, str]:
+    """Under pytest, a cluster has small internal topics, and `kafka4` unless the test is marked `without_kafka4`.
+
+    Benchmarks start their clusters here too, and keep the broker's defaults.
+    """
+    if tiers.running is None:
+        return {}
+    features = {} if tiers.running.get_closest_marker("without_kafka4") else features_for(kinds)
+    return {**_SMALL_INTERNAL_TOPICS, **features}
 
 
 def python_environment() -> dict[str, str]:
@@ -183,7 +206,7 @@ class Cluster:
     ) -> None:
         """`hosts`: an address of each broker's own; all are on this machine's without."""
         self.zookeeper = zookeeper
-        merged = {**small_cluster_settings(len(kinds)), **SETTINGS, **(settings or {})}
+        merged = {**small_cluster_settings(len(kinds)), **SETTINGS, **_test_defaults(kinds), **(settings or {})}
         self.brokers = [
             Broker(
                 kind,

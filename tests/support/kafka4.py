@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from odradek.broker.dev.cluster import small_cluster_settings
 from tests.reference.kraft import running_kraft
-from tests.support.cluster import running_cluster
+from tests.support.cluster import KAFKA4, running_cluster
 
-KAFKA4 = {"odradek.initial.features": "kafka4"}
 LOCK_MS = 1000
 """The shortest lock duration that a group config can ask for."""
 

@@ -22,7 +22,7 @@ from odradek.network.protocol.messages.offset_commit import (
 )
 from tests.support import wire
 from tests.support.acl_matrix import CLOSED, GROUP, RESOURCES, TOPICS, TXN, Ask, callers, gist
-from tests.support.cluster import CLOCK, HOST, Broker, Cluster, Kind, running_cluster
+from tests.support.cluster import CLOCK, HOST, WITHOUT_KAFKA4, Broker, Cluster, Kind, running_cluster
 from tests.support.zookeeper import zookeeper_client
 
 SETTINGS = {
@@ -132,12 +132,13 @@ class World:
 def running_world(zookeeper: str, directory: Path) -> Iterator[World]:
     """Both brokers, prepared."""
     kinds: list[Kind] = ["kafka", "odradek"]
+    settings = {**SETTINGS, **WITHOUT_KAFKA4}
     with ExitStack() as stack:
         clusters: dict[Kind, Cluster] = {}
         for kind in kinds:
             chroot = f"{zookeeper}/{directory.name}-{kind}"
             allow_the_broker(chroot)
-            clusters[kind] = stack.enter_context(running_cluster([kind], directory / kind, chroot, SETTINGS))
+            clusters[kind] = stack.enter_context(running_cluster([kind], directory / kind, chroot, settings))
             prepare(clusters[kind])
         made = World(clusters)
         yield made

@@ -10,7 +10,13 @@ TESTS = ROOT / "tests"
 
 
 def test_the_tables_name_tests_that_exist():
-    for entry in [*tiers.BY_PATH, *tiers.SYSTEM_OR_LONG, *tiers.ON_BOTH_BROKERS, *tiers.SUITE_BY_FILE]:
+    for entry in [
+        *tiers.BY_PATH,
+        *tiers.SYSTEM_OR_LONG,
+        *tiers.ON_BOTH_BROKERS,
+        *tiers.SUITE_BY_FILE,
+        *tiers.SHARING_FIXTURES,
+    ]:
         path, _, test = entry.partition("::")
         assert path.endswith("/") or f"def {test.partition('[')[0]}" in (TESTS / path).read_text(), entry
 

@@ -14,7 +14,7 @@ from odradek.broker.dev.processes import free_ports
 from tests.spark import connector
 from tests.spark.conftest import local_session
 from tests.spark.differential.comparison import Result, compare
-from tests.support.cluster import CLOCK, running_cluster
+from tests.support.cluster import CLOCK, features_for, running_cluster
 from tests.support.zookeeper_servers import zookeeper_server
 
 
@@ -42,7 +42,9 @@ def main():
         zookeeper = zookeeper_server("embedded", directory / "zookeeper", free_ports(1)[0])
         stack.callback(zookeeper.stop)
         zookeeper.wait_until_ready(CLOCK)
-        cluster = stack.enter_context(running_cluster([options.broker], directory / "c", f"{zookeeper.connect}/c"))
+        cluster = stack.enter_context(
+            running_cluster([options.broker], directory / "c", f"{zookeeper.connect}/c", features_for([options.broker]))
+        )
         spark = stack.enter_context(local_session(directory, tasks=2 * options.parallel))
         spark.sparkContext.setLogLevel("OFF")
         pool = ThreadPoolExecutor(options.parallel)
