@@ -12,6 +12,7 @@ from collections.abc import Callable
 from odradek.broker.api.metadata import creates_topics_of
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
+from odradek.broker.requests._busy_groups import is_group_busy
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_outline import has_more_than
 from odradek.broker.requests.produce_topics import TOPIC_IDS_VERSION, name_topics
@@ -83,6 +84,9 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
             return False
         return log.config.compression_type in _AS_IT_IS
 
+    def heartbeat(request: Request) -> bool:
+        return request.size <= MAX_BYTES and not is_group_busy(broker, request.message.group_id)
+
     def metadata(request: Request) -> bool:
         if request.size > MAX_BYTES:
             return False
@@ -99,7 +103,7 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
             ApiKey.API_VERSIONS: at_most(MAX_BYTES),
             ApiKey.METADATA: metadata,
             ApiKey.OFFSET_COMMIT: offset_commit,
-            ApiKey.HEARTBEAT: at_most(MAX_BYTES),
+            ApiKey.HEARTBEAT: heartbeat,
         }
     )
     rule.groups[ApiKey.PRODUCE] = ProduceGroups(broker, rule).handle
