@@ -50,7 +50,7 @@ class BackgroundWrites:
     def later(self, write: Callable[[], None]) -> None:
         """Have `write` done after about `DELAY_MS`, by one task for all such writes.
 
-        For a write that takes a lock which the caller is about to need again. A burst of them occupies one of the
+        For a write that would compete with what the caller does next. A burst of them occupies one of the
         scheduler's threads, however slow the disk is.
         """
         with self._lock:

@@ -60,7 +60,17 @@ class LeaderEpochCache:
     many syncs, one after the other. Raises StorageError from every call that writes.
     """
 
-    __slots__ = ("_checkpoint", "_epochs", "_lock", "_starts", "defer", "is_dirty", "is_durable", "is_urgent")
+    __slots__ = (
+        "_checkpoint",
+        "_epochs",
+        "_lock",
+        "_starts",
+        "defer",
+        "is_dirty",
+        "is_durable",
+        "is_urgent",
+        "write_lock",
+    )
 
     def __init__(self, checkpoint: CheckpointFile[EpochEntry] | None) -> None:
         self._checkpoint = checkpoint
@@ -70,6 +80,8 @@ class LeaderEpochCache:
         """Whether the file, as far as it is written, would outlive the machine."""
         self.is_urgent = True
         """For `defer`: False if the last change is a new epoch of an appended batch, which recovery finds again."""
+        self.write_lock = threading.RLock()
+        """Held while the file is written. Lookups and changes never wait for it."""
         self._lock = threading.RLock()
         # Two parallel lists, so that bisect works on plain integers.
         self._epochs: list[int] = []
@@ -111,8 +123,8 @@ class LeaderEpochCache:
         with self._lock:
             if not self._put(epoch, start_offset):
                 return False
-            self._write_later(is_urgent=not has_batch)
-            return True
+        self._write_later(is_urgent=not has_batch)
+        return True
 
     def confirm(self, epoch: int, offset: int) -> bool:
         """For recovery: a batch of `epoch` is at `offset`, whatever the file has said. True when the map changed.
@@ -185,7 +197,8 @@ class LeaderEpochCache:
                 return
             keep = bisect_left(self._starts, end_offset)
             del self._epochs[keep:], self._starts[keep:]
-            self._write_later()
+            self.is_dirty, self.is_durable = True, False
+        self._write_later()
 
     def truncate_from_start(self, start_offset: int) -> None:
         """Drops entries that end before `start_offset`; the one in force there now starts there."""
@@ -198,7 +211,8 @@ class LeaderEpochCache:
                 return
             self._epochs[:index] = [epoch]
             self._starts[:index] = [start_offset]
-            self._write_later()
+            self.is_dirty, self.is_durable = True, False
+        self._write_later()
 
     def clear(self) -> None:
         """Drops all entries, and from the file too."""
@@ -207,29 +221,37 @@ class LeaderEpochCache:
             self._starts.clear()
             self.is_dirty = True
             self.is_durable = False
-            self.flush()
+        self.flush()
 
     def flush(self) -> None:
         """Writes what the file does not have yet, durably."""
-        with self._lock:
-            if not self.is_durable and self._checkpoint is not None:
-                self._checkpoint.write(self.entries)
-            self.is_dirty = False
-            self.is_durable = True
+        with self.write_lock:
+            with self._lock:
+                if self.is_durable:
+                    return
+                entries = self.entries
+            if self._checkpoint is not None:
+                self._checkpoint.write(entries)
+            with self._lock:
+                if entries == self.entries:
+                    self.is_dirty, self.is_durable = False, True
 
     def store(self, *, keep_old: bool = True) -> None:
         """Writes what the file does not have yet. After a crash of the machine the file has this or what it had;
         without `keep_old`, which saves a sync, perhaps nothing. `flush` has still to come."""
-        with self._lock:
-            if self.is_dirty and self._checkpoint is not None:
+        with self.write_lock:
+            with self._lock:
+                if not self.is_dirty:
+                    return
+                entries = self.entries
+            if self._checkpoint is not None:
                 # Nothing is what the file shall say if there are no epochs, so it may.
-                self._checkpoint.write(self.entries, sync=keep_old and bool(self._epochs), sync_name=False)
-            self.is_dirty = False
+                self._checkpoint.write(entries, sync=keep_old and bool(entries), sync_name=False)
+            with self._lock:
+                self.is_dirty = entries != self.entries
 
     def _write_later(self, *, is_urgent: bool = True) -> None:
         self.is_urgent = is_urgent
-        self.is_dirty = True
-        self.is_durable = False
         if self.defer is None:
             self.store()
         else:

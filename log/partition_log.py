@@ -163,8 +163,7 @@ class PartitionLog(LogOffsets, LogDurability):
 
     def active_producers(self) -> list[ActiveProducer]:
         """What DescribeProducers answers, one entry a producer."""
-        with self.lock:
-            return self.producers.active_producers()
+        return self.producers.active_producers(self.lock)
 
     def has_ongoing_transaction(self, producer_id: int, producer_epoch: int) -> bool:
         with self.lock:
@@ -189,8 +188,7 @@ class PartitionLog(LogOffsets, LogDurability):
             return self.producers.start_verification(producer_id, sequence, epoch, adds_partition)
 
     def remove_expired_producers(self) -> None:
-        with self.lock:
-            self.producers.remove_expired(self.env.clock.wall_ms())
+        self.producers.remove_expired(self.env.clock.wall_ms(), self.lock)
 
     def has_late_transaction(self) -> bool:
         """Whether a transaction has been open for longer than any may."""

@@ -1,6 +1,6 @@
 """The producers of one partition: last batches, open transactions, snapshots, verifications.
 
-Everything here happens under the log's lock.
+Everything here happens under the log's lock. Methods that are given the lock take it for one producer at a time.
 """
 
 from __future__ import annotations
@@ -9,9 +9,11 @@ import contextlib
 import logging
 import os
 from bisect import insort
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
-from typing import NamedTuple
+from operator import itemgetter
+from typing import NamedTuple, TypeVar
 
 from odradek.log.errors import CorruptSnapshotError, LogError
 from odradek.log.files.producer_snapshot import list_snapshots, read_snapshot, snapshot_name, write_snapshot
@@ -56,6 +58,10 @@ class ProducerStateConfig:
     transaction_max_timeout_ms: int = 900_000
 
 
+_T = TypeVar("_T")
+_NO_LOCK = contextlib.nullcontext()
+
+
 class ActiveProducer(NamedTuple):
     """What DescribeProducers answers about one producer."""
 
@@ -65,6 +71,17 @@ class ActiveProducer(NamedTuple):
     last_timestamp: int
     coordinator_epoch: int
     current_txn_start_offset: int
+
+
+def _as_active(entry: ProducerStateEntry) -> ActiveProducer:
+    return ActiveProducer(
+        entry.producer_id,
+        entry.producer_epoch,
+        entry.last_sequence,
+        entry.last_timestamp,
+        entry.coordinator_epoch,
+        -1 if entry.current_txn_first_offset is None else entry.current_txn_first_offset,
+    )
 
 
 class ProducerStateManager:
@@ -130,19 +147,20 @@ class ProducerStateManager:
         """All producers, by id."""
         return [self._entries[producer_id] for producer_id in sorted(self._entries)]
 
-    def active_producers(self) -> list[ActiveProducer]:
+    def scan(self, visit: Callable[[ProducerStateEntry], _T], lock: AbstractContextManager[object]) -> list[_T]:
+        """The results of `visit` for all producers. A client decides their number, so `lock` is not held throughout."""
+        with lock:
+            producer_ids = list(self._entries)
+        found = []
+        for producer_id in producer_ids:
+            with lock:
+                if (entry := self._entries.get(producer_id)) is not None:
+                    found.append(visit(entry))
+        return found
+
+    def active_producers(self, lock: AbstractContextManager[object] = _NO_LOCK) -> list[ActiveProducer]:
         """What DescribeProducers answers."""
-        return [
-            ActiveProducer(
-                entry.producer_id,
-                entry.producer_epoch,
-                entry.last_sequence,
-                entry.last_timestamp,
-                entry.coordinator_epoch,
-                -1 if entry.current_txn_first_offset is None else entry.current_txn_first_offset,
-            )
-            for entry in self.entries()
-        ]
+        return sorted(self.scan(_as_active, lock), key=itemgetter(0))
 
     @property
     def has_unstable(self) -> bool:
@@ -246,15 +264,19 @@ class ProducerStateManager:
             and now_ms - entry.last_timestamp >= self.config.producer_id_expiration_ms
         )
 
-    def remove_expired(self, now_ms: int) -> int:
+    def remove_expired(self, now_ms: int, lock: AbstractContextManager[object] = _NO_LOCK) -> int:
         """Forgets expired producers and verifications; returns how many producers went."""
-        expired = [entry.producer_id for entry in self._entries.values() if self.is_expired(entry, now_ms)]
-        for producer_id in expired:
-            del self._entries[producer_id]
+
+        def expire(entry: ProducerStateEntry) -> bool:
+            return self.is_expired(entry, now_ms) and self._entries.pop(entry.producer_id) is entry
+
+        expired = sum(self.scan(expire, lock))
         verifications, limit = self._verifications or {}, self.config.producer_id_expiration_ms
-        for producer_id in [v.producer_id for v in verifications.values() if now_ms - v.timestamp >= limit]:
-            del verifications[producer_id]
-        return len(expired)
+        for producer_id in list(verifications):  # lock-free: one call
+            with lock:
+                if producer_id in verifications and now_ms - verifications[producer_id].timestamp >= limit:
+                    del verifications[producer_id]
+        return expired
 
     # ---- verification
 
@@ -404,8 +426,18 @@ class ProducerStateManager:
 
     def mark_snapshot_for_deletion(self, offset: int) -> str | None:
         """Renames the snapshot at `offset` to end in `.deleted` and returns the new path; None if there is none."""
-        if not self._forget_snapshot(offset):
-            return None
+        return self.set_snapshot_aside(offset) if self._forget_snapshot(offset) else None
+
+    def forget_snapshots(self, offsets: Iterable[int]) -> list[int]:
+        """The first half of `mark_snapshot_for_deletion`, for many; returns the offsets that had a snapshot."""
+        forgotten = set(offsets).intersection(self._snapshots)
+        if forgotten:
+            self.is_durable = False
+            self._snapshots = [offset for offset in self._snapshots if offset not in forgotten]
+        return sorted(forgotten)
+
+    def set_snapshot_aside(self, offset: int) -> str | None:
+        """The second half, which needs only the log's `files_lock`."""
         path = self.snapshot_path(offset)
         try:
             os.replace(path, path + ".deleted")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable
 
+from odradek.log._snapshot_removal import discard_snapshots
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.segment import LogSegment
 from odradek.log.management.recovery import rebuild_producer_state
@@ -21,7 +22,7 @@ def truncate_to(log: PartitionLog, offset: int) -> bool:
     """
     if offset < 0:
         raise ValueError(f"cannot truncate {log.topic_partition} to the negative offset {offset}")
-    with log.io(f"truncating {log.topic_partition} to {offset}"), log.lock:
+    with log.io(f"truncating {log.topic_partition} to {offset}"), log.lock, log.files_lock:
         local = log.local
         if offset >= local.log_end_offset:
             logger.debug("%s: nothing to truncate: %d is not below the log end", log.topic_partition, offset)
@@ -50,7 +51,7 @@ def truncate_fully_and_start_at(log: PartitionLog, offset: int, log_start_offset
 
     The log start offset becomes `log_start_offset`, or `offset`.
     """
-    with log.io(f"truncating {log.topic_partition} fully to {offset}"), log.lock:
+    with log.io(f"truncating {log.topic_partition} fully to {offset}"), log.lock, log.files_lock:
         _start_over(log, offset, log_start_offset)
 
 
@@ -75,17 +76,4 @@ def _sync_cut(log: PartitionLog) -> None:
 
 def delete_producer_snapshots(log: PartitionLog, segments: Iterable[LogSegment]) -> None:
     """Set the snapshots at the base offsets of deleted segments aside, and delete them with the same delay."""
-    marked = []
-    for segment in segments:
-        path = log.producers.mark_snapshot_for_deletion(segment.base_offset)
-        if path is not None:
-            marked.append(path)
-    if not marked:
-        return
-
-    def delete() -> None:
-        with log.io("deleting producer snapshots"):
-            for path in marked:
-                log.producers.delete_marked_snapshot(path)
-
-    log.env.scheduler.schedule_once("delete-producer-snapshot", delete, log.config.file_delete_delay_ms)
+    discard_snapshots(log, log.producers.forget_snapshots(segment.base_offset for segment in segments))

@@ -87,11 +87,9 @@ class Cleaner:
         target = open_cleaned_segment(log.local, base)
         try:
             self._on_step("cleaned")
-            with log.lock:
-                # A truncation or deletion that came meanwhile must win.
-                self._check(log.topic_partition)
-                found = [log.local.segments.get(each) for each in bases]
-                replace_segments(log, [target], [old for old in found if old is not None], self._on_step)
+            found = [log.local.segments.get(each) for each in bases]
+            # The check lets a truncation or deletion that came meanwhile win.
+            replace_segments(log, [target], [old for old in found if old is not None], self._on_step, self._check)
         except BaseException:
             target.close_handles()
             if target.path.endswith(CLEANED_SUFFIX):

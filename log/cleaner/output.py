@@ -81,9 +81,7 @@ def split_live_segment(
             part.set_modified(segment.modified_ms)
         bases = [part.base_offset for part in parts]
         logger.warning("%s: split segment %d into %s", log.topic_partition, segment.base_offset, bases)
-        with log.lock:
-            check(log.topic_partition)
-            replace_segments(log, parts, [segment], on_step)
+        replace_segments(log, parts, [segment], on_step, check)
     except BaseException:
         for part in parts:
             part.close_handles()

@@ -11,7 +11,11 @@ from odradek.log.config import LogConfig
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.partition_log import PartitionLog
+from odradek.log.producer_entry import ProducerStateEntry
 from odradek.log.topic_partition import TopicPartition
+
+_MAX_GROUP_SEGMENTS = 128
+"""The files of a group are renamed under the log's lock. The next cleaning merges what is left."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,14 +112,11 @@ def _source(log: PartitionLog, segment: LogSegment, following: int) -> SourceSeg
 
 def last_records_of(log: PartitionLog) -> dict[int, LastRecord]:
     """The newest batch of each producer that the log knows."""
-    with log.lock:
-        return {
-            entry.producer_id: LastRecord(
-                None if entry.is_empty else entry.last_data_offset,
-                entry.producer_epoch,
-            )
-            for entry in log.producers.entries()
-        }
+    return dict(log.producers.scan(_last_record, log.lock))
+
+
+def _last_record(entry: ProducerStateEntry) -> tuple[int, LastRecord]:
+    return entry.producer_id, LastRecord(None if entry.is_empty else entry.last_data_offset, entry.producer_epoch)
 
 
 def group_segments(
@@ -128,6 +129,7 @@ def group_segments(
         following = segments[number + 1].base_offset if number + 1 < len(segments) else first_uncleanable_offset
         if (
             groups
+            and len(groups[-1]) < _MAX_GROUP_SEGMENTS
             and size + segment.size <= config.segment_bytes
             and index + segment.offset_index_bytes <= config.segment_index_bytes
             and time_index + segment.time_index_bytes <= config.segment_index_bytes

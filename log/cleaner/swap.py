@@ -15,6 +15,7 @@ from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import SWAP_SUFFIX
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition_log import PartitionLog
+from odradek.log.topic_partition import TopicPartition
 from odradek.log.truncation import delete_producer_snapshots
 
 
@@ -23,12 +24,15 @@ def replace_segments(
     new: Sequence[LogSegment],
     old: Sequence[LogSegment],
     on_step: Callable[[str], None] = lambda step: None,
+    check: Callable[[TopicPartition], None] = lambda topic_partition: None,
 ) -> None:
     """Swaps `new`, whose files end in `.cleaned`, for `old`. Raises OSError.
 
-    `on_step` is told each step's name as it is done; tests crash there.
+    `on_step` is told each step's name as it is done; tests crash there. `check` runs first, under the log's
+    lock, and may raise to cancel the swap.
     """
     with log.lock:
+        check(log.topic_partition)
         segments = log.local.segments
         new = sorted(new, key=lambda segment: segment.base_offset)
         old = sorted(
@@ -50,9 +54,11 @@ def replace_segments(
         for segment in new:
             segment.change_suffix("")
             on_step("renamed")
-        fsync_directory(log.directory)
         # Positions in old files are of no use any more.
         log.update_high_watermark(log.high_watermark)
         log.update_first_unstable_offset()
+    with log.files_lock:
+        fsync_directory(log.directory)
+    with log.lock:
         delete_producer_snapshots(log, [segment for segment in old if segment.base_offset not in new_bases])
-        on_step("done")
+    on_step("done")

@@ -52,8 +52,8 @@ class IndexFile(MovableFile):
         self._bound = bound
         self._fd = -1
         self._map: mmap.mmap | None = None
-        # Whether something was written that no fsync has covered.
-        self._dirty = False
+        # Whether something was written that no fsync has covered. A running `flush` replaces True by a token.
+        self._dirty: object = False
         try:
             self._length = os.stat(path).st_size
         except FileNotFoundError:
@@ -120,17 +120,19 @@ class IndexFile(MovableFile):
     # ---- life
 
     def flush(self) -> None:
-        """fsync what was written since the last time. A closed index is synced through a fresh descriptor."""
+        """fsync what was written since the last time, without the lock that readers and appends need."""
         with self._lock:
             if not self._dirty:
                 return
-            fd = self._fd if self._fd >= 0 else self._open(os.O_RDWR)
-            try:
-                os.fsync(fd)
-            finally:
-                if fd != self._fd:
-                    os.close(fd)
-            self._dirty = False
+            fd = self._open(os.O_RDWR) if self._fd < 0 else with_descriptor(self._bound, self, lambda: os.dup(self._fd))
+            token = self._dirty = object()
+        try:
+            os.fsync(fd)
+        finally:
+            os.close(fd)
+        with self._lock:
+            if self._dirty is token:
+                self._dirty = False
 
     def close(self) -> None:
         """Cut the tail, fsync what was written, and close the file. It opens again on the next use."""

@@ -46,6 +46,12 @@ class LogSegments:
         self._publish(bases[:at] + bases[at + 1 :], segments[:at] + segments[at + 1 :])
         return segments[at]
 
+    def remove_below(self, base_offset: int) -> None:
+        """Take all segments with a lower base offset out of the map; their files stay."""
+        bases, segments = self._state
+        at = bisect_left(bases, base_offset)
+        self._publish(bases[at:], segments[at:])
+
     def clear(self) -> None:
         self._publish((), ())
 

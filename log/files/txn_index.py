@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import struct
+from bisect import bisect_left
 from collections.abc import Iterator
 from threading import RLock
 from typing import NamedTuple
@@ -20,6 +21,7 @@ from odradek.log.files.open_file_bound import OpenFileBound, open_within
 ENTRY = struct.Struct(">hqqqq")
 ENTRY_SIZE = ENTRY.size
 VERSION = 0
+_READ_BYTES = 1024 * ENTRY_SIZE
 
 
 class AbortedTxn(NamedTuple):
@@ -49,7 +51,7 @@ class TransactionIndex(MovableFile):
         self.base_offset = base_offset
         self._bound = bound
         self._lock = lock or RLock()
-        self._dirty = False  # whether something was written that no fsync has covered
+        self._dirty: object = False  # as in `IndexFile`
         self._seen = False  # whether the file is known to exist
         self._last_offset: int | None = None
         self._loaded = False
@@ -85,24 +87,22 @@ class TransactionIndex(MovableFile):
     def collect(self, fetch_offset: int, upper_bound: int) -> tuple[list[AbortedTxn], bool]:
         """The transactions that overlap [fetch_offset, upper_bound), and whether later segments cannot have more."""
         found = []
-        for txn in self.entries():
-            if txn.last_offset >= fetch_offset and txn.first_offset < upper_bound:
-                found.append(txn)
-            if txn.last_stable_offset >= upper_bound:
-                return found, True
+        with self._lock:
+            for _, txn in self._iterate(fetch_offset):
+                if txn.first_offset < upper_bound:
+                    found.append(txn)
+                if txn.last_stable_offset >= upper_bound:
+                    return found, True
         return found, False
 
     def truncate_to(self, offset: int) -> None:
         """Cuts at the first entry whose last offset is >= `offset`."""
         with self._lock:
-            last: int | None = None
-            for position, txn in self._iterate():
-                if txn.last_offset >= offset:
-                    self._cut(position)
-                    self._last_offset = last
-                    self._loaded = True
-                    return
-                last = txn.last_offset
+            for position, _ in self._iterate(offset):
+                self._cut(position)
+                self._last_offset = None
+                self._loaded = False
+                return
 
     def reset(self) -> None:
         """Drops all entries; the file stays if it is there."""
@@ -126,11 +126,15 @@ class TransactionIndex(MovableFile):
                 raise InconsistentMetadataError(str(error)) from None
 
     def flush(self) -> None:
-        """Makes the entries durable."""
+        """Makes the entries durable. The fsync runs without the lock that readers and appends need."""
         with self._lock:
-            if self._dirty:
-                file = self._open(os.O_RDWR)
-                os.fsync(file.fd)
+            if not self._dirty:
+                return
+            file = self._open(os.O_RDWR)
+            token = self._dirty = object()
+        os.fsync(file.fd)
+        with self._lock:
+            if self._dirty is token:
                 self._dirty = False
 
     def delete(self) -> None:
@@ -140,22 +144,35 @@ class TransactionIndex(MovableFile):
             self._last_offset = None
             unlink_if_exists(self.path)
 
-    def _iterate(self) -> Iterator[tuple[int, AbortedTxn]]:
+    def _iterate(self, offset: int | None = None) -> Iterator[tuple[int, AbortedTxn]]:
+        """Positions and entries, from the first whose last offset is >= `offset`. The file is read as they are used."""
         if not self._exists():
             return
         file = self._open(os.O_RDONLY)
-        data = os.pread(file.fd, os.fstat(file.fd).st_size, 0)
-        whole = len(data) // ENTRY_SIZE * ENTRY_SIZE
-        for position in range(0, whole, ENTRY_SIZE):
-            # Kafka's reader looks at the first byte of the version only.
-            if data[position] > VERSION:
-                raise _FutureVersion(f"{self.path}: entry at byte {position} has unsupported version {data[position]}")
-            yield position, AbortedTxn(*ENTRY.unpack_from(data, position)[1:])
+        positions = _positions(file)
+        first = 0
+        if offset is not None:
+            first = bisect_left(positions, offset, key=lambda at: self._entry_at(file, at).last_offset) * ENTRY_SIZE
+        for start in range(first, positions.stop, _READ_BYTES):
+            data = os.pread(file.fd, _READ_BYTES, start)
+            for at in range(0, len(data) - ENTRY_SIZE + 1, ENTRY_SIZE):
+                yield start + at, self._parse(data, at, start + at)
+
+    def _entry_at(self, file: OpenFile, position: int) -> AbortedTxn:
+        return self._parse(os.pread(file.fd, ENTRY_SIZE, position), 0, position)
+
+    def _parse(self, data: bytes, at: int, position: int) -> AbortedTxn:
+        # Kafka's reader looks at the first byte of the version only.
+        if data[at] > VERSION:
+            raise _FutureVersion(f"{self.path}: entry at byte {position} has unsupported version {data[at]}")
+        return AbortedTxn(*ENTRY.unpack_from(data, at)[1:])
 
     def _read_last(self) -> int | None:
         if not self._loaded:
-            for _, txn in self._iterate():
-                self._last_offset = txn.last_offset
+            if self._exists():
+                file = self._open(os.O_RDONLY)
+                if positions := _positions(file):
+                    self._last_offset = self._entry_at(file, positions[-1]).last_offset
             self._loaded = True
         return self._last_offset
 
@@ -170,6 +187,11 @@ class TransactionIndex(MovableFile):
     def _cut(self, size: int) -> None:
         self._dirty = True
         os.truncate(self.path, size)
+
+
+def _positions(file: OpenFile) -> range:
+    """The positions of the whole entries."""
+    return range(0, os.fstat(file.fd).st_size // ENTRY_SIZE * ENTRY_SIZE, ENTRY_SIZE)
 
 
 class _FutureVersion(CorruptIndexError):

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import ExitStack
 
+from odradek.log._snapshot_removal import discard_snapshots
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition_log import PartitionLog
-from odradek.log.truncation import delete_producer_snapshots
 
 Breach = Callable[[LogSegment, LogSegment | None], bool]
 
@@ -58,20 +59,25 @@ def _never(segment: LogSegment, following: LogSegment | None) -> bool:
 
 
 def _delete(log: PartitionLog, breach: Breach, reason: str) -> int:
-    with log.lock:
-        doomed = _deletable(log, breach)
-        if not doomed:
-            return 0
-        segments = log.local.segments
-        if len(doomed) == len(segments):
-            # A log always has a segment, and the new one keeps the end offset.
-            log.roll()
-        first_kept = segments.higher(doomed[-1].base_offset)
-        assert first_kept is not None
-        # The offset first: a crash between the two leaves segments below it, which go at the next run.
-        log.maybe_increment_log_start_offset(first_kept.base_offset, "segments are deleted by retention")
+    with ExitStack() as until_renamed:
+        with log.lock:
+            doomed = _deletable(log, breach)
+            if not doomed:
+                return 0
+            until_renamed.enter_context(log.files_lock)
+            segments = log.local.segments
+            if len(doomed) == len(segments):
+                # A log always has a segment, and the new one keeps the end offset.
+                log.roll()
+            first_kept = segments.higher(doomed[-1].base_offset)
+            assert first_kept is not None
+            # The offset first: a crash between the two leaves segments below it, which go at the next run.
+            log.maybe_increment_log_start_offset(first_kept.base_offset, "segments are deleted by retention")
+            segments.remove_below(first_kept.base_offset)
+            snapshots = log.producers.forget_snapshots(segment.base_offset for segment in doomed)
+        # There may be thousands of files to rename, so appends go on meanwhile.
         log.local.remove_and_delete(doomed, asynchronously=True, reason=reason)
-        delete_producer_snapshots(log, doomed)
+        discard_snapshots(log, snapshots)
         return len(doomed)
 
 

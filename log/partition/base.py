@@ -151,6 +151,14 @@ class LogBase:
         return self.leader_epoch_cache.latest_epoch
 
     @property
+    def files_lock(self) -> RLock:
+        """Keeps the directory and its file names as they are, for slow work that must not hold `lock`.
+
+        It may be taken under `lock`, but `lock` must not be taken under it alone.
+        """
+        return self.leader_epoch_cache.write_lock
+
+    @property
     def is_future(self) -> bool:
         """Whether this is a copy for a move between log directories."""
         return self._kind is DirectoryKind.FUTURE

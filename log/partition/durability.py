@@ -35,7 +35,7 @@ class LogDurability(LogBase):
         if self.leader_epoch_cache.is_urgent:
             self.env.writes.soon("leader-epoch-cache-flush", self.store_leader_epochs)
         else:
-            # The write holds the log's lock, which a follower needs for the high watermark in its next fetch response.
+            # Recovery finds this epoch again, so the write can wait until the appends that came with it are done.
             self.env.writes.later(self.store_leader_epochs)
 
     def store_leader_epochs(self) -> None:
@@ -50,11 +50,9 @@ class LogDurability(LogBase):
             self._write_leader_epochs(self.leader_epoch_cache.flush)
 
     def _write_leader_epochs(self, write: Callable[[], None]) -> None:
-        # The directory cannot be renamed or deleted meanwhile.
-        with self.lock:
+        with self.io("writing leader epochs"), self.files_lock:
             if not self.offline:
-                with self.io("writing leader epochs"):
-                    write()
+                write()
 
     # ---- topic id
 
@@ -75,7 +73,7 @@ class LogDurability(LogBase):
         """Write partition.metadata if it is due; called at the latest before the first append."""
         if not self.metadata_dirty:
             return
-        with self.lock, self.io("writing partition.metadata"):
+        with self.io("writing partition.metadata"), self.files_lock:
             due = self.metadata_dirty and not self.offline
             if due and self.topic_id is not None:
                 # The name in a directory that is new itself is synced when the log is flushed for the first time.
@@ -134,7 +132,7 @@ class LogDurability(LogBase):
 
     def rename_dir(self, name: str) -> None:
         """Give the partition directory another name within the same log directory."""
-        with self.lock, self.io(f"renaming {self.directory} to {name}"):
+        with self.lock, self.io(f"renaming {self.directory} to {name}"), self.files_lock:
             new = os.path.join(self.parent_dir, name)
             if new != self.directory:
                 os.rename(self.directory, new)
@@ -146,7 +144,7 @@ class LogDurability(LogBase):
 
     def close(self) -> None:
         """Flush nothing more than file ends: trim indexes, fsync `.log` files, close. Snapshots are the manager's."""
-        with self.lock, self.io(f"closing {self.topic_partition}"):
+        with self.lock, self.io(f"closing {self.topic_partition}"), self.files_lock:
             self.maybe_flush_metadata_file()
             if self.local.unflushed_messages:
                 self.flush_leader_epochs()
@@ -156,13 +154,13 @@ class LogDurability(LogBase):
 
     def close_handles(self) -> None:
         """Let go of all files without touching the disk; the log answers `StorageError` from now on."""
-        with self.lock:
+        with self.lock, self.files_lock:
             self.offline = True
             self.local.close_handles()
 
     def delete(self) -> None:
         """Remove the partition directory with everything in it."""
-        with self.lock, self.io(f"deleting {self.directory}"):
+        with self.lock, self.io(f"deleting {self.directory}"), self.files_lock:
             self.offline = True
             self.local.delete_directory()
         # Nothing is written any more. The log and its epochs know each other: thirty objects that would wait for a
