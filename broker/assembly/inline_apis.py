@@ -12,15 +12,13 @@ from functools import partial
 
 from odradek.broker.api.metadata import creates_topics_of
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_outline import has_more_than
 from odradek.broker.requests.produce_topics import TOPIC_IDS_VERSION, name_topics
 from odradek.broker.turns.fetch import FetchGroups
-from odradek.broker.turns.offset_commit import MAX_COMMIT_BYTES, OffsetCommitGroups
+from odradek.broker.turns.offset_commit import OffsetCommitGroups
 from odradek.broker.turns.produce import ProduceGroups, is_quick_to_append
 from odradek.broker.turns.share import ShareGroups
-from odradek.log.config import MAX_INT64
 from odradek.log.records.batch import ATTRIBUTES_OFFSET, HEADER_SIZE, MAGIC_OFFSET
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.inline import GroupHandler, InlineRule, at_most
@@ -37,12 +35,10 @@ MAX_METADATA_TOPICS = 100
 MAX_SESSION_PARTITIONS = 1_000
 _CODEC_AT = ATTRIBUTES_OFFSET + 1
 _NOT_INLINE = 0x07 | 0x10  # compressed or transactional
-_AS_IT_IS = ("producer", "uncompressed")
 
 
 def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None = None) -> InlineRule:
     """With `serve`, the dispatcher's, share fetches and acknowledgements are handled in groups too."""
-    compresses_offsets = broker.config.get_int("offsets.topic.compression.codec") != 0
 
     def produce(request: Request) -> bool:
         """Uncompressed batches of the current format, for topics that neither compress them nor are flushed record by
@@ -74,16 +70,6 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
         session_id = request.message.session_id
         return session_id <= 0 or broker.fetch_manager.size_of(session_id) <= MAX_SESSION_PARTITIONS
 
-    def offset_commit(request: Request) -> bool:
-        """Offsets that are appended without compression; those of version 0 are ZooKeeper's."""
-        if request.size > MAX_COMMIT_BYTES or request.header.api_version == 0 or compresses_offsets:
-            return False
-        partition = broker.group_coordinator.partition_for(request.message.group_id)
-        log = broker.replica_manager.partitions.log_of(OFFSETS_TOPIC, partition)
-        if log is None or log.config.flush_messages != MAX_INT64:
-            return False
-        return log.config.compression_type in _AS_IT_IS
-
     def metadata(request: Request) -> bool:
         if request.size > MAX_BYTES:
             return False
@@ -99,14 +85,12 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
             ApiKey.FETCH: fetch,
             ApiKey.API_VERSIONS: at_most(MAX_BYTES),
             ApiKey.METADATA: metadata,
-            ApiKey.OFFSET_COMMIT: offset_commit,
             ApiKey.HEARTBEAT: at_most(MAX_BYTES),
         }
     )
     rule.groups[ApiKey.PRODUCE] = ProduceGroups(broker, rule).handle
     rule.groups[ApiKey.FETCH] = FetchGroups(broker).handle
-    if not compresses_offsets:
-        rule.groups[ApiKey.OFFSET_COMMIT] = OffsetCommitGroups(broker).handle
+    rule.groups[ApiKey.OFFSET_COMMIT] = OffsetCommitGroups(broker).handle
     if serve is not None:
         rule.groups[ApiKey.SHARE_FETCH] = rule.groups[ApiKey.SHARE_ACKNOWLEDGE] = ShareGroups(broker, serve).handle
     rule.groups = {key: partial(_for_served_versions, broker, key, handler) for key, handler in rule.groups.items()}

@@ -18,6 +18,9 @@ if TYPE_CHECKING:
     from odradek.broker.replication.replica_manager import ReplicaManager
 
 _DEFAULT_MAX_BATCH_BYTES = 1_048_588
+_COORDINATOR = AppendOrigin.COORDINATOR
+_NONE = ErrorCode.NONE
+_new = tuple.__new__  # a third of the time of a named tuple's constructor
 
 
 class InternalTopic:
@@ -66,14 +69,16 @@ class InternalTopic:
 
     def append_group(self, partition: int, writes: Sequence[Write], required_acks: int, timeout_ms: int) -> None:
         """`append` for several non-transactional batches, which share a write and the wait for the replicas."""
-        tp, appender = TopicPartition(self.name, partition), self._replica_manager.appender
+        tp, appender = _new(TopicPartition, (self.name, partition)), self._replica_manager.appender
         needs_all_replicas = required_acks == ALL_REPLICAS
-        group = [Append(batch, needs_all_replicas, on_done) for batch, on_done in writes]
-        if required_acks not in (ALL_REPLICAS, 0, 1):
+        group = []
+        for batch, on_done in writes:
+            group.append(Append(batch, needs_all_replicas, on_done))
+        if not needs_all_replicas and required_acks not in (0, 1):
             for append in group:
                 append.sender(ErrorCode.INVALID_REQUIRED_ACKS, -1)
             return
-        all_stored, log_start_offset = appender.append(tp, group, AppendOrigin.COORDINATOR)
+        all_stored, log_start_offset = appender.append(tp, group, _COORDINATOR)
         if not all_stored:
             for append in group:
                 if isinstance(append.outcome, Exception):
@@ -82,7 +87,7 @@ class InternalTopic:
         if group and needs_all_replicas and not appender.is_replicated(tp, group[-1].last_offset):
             appender.await_replication(tp, group, timeout_ms, _on_replicated)
         else:
-            _on_replicated(group, ErrorCode.NONE)
+            _on_replicated(group, _NONE)
 
     def read(self, partition: int, buffer_bytes: int) -> Iterator[Batch]:
         """All batches of the partition, `buffer_bytes` at a time. Raises LookupError without a local log."""
@@ -105,7 +110,7 @@ class InternalTopic:
         return _DEFAULT_MAX_BATCH_BYTES if log is None else int(log.config.max_message_bytes)
 
     def _log(self, partition: int) -> PartitionLog | None:
-        return self._replica_manager.partitions.get_log(TopicPartition(self.name, partition))
+        return self._replica_manager.partitions.log_of(self.name, partition)
 
 
 def _on_replicated(appends: list[Append], error: ErrorCode) -> None:

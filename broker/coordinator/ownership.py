@@ -101,8 +101,7 @@ class Ownership(Generic[T]):
 
     def get(self, partition: int) -> Owned[T] | None:
         """The partition if it is owned; the lock must be held while what is loaded is looked at."""
-        with self.lock:
-            return self._owned.get(partition)
+        return self._owned.get(partition)
 
     def error(self, partition: int) -> ErrorCode:
         """COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR or NONE."""

@@ -88,12 +88,13 @@ class GroupMetadataManager:
     def find_served(self, group_ids: Sequence[str]) -> Groups:
         """Those of the groups, all of one partition, that exist and have no `status_error`."""
         partition = self.partition_of(group_ids[0])
-        with self._ownership.lock:
-            owned = self._ownership.get(partition)
-            if owned is None or not self.is_active or self._ownership.error(partition):
-                return {}
-            loaded = owned.loaded
-            return {group_id: loaded[group_id] for group_id in group_ids if group_id in loaded}
+        found = {group_id: self.served(partition, group_id) for group_id in group_ids}
+        return {group_id: group for group_id, group in found.items() if group is not None}
+
+    def served(self, partition: int, group_id: str) -> Group | None:
+        """The group, if the partition has it and it has no `status_error`. One look-up needs no lock."""
+        owned = self._ownership.get(partition)
+        return owned[1].get(group_id) if owned is not None and self.is_active else None
 
     def find_as(self, group_id: str, kind: type[G]) -> G | None:
         """The group if it is one of this protocol."""

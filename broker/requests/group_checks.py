@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, TypeVar
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import filterfalse
+from typing import Any, Final, TypeVar
 
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
@@ -11,6 +12,10 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 T = TypeVar("T")
+
+_READ: Final = Operation.READ
+_GROUP: Final = ResourceType.GROUP
+_TOPIC: Final = ResourceType.TOPIC
 
 
 def may(call: Call[Any], operation: Operation, resource: ResourceType, name: str, *, explicit: bool = True) -> bool:
@@ -23,7 +28,7 @@ def may(call: Call[Any], operation: Operation, resource: ResourceType, name: str
 
 def require_group(call: Call[Any], operation: Operation, group_id: str) -> None:
     """Raises ApiError(GROUP_AUTHORIZATION_FAILED)."""
-    if not may(call, operation, ResourceType.GROUP, group_id):
+    if not may(call, operation, _GROUP, group_id):
         raise ApiError(ErrorCode.GROUP_AUTHORIZATION_FAILED)
 
 
@@ -35,7 +40,7 @@ def require_static_members(call: Call[Any], group_instance_id: str | None) -> No
 
 def topic_error(call: Call[Any], topic: str, operation: Operation = Operation.READ) -> ErrorCode:
     """TOPIC_AUTHORIZATION_FAILED or NONE."""
-    if may(call, operation, ResourceType.TOPIC, topic):
+    if may(call, operation, _TOPIC, topic):
         return ErrorCode.NONE
     return ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
@@ -60,18 +65,25 @@ def sort_out(
     """The partitions whose offsets the caller may commit, with what it says of each; and the errors of the others."""
     accepted: dict[TopicPartition, Any] = {}
     refused: dict[TopicPartition, ErrorCode] = {}
-    denied: dict[str, ErrorCode] = {}
-    for name, partition in partitions_of(topics):
-        error = denied.get(name.topic)
-        if error is None:
-            error = denied[name.topic] = topic_error(call, name.topic)
-        if error is ErrorCode.NONE:
-            error = partition_error(call, name)
-        if error is ErrorCode.NONE:
-            accepted[name] = partition
-        else:
-            refused[name] = error
+    for topic in topics:
+        errors = _commit_errors(call, topic.name, [each.partition_index for each in topic.partitions])
+        for name, partition in partitions_of((topic,)):
+            if name.partition in errors:
+                refused[name] = errors[name.partition]
+            else:
+                accepted[name] = partition
     return accepted, refused
+
+
+def _commit_errors(call: Call[Any], topic: str, indexes: Sequence[int]) -> dict[int, ErrorCode]:
+    """The errors, by index, of those partitions of a topic whose offsets the caller may not commit."""
+    if indexes and not may(call, _READ, _TOPIC, topic):
+        return dict.fromkeys(indexes, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+    known = call.broker.metadata_cache.snapshot.topics.get(topic, ())
+    errors = {}
+    for index in filterfalse(known.__contains__, indexes):
+        errors[index] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    return errors
 
 
 def error_fields(error: ApiError | None) -> dict[str, Any]:

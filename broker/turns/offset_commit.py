@@ -1,120 +1,67 @@
-"""A turn's OffsetCommit requests: those for one partition of the offsets topic share an append.
+"""A turn's OffsetCommit requests, on the event loop. The rules are in `broker.requests._commits`.
 
-Every request keeps its own batch, checks and error. A connection's requests are recognized by their shape; those
-without one, and all on a broker with a request quota, are declined and go to `broker.api.offset_commit`.
+A request is left to the handler pool only for its cost: it is large, it waits for ZooKeeper (version 0), or its append
+may wait for the disk.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from functools import partial
 from typing import Final
 
-from odradek.broker.api.offset_commit import response_of
-from odradek.broker.groups.offsets.commits import Commit, Offsets, Results
-from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
+from odradek.broker.internal_topic_names import OFFSETS_TOPIC, partition_for
+from odradek.broker.requests._commit_frames import parse_commit
+from odradek.broker.requests._commits import Commits
+from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.turns.calls import call_of, is_served, note_waiting
-from odradek.broker.turns.commit_shapes import CommitShape
-from odradek.log.config import MAX_INT64
-from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.errors import ErrorCode
+from odradek.broker.requests.quota_call import QuotaCall
+from odradek.broker.requests.registry import Call
+from odradek.broker.turns._cost import may_wait
+from odradek.broker.turns.calls import note_waiting, share_time
 from odradek.network.server.request import Request
 
-MAX_COMMIT_BYTES: Final = 1 << 12
-"""Of a request that a processor runs itself: about a hundred offsets."""
-
-_OFFSET_COMMIT: Final = int(ApiKey.OFFSET_COMMIT)
-_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
+MAX_COMMIT_BYTES: Final = 1 << 13
+"""Of a request that a processor runs itself: about 450 offsets, which take a millisecond."""
+_MAX_WEIGHT: Final = 256 * MAX_COMMIT_BYTES
+"""The limit of a request's size times the length of its group id, which each of its records repeats."""
 
 
 class OffsetCommitGroups:
-    """`handle` is the group handler of OffsetCommit, for a broker that does not compress offsets."""
+    """`handle` is the group handler of OffsetCommit."""
 
     def __init__(self, broker: BrokerContext) -> None:
         self._broker = broker
 
     def handle(self, requests: list[Request]) -> list[Request]:
         broker = self._broker
-        if broker.quotas.request.is_active:
-            return requests
-        now_ms, partition_of = broker.clock.wall_ms(), broker.group_coordinator.owned.partition_of
-        snapshot = broker.metadata_cache.snapshot
-        known, ids, checks = snapshot.topics, snapshot.topic_ids, not broker.authorizer.allows_everything
-        groups: dict[int, list[Commit]] = {}
+        has_quota = broker.quotas.request.is_active
+        make_call, began_ns = (QuotaCall, requests[0].responder.now_ns()) if has_quota else (Call, 0)
+        partitions, log_of = broker.group_coordinator.owned.partitions, broker.replica_manager.partitions.log_of
+        commits = Commits(broker)
         declined, taken = [], []
         for request in requests:
-            shape: CommitShape | None = request.connection.repeated.get(_OFFSET_COMMIT)
-            numbers = None
-            if shape is not None:
-                numbers = shape.offsets_in(request)
-                for name, topic_id in shape.topic_ids:
-                    if ids.get(name) != topic_id:  # deleted, and perhaps created again
-                        numbers = None
-            if numbers is None:
-                shape, numbers = self._learn(request, snapshot.topic_names)
-            if shape is None or numbers is None:
+            header = request.header
+            if request.size > MAX_COMMIT_BYTES or header.api_version == 0:
                 declined.append(request)
                 continue
-            partition = partition_of(shape.committer[0])
-            group = groups.get(partition)
-            if group is None and (group := self._new_group(groups, partition)) is None:
-                declined.append(request)
-                continue
-            taken.append(request)
-            refused = self._unauthorized(request, shape) if checks else {}
-            offsets: Offsets = {}
-            for (tp, leader_epoch, metadata), offset in zip(shape.partitions, numbers):  # noqa: B905  (equally long)
-                if tp[1] not in known.get(tp[0], ()):
-                    refused.setdefault(tp, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-                elif not refused or tp not in refused:
-                    offsets[tp] = _new(OffsetAndMetadata, (offset, leader_epoch, metadata, now_ms, None))
-            if offsets:
-                group.append((shape.committer, offsets, partial(self._respond, request, shape, refused)))
-            else:
-                self._respond(request, shape, refused, {})
-        for group in groups.values():
-            broker.group_coordinator.offsets.commit_group(group)
-        if taken:
+            try:
+                parsed = parse_commit(request)
+                group_id = parsed[0][0]
+                partition = partition_for(group_id, partitions)
+                log = log_of(OFFSETS_TOPIC, partition)
+                if request.size * len(group_id) > _MAX_WEIGHT or (log is not None and may_wait(log.local.config)):
+                    declined.append(request)
+                    continue
+                request.connection.api_key = header.api_key
+                commits.add(make_call(request, None, broker), parsed, partition)
+                taken.append(request)
+            except Exception as error:
+                fail_request(request, broker, error)
+        commits.store()
+        if has_quota:
+            share_time(taken, began_ns)
+        elif commits.waiting:
             note_waiting(taken)
+        commits.respond()
         if broker.action_queue.actions:
             broker.action_queue.run()
         return declined
-
-    def _learn(self, request: Request, names: Mapping[bytes, str]) -> tuple[CommitShape | None, tuple[int, ...] | None]:
-        if request.size > MAX_COMMIT_BYTES or not is_served(request, self._broker):
-            return None, None
-        shape = CommitShape.of(request, names)
-        if shape is None:
-            return None, None
-        if shape.committer.group_instance_id is not None and not self._broker.config.version.at_least("2.3-IV0"):
-            return None, None
-        request.connection.repeated[_OFFSET_COMMIT] = shape
-        return shape, shape.offsets_in(request)
-
-    def _new_group(self, groups: dict[int, list[Commit]], partition: int) -> list[Commit] | None:
-        """None if the partition is not here, or if an append to it may take long."""
-        log = self._broker.replica_manager.partitions.log_of(OFFSETS_TOPIC, partition)
-        if log is None or log.local.config.flush_messages != MAX_INT64 or not log.local.config.keeps_own_batches:
-            return None
-        group = groups[partition] = []
-        return group
-
-    def _unauthorized(self, request: Request, shape: CommitShape) -> Results:
-        connection, authorize = request.connection, self._broker.authorizer.authorize
-        connection.api_key = request.header.api_key
-        partitions = [tp for tp, _, _ in shape.partitions]
-        if not authorize(connection, Operation.READ, ResourceType.GROUP, shape.committer.group_id):
-            return dict.fromkeys(partitions, ErrorCode.GROUP_AUTHORIZATION_FAILED)
-        topics = dict.fromkeys(tp.topic for tp in partitions)
-        denied = {topic for topic in topics if not authorize(connection, Operation.READ, ResourceType.TOPIC, topic)}
-        return {tp: ErrorCode.TOPIC_AUTHORIZATION_FAILED for tp in partitions if tp.topic in denied}
-
-    def _respond(self, request: Request, shape: CommitShape, refused: Results, results: Results) -> None:
-        if refused or any(results.values()):
-            call_of(request, self._broker).respond(response_of({**refused, **results}, dict(shape.topic_ids)))
-            return
-        frame = shape.response_size + request.header.correlation_id.to_bytes(4, signed=True) + shape.response_body
-        request.responder.respond_group([request], [frame], shape.error_codes)

@@ -42,6 +42,10 @@ class MemoryTopic:
         self.acks.append(required_acks)
         self._settle(lambda outcome: on_done(outcome, offset))
 
+    def append_group(self, partition, writes, required_acks, timeout_ms):
+        for batch, on_done in writes:
+            self.append(partition, batch, required_acks, timeout_ms, on_done)
+
     def hold(self) -> None:
         self._held = []
 

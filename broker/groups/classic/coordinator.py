@@ -31,6 +31,8 @@ from odradek.network.protocol.errors import ErrorCode
 
 logger = logging.getLogger("broker.groups.classic.coordinator")
 
+_COMMITS_COUNT = (GroupState.STABLE, GroupState.PREPARING_REBALANCE)
+
 
 class ClassicGroupCoordinator:
     """Requests are those of groups that this broker coordinates. Thread-safe: work on a group is under its lock."""
@@ -70,10 +72,10 @@ class ClassicGroupCoordinator:
 
     def on_commit(self, group: ClassicGroup, member_id: str) -> None:
         """A commit of a member is as good as a heartbeat; called under the group's lock."""
-        if group.is_in(GroupState.STABLE, GroupState.PREPARING_REBALANCE):
+        if group.is_in(*_COMMITS_COUNT):
             member = group.members.get(member_id)
             if member is not None:
-                self._rebalancer.restart_session(group, member)
+                self._rebalancer.extend_session(group, member)
 
     # --- requests ---
 

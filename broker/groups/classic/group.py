@@ -40,6 +40,7 @@ class ClassicGroup(GroupBase):
     def __init__(self, group_id: str, clock: Clock, successor_of: Group | None = None) -> None:
         super().__init__(group_id, successor_of)
         self._clock = clock
+        self.monotonic_ms = clock.monotonic_ms
         self._state = GroupState.EMPTY
         self.current_state_timestamp: int | None = clock.wall_ms()
         self.generation_id = 0

@@ -17,6 +17,7 @@ class Member:
         "assignment",
         "client_host",
         "client_id",
+        "extended_to_ms",
         "group_instance_id",
         "heartbeat",
         "is_new",
@@ -56,6 +57,8 @@ class Member:
         self.is_new = False
         self.heartbeat: DelayedOperation | None = None
         self.watched_id = ""
+        self.extended_to_ms: int | None = None
+        """The monotonic time at which the session ends, if a commit has moved that past the time of `heartbeat`."""
 
     @property
     def is_static(self) -> bool:

@@ -248,6 +248,14 @@ class Rebalancer:
         """The member is alive now: its session runs from here."""
         self._watch(group, member, member.session_timeout_ms)
 
+    def extend_session(self, group: ClassicGroup, member: Member) -> None:
+        """`restart_session` for frequent signs of life: a timer that is due earlier stays, and is set again then."""
+        running = member.heartbeat
+        if running is None or running.delay_ms > member.session_timeout_ms or member.watched_id != member.member_id:
+            self.restart_session(group, member)
+        else:
+            member.extended_to_ms = group.monotonic_ms() + member.session_timeout_ms
+
     def start_new_member_session(self, group: ClassicGroup, member: Member) -> None:
         """A member that waits for its first join answer may do so for 5 minutes."""
         self._watch(group, member, NEW_MEMBER_JOIN_TIMEOUT_MS)
@@ -263,6 +271,7 @@ class Rebalancer:
 
     def _watch(self, group: ClassicGroup, member: Member, timeout_ms: int) -> None:
         running, watched_id = member.heartbeat, member.watched_id
+        member.extended_to_ms = None
         if running is not None and watched_id == member.member_id and self._heartbeats.restart(running, timeout_ms):
             return
         operation = DelayedHeartbeat(self, group, member.member_id, is_pending=False, timeout_ms=timeout_ms)
@@ -297,6 +306,8 @@ class Rebalancer:
             if member is None or member.heartbeat is not operation:
                 return
             member.heartbeat = None
-            if not member.counts_as_alive:
+            if member.extended_to_ms is not None and (left_ms := member.extended_to_ms - group.monotonic_ms()) > 0:
+                self._watch(group, member, left_ms)
+            elif not member.counts_as_alive:
                 logger.info("member %s of group %s has failed", member.member_id, group.group_id)
                 self.remove_member(group, member, f"member {member.member_id} missed its heartbeats")

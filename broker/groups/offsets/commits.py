@@ -6,6 +6,7 @@ import logging
 import threading
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
+from operator import itemgetter
 
 from odradek.broker.coordinator.append_errors import Caller, told
 from odradek.broker.groups.base import GroupBase
@@ -24,6 +25,8 @@ Offsets = dict[TopicPartition, OffsetAndMetadata]
 Results = dict[TopicPartition, ErrorCode]
 Commit = tuple[Committer, Offsets, Callable[[Results], None]]
 """One OffsetCommit request: who commits what, and the callback for the results."""
+
+_METADATA = itemgetter(OffsetAndMetadata._fields.index("metadata"))
 
 
 class OffsetCommits:
@@ -89,9 +92,10 @@ class OffsetCommits:
         lock is released. None if all are refused, and `on_done` has been called."""
         limit = self._config.offset_metadata_max_chars
         results: Results = {}
-        for partition, value in offsets.items():
-            if len(value.metadata) > limit // 2 and _utf16_units(value.metadata) > limit:
-                results[partition] = ErrorCode.OFFSET_METADATA_TOO_LARGE
+        if limit < 0 or any(map(_METADATA, offsets.values())):
+            for partition, value in offsets.items():
+                if len(value.metadata) > limit // 2 and _utf16_units(value.metadata) > limit:
+                    results[partition] = ErrorCode.OFFSET_METADATA_TOO_LARGE
         accepted = {tp: value for tp, value in offsets.items() if tp not in results} if results else offsets
         if not accepted:
             on_done(results)
@@ -104,9 +108,9 @@ class OffsetCommits:
             group.offsets.prepare_txn(producer.producer_id, accepted)
         return group.group_id, accepted, partial(self._on_written, group, accepted, producer, results, on_done)
 
-    def write(self, staged: Sequence[OffsetsWrite]) -> None:
+    def write(self, staged: Sequence[OffsetsWrite], partition: int | None = None) -> None:
         """Append non-transactional commits of groups that one partition keeps; called under all their locks."""
-        self._writer.write_offsets_together(staged)
+        self._writer.write_offsets_together(staged, partition)
 
     def _on_written(
         self,
@@ -120,7 +124,10 @@ class OffsetCommits:
     ) -> None:
         with group.lock:
             if not group.is_dead or group.is_replaced:
-                self._acknowledge(group, accepted, error, batch_offset, producer)
+                if producer is None and not error:
+                    group.offsets.all_appended(accepted, batch_offset)
+                else:
+                    self._acknowledge(group, accepted, error, batch_offset, producer)
         if error:
             logger.debug("offsets of group %s were not stored: %s", group.group_id, error.name)
             error = told(Caller.OFFSET_COMMIT, error)
@@ -137,16 +144,13 @@ class OffsetCommits:
         batch_offset: int,
         producer: TransactionalProducer | None,
     ) -> None:
+        """The end of an append that failed or is part of a transaction."""
         state = group.offsets
         for partition, value in offsets.items():
-            commit = tuple.__new__(CommittedOffset, (batch_offset, value))
             if producer is None:
-                if not error:
-                    state.appended(partition, commit)
-                else:
-                    state.failed(partition, value)
+                state.failed(partition, value)
             elif error is ErrorCode.NONE:
-                state.appended_txn(producer.producer_id, partition, commit)
+                state.appended_txn(producer.producer_id, partition, CommittedOffset(batch_offset, value))
             else:
                 state.failed_txn(producer.producer_id, partition, value)
         if producer is not None and producer.producer_id not in state.pending_txn:

@@ -7,6 +7,8 @@ from typing import NamedTuple
 
 from odradek.log.topic_partition import TopicPartition
 
+_new = tuple.__new__  # a third of the time of a named tuple's constructor
+
 
 class OffsetAndMetadata(NamedTuple):
     """What a member commits for a partition. Timestamps are wall time in ms; `expire_timestamp` only when asked for."""
@@ -70,12 +72,17 @@ class GroupOffsets:
 
     def appended(self, partition: TopicPartition, commit: CommittedOffset) -> None:
         """The commit is in the log and acknowledged."""
-        staged = self.pending.get(partition)
-        if staged is None:
-            return  # removed meanwhile, because the topic was deleted
-        self._take(partition, commit)
-        if staged is commit.value:
-            del self.pending[partition]
+        self.all_appended({partition: commit.value}, commit.batch_offset)
+
+    def all_appended(self, offsets: dict[TopicPartition, OffsetAndMetadata], batch_offset: int) -> None:
+        """The batch with these offsets is in the log and acknowledged."""
+        pending = self.pending
+        for partition, value in offsets.items():
+            staged = pending.get(partition)
+            if staged is not None:  # or it was removed meanwhile, because the topic was deleted
+                self._take(partition, _new(CommittedOffset, (batch_offset, value)))
+                if staged is value:
+                    del pending[partition]
 
     def failed(self, partition: TopicPartition, value: OffsetAndMetadata) -> None:
         if self.pending.get(partition) is value:

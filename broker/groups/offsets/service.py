@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
@@ -13,6 +14,8 @@ from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.offsets.removal import OffsetRemoval
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
+
+logger = logging.getLogger("broker.groups.offsets.service")
 
 _NO_OFFSET = OffsetAndMetadata(-1)
 _WRONG_EPOCH = (ErrorCode.STALE_MEMBER_EPOCH, ErrorCode.ILLEGAL_GENERATION)
@@ -52,44 +55,53 @@ class OffsetService:
         """OffsetCommit; the callback runs when the offsets are stored with the required acknowledgements."""
         self.commit_group([(committer, offsets, callback)])
 
-    def commit_group(self, commits: Sequence[Commit]) -> None:
+    def commit_group(self, commits: Sequence[Commit], partition: int | None = None) -> None:
         """Commits of groups that one partition of the offsets topic keeps, with one append.
 
         All their locks are held until then, so that each group's records reach the log in the order of its changes.
-        They are taken in the order of the group ids; nothing else holds two.
+        They are taken in the order of the group ids; nothing else holds two. An exception in the checks of a commit
+        fails that commit only.
         """
         if not commits:
             return
-        groups = self._owned.find_served([committer[0] for committer, _, _ in commits])
+        if partition is None:
+            partition = self._owned.partition_of(commits[0][0].group_id)
+        groups: dict[str, GroupBase] = {}
         admitted, refused, staged = [], [], []
         for commit in commits:
-            group = groups.get(commit[0][0])
-            if not isinstance(group, GroupBase):
-                group, error = self._group_for_commit(commit[0])
-                if group is None:
-                    refused.append((commit, error))
-                    continue
-                groups[group.group_id] = group
-            admitted.append((group, commit))
-        locks = [groups[group_id].lock for group_id in sorted(groups)]
-        for lock in locks:
-            lock.acquire()
+            group_id = commit[0][0]
+            if group_id not in groups:
+                group = self._owned.served(partition, group_id)
+                if group is None or not isinstance(group, GroupBase):
+                    group, error = self._group_for_commit(commit[0])
+                    if group is None:
+                        refused.append((commit, error))
+                        continue
+                groups[group_id] = group
+            admitted.append(commit)
+        for group_id in sorted(groups):
+            groups[group_id].lock.acquire()
         try:
-            for group, commit in admitted:
+            for commit in admitted:
                 committer, offsets, callback = commit
-                error = group.commit_error(committer)
-                if error and not (error in _WRONG_EPOCH and group.allows_late_commit(committer, offsets)):
-                    refused.append((commit, error))
-                    continue
-                if committer.member_id:
-                    self._note_commit(group, committer.member_id)
-                if (write := self._commits.stage(group, offsets, callback)) is not None:
-                    staged.append(write)
+                group = groups[committer[0]]
+                try:
+                    error = group.commit_error(committer)
+                    if error and not (error in _WRONG_EPOCH and group.allows_late_commit(committer, offsets)):
+                        refused.append((commit, error))
+                        continue
+                    if committer.member_id:
+                        self._note_commit(group, committer.member_id)
+                    if (write := self._commits.stage(group, offsets, callback)) is not None:
+                        staged.append(write)
+                except Exception:
+                    logger.exception("a commit of group %s failed", committer.group_id)
+                    refused.append((commit, ErrorCode.UNKNOWN_SERVER_ERROR))
             if staged:
-                self._commits.write(staged)
+                self._commits.write(staged, partition)
         finally:
-            for lock in locks:
-                lock.release()
+            for group in groups.values():
+                group.lock.release()
         for (_, offsets, callback), error in refused:
             callback(dict.fromkeys(offsets, error))
 

@@ -1,46 +1,90 @@
-"""The batch of a non-transactional, uncompressed offset commit, built without a `BatchBuilder`'s generality."""
+"""The batch of a non-transactional offset commit, built without a `BatchBuilder`'s generality."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import lru_cache
 from struct import Struct
-from typing import Final
+from typing import Final, NamedTuple
 
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.records import keys
 from odradek.broker.groups.records.values import offset_value
 from odradek.log.records.batch import ATTRIBUTES_OFFSET, LOG_OVERHEAD, NO_LEADER_EPOCH
 from odradek.log.records.checksum import crc32c
+from odradek.log.records.compression import compress
 from odradek.log.records.varint import encode_varint
 from odradek.log.topic_partition import TopicPartition
 
 _UNCHECKED: Final = Struct(">qiibI").pack  # the header up to and including the CRC
 _CHECKED: Final = Struct(">hiqqqhii").pack
 _MAX_CACHED_ID: Final = 128
+_OFFSET_AT: Final = 2
+"""In a value of any version, after the version. In version 3 the leader epoch follows the offset."""
+_TWO_BYTES_FROM: Final = 64
+_DELTAS: Final = tuple(map(encode_varint, range(_TWO_BYTES_FROM)))
 
 
 def offsets_batch(
-    group_id: str, offsets: Mapping[TopicPartition, OffsetAndMetadata], version: int, now_ms: int
+    group_id: str, offsets: Mapping[TopicPartition, OffsetAndMetadata], version: int, now_ms: int, codec: int = 0
 ) -> bytes:
-    """One record for each offset, all with the timestamp `now_ms`. `version` is that of the values."""
-    record_start = _cached_record_start if len(group_id) <= _MAX_CACHED_ID else _record_start
-    count = len(offsets)
+    """One record for each offset, all with the timestamp `now_ms`. `version` is that of the values.
+
+    Consecutive records that differ only in partition, offset and leader epoch are copies of the first of them.
+    """
+    layout_of = _cached_layout if len(group_id) <= _MAX_CACHED_ID else _layout
+    parts: list[bytes] = []
+    last_topic = last_metadata = last_timestamp = last_expiry = None
+    for delta, ((topic, index), value) in enumerate(offsets.items()):
+        offset, epoch, metadata, timestamp, expiry = value
+        encoded_delta = _DELTAS[delta] if delta < _TWO_BYTES_FROM else encode_varint(delta)
+        if (
+            topic != last_topic
+            or metadata != last_metadata
+            or timestamp != last_timestamp
+            or expiry != last_expiry
+            or (delta >= _TWO_BYTES_FROM and len(encoded_delta) != len(parts[-4]))
+        ):
+            last_topic, last_metadata = topic, metadata
+            last_timestamp, last_expiry = timestamp, expiry
+            first = offset_value(value, version)
+            start, key, middle, pack, width, end_at = layout_of(
+                group_id, topic, first[:_OFFSET_AT], len(first), len(encoded_delta)
+            )
+            end = first[end_at:] + b"\0"  # no headers
+        parts += start, encoded_delta, key, pack(index, middle, offset, epoch)[:width], end
+    records, count = b"".join(parts), len(offsets)
     # No producer, and the sequence 0 that Kafka's coordinator writes in batches of offsets.
-    parts = [_CHECKED(0, count - 1, now_ms, now_ms, -1, -1, 0, count)]
-    for index, (partition, offset) in enumerate(offsets.items()):
-        value = offset_value(offset, version)
-        record = record_start(group_id, partition, index) + encode_varint(len(value)) + value
-        parts += encode_varint(len(record) + 1), record, b"\0"  # no headers
-    checked = b"".join(parts)
-    length = ATTRIBUTES_OFFSET - LOG_OVERHEAD + len(checked)
-    return _UNCHECKED(0, length, NO_LEADER_EPOCH, 2, crc32c(checked)) + checked
+    checked = _CHECKED(codec, count - 1, now_ms, now_ms, -1, -1, 0, count)
+    checked += compress(codec, records) if codec else records
+    return _UNCHECKED(0, ATTRIBUTES_OFFSET - LOG_OVERHEAD + len(checked), NO_LEADER_EPOCH, 2, crc32c(checked)) + checked
 
 
-def _record_start(group_id: str, partition: TopicPartition, offset_delta: int) -> bytes:
-    """Attributes, timestamp delta, offset delta and key."""
-    key = keys.offset(group_id, partition)
-    return b"\0\0" + encode_varint(offset_delta) + encode_varint(len(key)) + key
+class _Layout(NamedTuple):
+    """The constant parts of the records of one group and topic whose values have the same size and version."""
+
+    start: bytes
+    """The length, the attributes and the timestamp delta."""
+    key: bytes
+    """The key's length, and the key up to its partition."""
+    middle: bytes
+    """The value's length and version."""
+    pack: Callable[[int, bytes, int, int], bytes]
+    """Takes the partition, `middle`, the offset and the leader epoch."""
+    width: int
+    """How many of the packed bytes the version has."""
+    end_at: int
+    """Where the rest of the value begins."""
 
 
-_cached_record_start: Final = lru_cache(maxsize=8192)(_record_start)
+def _layout(group_id: str, topic: str, version: bytes, value_size: int, delta_size: int) -> _Layout:
+    key = keys.offset(group_id, TopicPartition(topic, 0))
+    key, value_length = encode_varint(len(key)) + key, encode_varint(value_size)
+    length = 2 + delta_size + len(key) + len(value_length) + value_size + 1
+    middle, numbers = value_length + version, 12 if version == b"\0\3" else 8
+    pack = Struct(f">i{len(middle)}sqi").pack
+    start = encode_varint(length) + b"\0\0"
+    return _Layout(start, key[:-4], middle, pack, 4 + len(middle) + numbers, _OFFSET_AT + numbers)
+
+
+_cached_layout: Final = lru_cache(maxsize=8192)(_layout)

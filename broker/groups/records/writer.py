@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from odradek.broker.coordinator.append_errors import Caller, told
-from odradek.broker.coordinator.coordinator_log import CoordinatorLog
+from odradek.broker.coordinator.coordinator_log import CoordinatorLog, Write
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.offsets.committer import TransactionalProducer
@@ -96,25 +96,24 @@ class GroupWriter:
         transactional_id = None if producer is None else producer.transactional_id
         self._append(group_id, builder, entries, on_done, transactional_id)
 
-    def write_offsets_together(self, writes: Sequence[OffsetsWrite]) -> None:
+    def write_offsets_together(self, writes: Sequence[OffsetsWrite], partition: int | None = None) -> None:
         """`write_offsets` outside a transaction, for groups that one partition of the offsets topic keeps."""
         config = self._config
-        if config.compression_codec:
-            for group_id, offsets, on_done in writes:
-                self.write_offsets(group_id, offsets, None, on_done)
-            return
-        now, version = self._clock.wall_ms(), config.versions.offset
-        partition = partition_for(writes[0][0], self._partitions)
-        if not self._log.is_local(partition):
-            for _, _, on_done in writes:
+        if partition is None:
+            partition = partition_for(writes[0][0], self._partitions)
+        now, version, is_local = self._clock.wall_ms(), config.versions.offset, self._log.is_local(partition)
+        batches: list[Write] = []
+        for group_id, offsets, on_done in writes:
+            if not is_local:
                 on_done(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
-            return
-        batches = [(offsets_batch(group_id, offsets, version, now), done) for group_id, offsets, done in writes]
-        acks, timeout_ms = config.commit_required_acks, config.commit_timeout_ms
-        if len(batches) == 1:
-            self._log.append(partition, batches[0][0], acks, timeout_ms, batches[0][1])
-        else:
-            self._log.append_group(partition, batches, acks, timeout_ms)
+                continue
+            try:
+                batches.append((offsets_batch(group_id, offsets, version, now, config.compression_codec), on_done))
+            except Exception:
+                logger.exception("the offsets of group %s could not be encoded", group_id)
+                on_done(ErrorCode.UNKNOWN_SERVER_ERROR, -1)
+        if batches:
+            self._log.append_group(partition, batches, config.commit_required_acks, config.commit_timeout_ms)
 
     @property
     def _codec(self) -> int:

@@ -8,7 +8,6 @@ from odradek.broker.assembly.telemetry import expire_subscription_changes
 from odradek.broker.security.acls import ALLOW, LITERAL, Binding, Entry, Pattern
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.broker.telemetry.subscriptions import Subscriptions
-from odradek.broker.turns.commit_shapes import CommitShape
 from odradek.controller.zk import paths
 from odradek.controller.zk.change_listener import CHANGE_EXPIRATION_MS
 from odradek.network.protocol.api import ApiKey
@@ -25,6 +24,7 @@ from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsR
 from odradek.network.protocol.messages.list_client_metrics_resources import ListClientMetricsResourcesRequest
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.network.protocol.messages.offset_commit import OffsetCommitRequest
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests.support import wire
@@ -153,12 +153,10 @@ def test_acls_of_the_cluster(broker, message, version, operation):
 
 
 def test_repeated_commits_by_topic_id_are_decoded_once(broker, ann, monkeypatch):
-    shapes, shape_of = [], CommitShape.of
-    monkeypatch.setattr(CommitShape, "of", lambda *arguments: shapes.append(shape_of(*arguments)) or shapes[-1])
     (topic_id,) = ids(broker, "open")
     for offset in range(3):
         assert commit_errors(ann(commit_request("group", [topic_id], offset), 10)) == {(topic_id, 0): 0}
-    assert [shape.topic_ids for shape in shapes] == [(("open", topic_id),)]
+        monkeypatch.setattr(OffsetCommitRequest, "decode_from", None)
     assert fetched_offsets(ann(offsets_request("group", [topic_id]), 10)) == (0, [(topic_id, 2, 0)])
 
 

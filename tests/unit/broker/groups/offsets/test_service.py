@@ -75,6 +75,16 @@ def test_a_commit_keeps_the_session_alive(coordinator: Coordinator) -> None:
     assert coordinator.heartbeat(member) is E.NONE
 
 
+@pytest.mark.parametrize(("silence_ms", "state"), [(9_900, "Stable"), (10_100, "Empty")])
+def test_a_session_runs_from_the_last_commit(coordinator: Coordinator, silence_ms: int, state: str) -> None:
+    (member,) = coordinator.stable()
+    for _ in range(3):
+        coordinator.advance(4_000)
+        coordinator.commit({"t-0": 1}, Committer("g", member.member_id, None, member.generation_id))
+    coordinator.advance(silence_ms)
+    assert coordinator.state() == state
+
+
 def test_an_empty_group_takes_anonymous_commits(coordinator: Coordinator) -> None:
     (member,) = coordinator.stable()
     coordinator.advance(11_000)

@@ -1,0 +1,163 @@
+"""The rules of OffsetCommit, for a group of requests: those for one partition of the offsets topic share an append.
+
+Every request keeps its own batch, checks and errors.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from struct import Struct
+from threading import get_ident
+from typing import Any, Final
+
+from odradek.broker.groups.offsets.commits import Commit, Offsets, Results
+from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
+from odradek.broker.groups.offsets.zookeeper import commit_to_zookeeper
+from odradek.broker.requests._commit_frames import FIRST_VERSION_WITH_TOPIC_IDS, ParsedCommit
+from odradek.broker.requests._failures import fail_request
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.group_checks import _commit_errors, by_topic, require_group, require_static_members
+from odradek.broker.requests.quota_call import QuotaCall
+from odradek.broker.requests.registry import Call
+from odradek.broker.security.authorization import Operation
+from odradek.log.config import MAX_INT64
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.offset_commit import (
+    OffsetCommitResponse,
+    OffsetCommitResponsePartition,
+    OffsetCommitResponseTopic,
+)
+from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.network.server.request import Request
+
+_Reply = tuple[bytes | None, Results, Sequence[OffsetCommitResponseTopic]]
+"""The encoded response if it holds for a commit that succeeds, the refused partitions, and topics with unknown ids."""
+
+_READ: Final = Operation.READ
+_FRAME_START: Final = Struct(">ii").pack
+_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
+
+
+class Commits:
+    """One thread calls `add` for each request, then `store`, then `respond`.
+
+    Results that this thread gets before `respond` wait for it, so that their responses are sent together and without a
+    group's lock. Any other result is sent at once.
+    """
+
+    __slots__ = ("_broker", "_by_partition", "_now_ms", "_ready", "_snapshot", "_thread", "waiting")
+
+    def __init__(self, broker: BrokerContext) -> None:
+        self._broker = broker
+        self._snapshot = broker.metadata_cache.snapshot
+        self._now_ms = broker.clock.wall_ms()
+        self._thread: int | None = get_ident()
+        self._by_partition: dict[int, list[Commit]] = {}
+        self._ready: list[tuple[Call[Any], _Reply, Results]] = []
+        self.waiting: dict[Call[Any], tuple[int, _Reply]] = {}
+        """The requests without a result, each with its partition of the offsets topic."""
+
+    def add(self, call: Call[Any], parsed: ParsedCommit, partition: int) -> None:
+        """Check a request whose group `partition` keeps. Raises ApiError if it is refused as a whole.
+
+        Version 0 is stored here, and waits for ZooKeeper.
+        """
+        committer, retention_ms, topics, encoded = parsed
+        require_group(call, _READ, committer[0])
+        require_static_members(call, committer[2])
+        now, version = self._now_ms, call.header.api_version
+        # For ever is often the largest number; Kafka's sum overflows then.
+        expiry = None if retention_ms == -1 else min(now + retention_ms, MAX_INT64)
+        offsets: Offsets = {}
+        refused: Results = {}
+        unknown = []
+        for topic, indexes, numbers, epochs, metadata, timestamps in topics:
+            name = self._snapshot.topic_names.get(topic) if version >= FIRST_VERSION_WITH_TOPIC_IDS else topic
+            if name is None:
+                unknown.append(topic_result("", topic, [(index, ErrorCode.UNKNOWN_TOPIC_ID) for index in indexes]))
+                continue
+            errors = _commit_errors(call, name, indexes)
+            for index, offset, epoch, text, timestamp in zip(indexes, numbers, epochs, metadata, timestamps):  # noqa: B905
+                if index in errors:
+                    refused[TopicPartition(name, index)] = errors[index]
+                else:
+                    offsets[_new(TopicPartition, (name, index))] = _new(
+                        OffsetAndMetadata, (offset, epoch, text, now if timestamp == -1 else timestamp, expiry)
+                    )
+        reply = None if refused or unknown else encoded, refused, unknown
+        if not offsets:
+            self._ready.append((call, reply, {}))
+        elif version == 0:
+            limit = self._broker.config.get_int("offset.metadata.max.bytes")
+            self._ready.append((call, reply, commit_to_zookeeper(self._broker.zk, committer[0], offsets, limit)))
+        else:
+            self.waiting[call] = partition, reply
+            self._by_partition.setdefault(partition, []).append((committer, offsets, partial(self._on_results, call)))
+
+    def store(self) -> None:
+        """Hand the commits to the coordinator. An exception fails the requests for its partition."""
+        commit_group = self._broker.group_coordinator.offsets.commit_group
+        by_partition, self._by_partition = self._by_partition, {}  # the callbacks in it refer to this object
+        for partition, commits in by_partition.items():
+            try:
+                commit_group(commits, partition)
+            except Exception as error:
+                for call, (number, _) in self.waiting.copy().items():
+                    if number == partition and self.waiting.pop(call, None) is not None:
+                        fail_request(call.raw, self._broker, error)
+
+    def respond(self) -> None:
+        """Send the responses that are ready."""
+        self._thread = None
+        ready, self._ready = self._ready, []
+        self._send(ready)
+
+    def _on_results(self, call: Call[Any], results: Results) -> None:
+        entry = self.waiting.pop(call, None)
+        if entry is None:
+            return
+        if self._thread == get_ident():
+            self._ready.append((call, entry[1], results))
+        else:
+            self._send([(call, entry[1], results)])
+
+    def _send(self, ready: list[tuple[Call[Any], _Reply, Results]]) -> None:
+        by_count: dict[int, tuple[list[Request], list[bytes]]] = {}
+        for call, (encoded, refused, unknown), results in ready:
+            request = call.raw
+            try:
+                if encoded is None or any(results.values()) or (call.has_quotas and _is_throttled(call)):
+                    response = response_of({**refused, **results}, self._snapshot.topic_ids)
+                    response.topics[:0] = unknown
+                    request.dequeued_ns = request.dequeued_ns or request.received_ns
+                    call.respond(response)
+                    continue
+            except Exception as error:
+                fail_request(request, self._broker, error)
+                continue
+            requests, frames = by_count.get(len(results)) or by_count.setdefault(len(results), ([], []))
+            requests.append(request)
+            frames.append(_FRAME_START(len(encoded) + 4, request.header.correlation_id) + encoded)
+        for count, (requests, frames) in by_count.items():
+            requests[0].responder.respond_group(requests, frames, (0,) * count)
+
+
+def _is_throttled(call: Call[Any]) -> bool:
+    """Charge the request to its quota."""
+    return isinstance(call, QuotaCall) and call.charge(has_response=True) > 0
+
+
+def response_of(results: Results, topic_ids: Mapping[str, bytes] | None = None) -> OffsetCommitResponse:
+    """Each topic and each partition once, whatever the request repeats. Version 10 needs `topic_ids`."""
+    ids = topic_ids or {}
+    return OffsetCommitResponse(
+        topics=[topic_result(topic, ids.get(topic, ZERO_UUID), errors) for topic, errors in by_topic(results)]
+    )
+
+
+def topic_result(name: str, topic_id: bytes, errors: Iterable[tuple[int, ErrorCode]]) -> OffsetCommitResponseTopic:
+    """A topic of a response, from the index and the error of each partition."""
+    partitions = [OffsetCommitResponsePartition(partition_index=index, error_code=error) for index, error in errors]
+    return OffsetCommitResponseTopic(name=name, topic_id=topic_id, partitions=partitions)
