@@ -9,7 +9,7 @@ Versions: 2 a strict limit on the number of records (KIP-1206), and renewal of l
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 
 from odradek.broker.requests.leader_hints import endpoints
@@ -23,6 +23,7 @@ from odradek.broker.requests.share_checks import (
     refusals,
     require_member,
 )
+from odradek.broker.share._fetch_frames import encode_success
 from odradek.broker.share.acknowledgements import WireBatch
 from odradek.broker.share.delayed_share_fetch import Results, ShareFetch
 from odradek.broker.share.persister import ShareKey
@@ -39,7 +40,9 @@ from odradek.network.protocol.messages.share_fetch import (
     ShareFetchRequest,
     ShareFetchResponse,
 )
+from odradek.network.server.request import SEND
 
+_new = tuple.__new__  # a third of the time of a named tuple's constructor
 _RECORD_LIMIT_MODE = 1
 _MAX_PAUSE_MS = 1000
 _MAX_REFUSED = 10_000
@@ -53,16 +56,18 @@ def handle(call: Call[ShareFetchRequest]) -> None:
     if request.is_renew_ack and (request.max_bytes or request.min_bytes or request.max_records or request.max_wait_ms):
         raise ApiError(ErrorCode.INVALID_REQUEST, "With IsRenewAck, the limits and the wait of a fetch must all be 0.")
     named = named_partitions(call)
-    batches = {key: each for key, each in named.items() if each}
+    batches = named if all(named.values()) else {key: each for key, each in named.items() if each}
     session = _session(call, group_id, member_id, batches)
-    if named or request.forgotten_topics_data:
+    if request.forgotten_topics_data or not named.keys() <= set(session.partitions):
         forgotten = [
             ShareKey(group_id, topic.topic_id, partition)
             for topic in request.forgotten_topics_data
             for partition in topic.partitions
         ]
         call.broker.share_partitions().on_added(session.update(named, forgotten))
-    acknowledge(call, session, batches, partial(_fetch, call, session))
+    keys = session.rotated() if session.is_open and request.max_records > 0 and request.max_bytes > 0 else ()
+    refused = refusals(call, {**dict.fromkeys(keys), **batches})
+    acknowledge(call, session, batches, partial(_fetch, call, session, keys, refused), refused)
 
 
 def _session(
@@ -84,53 +89,76 @@ def _session(
     return session
 
 
-def _fetch(call: Call[ShareFetchRequest], session: ShareSession, acknowledged: Outcomes) -> None:
+def _fetch(
+    call: Call[ShareFetchRequest],
+    session: ShareSession,
+    keys: Sequence[ShareKey],
+    refused: Mapping[ShareKey, ApiError],
+    acknowledged: Outcomes,
+) -> None:
     request, broker = call.request, call.broker
-    max_bytes = min(request.max_bytes, broker.fetch_max_bytes, call.most_bytes())
-    if not session.is_open or request.max_records <= 0 or request.max_bytes <= 0:
-        _respond(call, session, acknowledged, {})
+    if not session.is_open or not keys:
+        _respond(call, session, acknowledged, {}, {})
         return
-    keys = session.rotated()
-    refused = refusals(call, keys)
-    if len(refused) > _MAX_REFUSED:
-        session.update((), refused)
-    fetch = ShareFetch(
-        session,
-        Limits(request.max_records, max_bytes, is_strict=request.share_acquire_mode == _RECORD_LIMIT_MODE),
-        min(request.min_bytes, max_bytes),
-        0 if refused else request.max_wait_ms,
-        lambda: call.is_gone,
-    )
-    broker.share_partitions().fetch(
-        fetch,
-        [key for key in keys if key not in refused],
-        lambda results: _respond(call, session, acknowledged, {**refused, **results}),
-    )
+    if refused:
+        refused = {key: refused[key] for key in keys if key in refused}
+        keys = [key for key in keys if key not in refused]
+        if len(refused) > _MAX_REFUSED:
+            session.update((), refused)
+    max_bytes = min(request.max_bytes, broker.fetch_max_bytes, call.most_bytes())
+    limits = _new(Limits, (request.max_records, max_bytes, request.share_acquire_mode == _RECORD_LIMIT_MODE, True))
+    wait_ms = 0 if refused else request.max_wait_ms
+    fetch = _new(ShareFetch, (session, limits, min(request.min_bytes, max_bytes), wait_ms, lambda: call.is_gone))
+    broker.share_partitions().fetch(fetch, keys, partial(_respond, call, session, acknowledged, refused))
 
 
-def _respond(call: Call[ShareFetchRequest], session: ShareSession, acknowledged: Outcomes, results: Results) -> None:
+def _respond(
+    call: Call[ShareFetchRequest],
+    session: ShareSession,
+    acknowledged: Outcomes,
+    refused: Mapping[ShareKey, ApiError],
+    results: Results,
+) -> None:
     broker = call.broker
-    partitions = {
-        key: _partition_data(call, key, acknowledged.get(key), results.get(key)) for key in {**results, **acknowledged}
-    }
-    size = 0
-    for key, result in results.items():
-        if isinstance(result, Acquired):
+    lock_ms = broker.share_settings.of(session.group_id).lock_duration_ms
+    size, has_errors = 0, bool(refused) or any(acknowledged.values())
+    topics: dict[bytes, list[tuple[int, Acquired | None]]] = {}
+    for key in {**results, **acknowledged}:
+        result = results.get(key)
+        if isinstance(result, ApiError):
+            has_errors = True
+            continue
+        topics.setdefault(key.topic_id, []).append((key.partition, result))
+        if result is not None:
             size += result.records.size
             broker.replica_manager.metrics.sent(
                 broker.metadata_cache.topic_name(key.topic_id) or "", result.records.size
             )
     call.charge_fetch(size)
+    if has_errors or call.throttle_time_ms:
+        call.respond(_response(call, lock_ms, acknowledged, {**refused, **results}))
+        return
+    raw = call.raw
+    parts = encode_success(raw.header.correlation_id, lock_ms, topics.items())
+    raw.response_ready_ns = raw.responder.now_ns()
+    raw.error_codes = (0,) * (1 + sum(map(len, topics.values())))
+    raw.responder.respond(raw, SEND, parts)
+
+
+def _response(
+    call: Call[ShareFetchRequest], lock_ms: int, acknowledged: Outcomes, results: Results
+) -> ShareFetchResponse:
+    partitions = {
+        key: _partition_data(call, key, acknowledged.get(key), results.get(key)) for key in {**results, **acknowledged}
+    }
     leaders = {data.current_leader.leader_id for data in partitions.values()}
-    call.respond(
-        ShareFetchResponse(
-            acquisition_lock_timeout_ms=broker.share_settings.of(session.group_id).lock_duration_ms,
-            responses=[
-                ShareFetchableTopicResponse(topic_id=topic_id, partitions=each)
-                for topic_id, each in by_topic_id(partitions)
-            ],
-            node_endpoints=endpoints(call, leaders, NodeEndpoint),
-        )
+    return ShareFetchResponse(
+        acquisition_lock_timeout_ms=lock_ms,
+        responses=[
+            ShareFetchableTopicResponse(topic_id=topic_id, partitions=each)
+            for topic_id, each in by_topic_id(partitions)
+        ],
+        node_endpoints=endpoints(call, leaders, NodeEndpoint),
     )
 
 

@@ -17,7 +17,7 @@ from odradek.broker.groups.offsets.zookeeper import commit_to_zookeeper
 from odradek.broker.requests._commit_frames import FIRST_VERSION_WITH_TOPIC_IDS, ParsedCommit
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.group_checks import _commit_errors, by_topic, require_group, require_static_members
+from odradek.broker.requests.group_checks import by_topic, commit_errors, require_group, require_static_members
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation
@@ -78,7 +78,7 @@ class Commits:
             if name is None:
                 unknown.append(topic_result("", topic, [(index, ErrorCode.UNKNOWN_TOPIC_ID) for index in indexes]))
                 continue
-            errors = _commit_errors(call, name, indexes)
+            errors = commit_errors(call, name, indexes)
             for index, offset, epoch, text, timestamp in zip(indexes, numbers, epochs, metadata, timestamps):  # noqa: B905
                 if index in errors:
                     refused[TopicPartition(name, index)] = errors[index]

@@ -13,6 +13,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 
 T = TypeVar("T")
 
+_NONE: Final = ErrorCode.NONE
 _READ: Final = Operation.READ
 _GROUP: Final = ResourceType.GROUP
 _TOPIC: Final = ResourceType.TOPIC
@@ -41,7 +42,7 @@ def require_static_members(call: Call[Any], group_instance_id: str | None) -> No
 def topic_error(call: Call[Any], topic: str, operation: Operation = Operation.READ) -> ErrorCode:
     """TOPIC_AUTHORIZATION_FAILED or NONE."""
     if may(call, operation, _TOPIC, topic):
-        return ErrorCode.NONE
+        return _NONE
     return ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
 
@@ -66,7 +67,7 @@ def sort_out(
     accepted: dict[TopicPartition, Any] = {}
     refused: dict[TopicPartition, ErrorCode] = {}
     for topic in topics:
-        errors = _commit_errors(call, topic.name, [each.partition_index for each in topic.partitions])
+        errors = commit_errors(call, topic.name, [each.partition_index for each in topic.partitions])
         for name, partition in partitions_of((topic,)):
             if name.partition in errors:
                 refused[name] = errors[name.partition]
@@ -75,7 +76,7 @@ def sort_out(
     return accepted, refused
 
 
-def _commit_errors(call: Call[Any], topic: str, indexes: Sequence[int]) -> dict[int, ErrorCode]:
+def commit_errors(call: Call[Any], topic: str, indexes: Sequence[int]) -> dict[int, ErrorCode]:
     """The errors, by index, of those partitions of a topic whose offsets the caller may not commit."""
     if indexes and not may(call, _READ, _TOPIC, topic):
         return dict.fromkeys(indexes, ErrorCode.TOPIC_AUTHORIZATION_FAILED)

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, TypeVar
 
+from odradek.broker.groups.share.gather import gather
 from odradek.broker.requests.group_checks import require_group, topic_error
 from odradek.broker.requests.kafka4 import require_kafka4
 from odradek.broker.requests.leader_hints import current_leader
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation
 from odradek.broker.share.acknowledgements import WireBatch, parse_acknowledgements
-from odradek.broker.share.persister import ShareKey
+from odradek.broker.share.persister import Done, ShareKey
 from odradek.broker.share.sessions import ShareSession
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -23,6 +23,8 @@ logger = logging.getLogger("broker.requests.share_checks")
 S = TypeVar("S")
 Outcomes = dict[ShareKey, ApiError | None]
 
+_new = tuple.__new__  # a third of the time of a named tuple's constructor
+_READ = Operation.READ
 _MAX_MEMBER_ID = 36
 _MOVED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
@@ -33,7 +35,7 @@ def require_member(call: Call[Any]) -> tuple[str, str]:
     group_id, member_id = call.request.group_id, call.request.member_id
     if group_id is None:
         raise ApiError(ErrorCode.INVALID_REQUEST, "Invalid group id in the request.")
-    require_group(call, Operation.READ, group_id)
+    require_group(call, _READ, group_id)
     if not member_id or len(member_id) > _MAX_MEMBER_ID:
         raise ApiError(ErrorCode.INVALID_REQUEST, "Invalid member id in the request.")
     return group_id, member_id
@@ -44,7 +46,7 @@ def named_partitions(call: Call[Any]) -> dict[ShareKey, list[WireBatch]]:
     named: dict[ShareKey, list[WireBatch]] = {}
     for topic in call.request.topics:
         for partition in topic.partitions:
-            key = ShareKey(call.request.group_id, topic.topic_id, partition.partition_index)
+            key = _new(ShareKey, (call.request.group_id, topic.topic_id, partition.partition_index))
             named.setdefault(key, []).extend(partition.acknowledgement_batches)
     return named
 
@@ -59,11 +61,12 @@ def refusals(call: Call[Any], keys: Iterable[ShareKey]) -> dict[ShareKey, ApiErr
         if topic is None:
             refused[key] = ApiError(ErrorCode.UNKNOWN_TOPIC_ID)
             continue
-        if topic not in by_topic:
-            by_topic[topic] = topic_error(call, topic)
-        if by_topic[topic] is not ErrorCode.NONE:
-            refused[key] = ApiError(by_topic[topic])
-        elif snapshot.partition(topic, key.partition) is None:
+        error = by_topic.get(topic)
+        if error is None:
+            error = by_topic[topic] = topic_error(call, topic)
+        if error:
+            refused[key] = ApiError(error)
+        elif key.partition not in snapshot.topics.get(topic, ()):
             refused[key] = ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     return refused
 
@@ -73,45 +76,37 @@ def acknowledge(
     session: ShareSession,
     batches: Mapping[ShareKey, list[WireBatch]],
     on_done: Callable[[Outcomes], None],
+    refused: Mapping[ShareKey, ApiError] | None = None,
 ) -> None:
-    """Call back with the outcome of each partition. If the request has ended the session, its other records go too."""
-    partitions = call.broker.share_partitions()
-    refused = refusals(call, batches)
-    outcomes: Outcomes = {}
-    lock = threading.Lock()
+    """Call back with the outcome of each partition. If the request has ended the session, its other records go too.
 
-    def finish() -> None:
+    `refused` are the partitions' `refusals`, if the caller has them.
+    """
+    partitions = call.broker.share_partitions()
+    errors = refusals(call, batches) if refused is None else refused
+
+    def start(key: ShareKey, done: Done) -> None:
+        try:
+            parsed = parse_acknowledgements(batches[key], may_renew=call.request.is_renew_ack)
+        except ApiError as error:
+            done(error)
+            return
+        if key in errors or not parsed:
+            done(errors.get(key))
+        else:
+            partitions.acknowledge(session, key, parsed, done)
+
+    def finish(outcomes: Outcomes) -> None:
         try:
             if not session.is_open:
                 partitions.release(session)
             on_done(outcomes)
         except Exception:  # the write that calls back has other requests to confirm
             logger.exception("%s from %s failed", call.header, call.connection.id)
-            if not call.answered:
+            if not call.raw.response_ready_ns:
                 call.close_connection()
 
-    def note(key: ShareKey) -> Callable[[ApiError | None], None]:
-        def noted(error: ApiError | None) -> None:
-            with lock:
-                outcomes[key] = error
-                is_last = len(outcomes) == len(batches)
-            if is_last:
-                finish()
-
-        return noted
-
-    if not batches:
-        finish()
-    for key, wire in batches.items():
-        try:
-            parsed = parse_acknowledgements(wire, may_renew=call.request.is_renew_ack)
-        except ApiError as error:
-            note(key)(error)
-            continue
-        if key in refused or not parsed:
-            note(key)(refused.get(key))
-        else:
-            partitions.acknowledge(session, key, parsed, note(key))
+    gather(batches, start, finish)
 
 
 def leader_hint(call: Call[Any], key: ShareKey, errors: Iterable[int], make: Callable[..., S]) -> S:

@@ -20,6 +20,10 @@ class AcknowledgeType(IntEnum):
     RENEW = 4
 
 
+_TYPES = {int(kind): kind for kind in AcknowledgeType}
+_RENEW = AcknowledgeType.RENEW
+
+
 class Acknowledgement(NamedTuple):
     """Consecutive offsets with the same outcome."""
 
@@ -44,7 +48,7 @@ def parse_acknowledgements(batches: Iterable[WireBatch], *, may_renew: bool) -> 
         if not (parsed[-1].last_offset if parsed else -1) < first <= last:
             raise _invalid(f"the acknowledged offsets {first} to {last} are not in ascending order")
         if len(types) == 1:
-            parsed.append(Acknowledgement(first, last, _type_of(types[0], may_renew)))
+            parsed.append(tuple.__new__(Acknowledgement, (first, last, _type_of(types[0], may_renew))))
         elif len(types) == last - first + 1:
             parsed += _by_type(first, types, may_renew)
         else:
@@ -63,14 +67,15 @@ def _by_type(first: int, types: Sequence[int], may_renew: bool) -> Iterable[Ackn
 
 
 def _type_of(code: int, may_renew: bool) -> AcknowledgeType:
-    if not AcknowledgeType.GAP <= code <= AcknowledgeType.RENEW:
+    kind = _TYPES.get(code)
+    if kind is None:
         raise _invalid(f"{code} is not an acknowledge type")
-    if code == AcknowledgeType.RENEW and not may_renew:
+    if kind is _RENEW and not may_renew:
         raise _invalid(
             "the RENEW acknowledge type needs version 2 of the ShareFetch or ShareAcknowledge request with "
             "IsRenewAck set"
         )
-    return AcknowledgeType(code)
+    return kind
 
 
 def _invalid(reason: str) -> ApiError:

@@ -47,6 +47,23 @@ class DelayedShareFetch(DelayedOperation):
         self._is_due = True
         self.safe_try_complete()
 
+    def try_at_once(self) -> bool:
+        """The first check, before the operation is watched. If it succeeds, the callback has run.
+
+        A fetch that takes any amount need not ask its first partition for records before it acquires them.
+        """
+        if self._fetch.min_bytes > 1:
+            return self.try_complete()
+        ready = self._partitions
+        if len(ready) > 1:
+            ready = [ready[0], *(each for each in ready[1:] if self._guarded(each, each.has_records))]
+        self._acquire(ready)
+        if not (self._results or self._is_due):
+            return False
+        self.is_completed = True
+        self.on_complete()
+        return True
+
     def try_complete(self) -> bool:
         if self.is_completed:
             return False

@@ -27,6 +27,7 @@ from odradek.timer.clock import Clock
 
 _CHUNK_BYTES = 8192
 """Read at a time: many headers of small batches, and little of the records of a large one."""
+_new = tuple.__new__  # a third of the time of a named tuple's constructor
 _FETCH_VERSION = 12
 _PARAMS = {
     committed: FetchParams(_FETCH_VERSION, CONSUMER_REPLICA_ID, -1, 0, 0, 0, isolation)
@@ -79,7 +80,7 @@ class LogSource:
         with partition.lock:
             log = partition.local_log(NO_EPOCH, require_leader=True)
             end = log.last_stable_offset if committed else log.high_watermark
-            return Bounds(partition.leader_epoch, log.log_start_offset, end)
+            return _new(Bounds, (partition.leader_epoch, log.log_start_offset, end))
 
     def read(self, first: int, last: int, max_bytes: int, committed: bool, is_first: bool) -> Span | None:
         wanted = FetchPartitionData(self._partition.topic_id, first, -1, max_bytes, NO_EPOCH)
@@ -128,7 +129,7 @@ def span_of(records: LogFileRange, first: int, last: int, aborted: Sequence[Abor
             break
     if following == first:
         return None
-    return Span(records.slice(size) if size else None, following - 1, skipped)
+    return _new(Span, (records.slice(size) if size else None, following - 1, skipped))
 
 
 def _skip(skipped: list[tuple[int, int]], first: int, last: int) -> None:
@@ -146,14 +147,15 @@ def _is_aborted(batch: _Header, aborted: Sequence[AbortedTxn]) -> bool:
 
 def _headers(records: LogFileRange, first: int) -> Iterator[_Header]:
     """The whole batches of the range. One of an old format names only its last offset, so it has no gap before it."""
-    chunk, chunk_position, position = b"", 0, 0
+    chunk, chunk_position, position, length = b"", 0, 0, 0
     while position < records.size:
         if position + HEADER_SIZE > chunk_position + len(chunk):
-            size = min(_CHUNK_BYTES, records.size - position)
+            # One header is enough for a fetch of one batch, and while batches are larger than a chunk.
+            size = min(_CHUNK_BYTES if 0 < length < _CHUNK_BYTES else HEADER_SIZE, records.size - position)
             chunk = pread_fully(records.fd, size, records.position + position).ljust(HEADER_SIZE, b"\0")
             chunk_position = position
         fields = HEADER.unpack_from(chunk, position - chunk_position)
-        offset, length, _, magic, _, attributes, last_delta, _, _, producer_id = fields[:10]
+        offset, length, _, magic, _, attributes, last_delta, _, _, producer_id, _, _, _ = fields
         if records.size - position < LOG_OVERHEAD + max(length, MIN_COUNTED_SIZE):
             return
         if length < MIN_COUNTED_SIZE:
@@ -162,4 +164,4 @@ def _headers(records: LogFileRange, first: int) -> Iterator[_Header]:
         if magic < 2:
             yield _Header(first, offset, position, 0, -1)
         else:
-            yield _Header(offset, offset + last_delta, position, attributes, producer_id)
+            yield _new(_Header, (offset, offset + last_delta, position, attributes, producer_id))

@@ -7,12 +7,12 @@ does, with DEAD_LETTER if the group has a dead-letter topic and ARCHIVE if it ha
 from __future__ import annotations
 
 from collections.abc import Mapping
-from enum import Enum, auto
+from enum import IntEnum, auto
 
 from odradek.broker.share.persister import RecordState
 
 
-class Event(Enum):
+class Event(IntEnum):
     """What can happen to a record."""
 
     ACQUIRE = auto()

@@ -7,11 +7,14 @@ so that the records that merely travelled with it do not reach the limit too.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from odradek.broker.config.share_settings import ShareSettings
 from odradek.broker.share.persister import RecordState
 from odradek.broker.share.window import Run, Window
+
+_AVAILABLE = RecordState.AVAILABLE
 
 
 class Selection(NamedTuple):
@@ -26,9 +29,7 @@ def select(window: Window, stored: int, settings: ShareSettings, max_records: in
     """Up to `max_records` offsets below `end`. `stored` is the number of the last change that is stored."""
     suspect_from = max(2, (settings.delivery_count_limit + 1) // 2)
     first = last = -1
-    for run in window.runs:
-        if not is_acquirable(run, stored):
-            continue
+    for run in acquirable(window.runs, stored):
         if run.first >= end:
             break
         if run.delivery_count >= suspect_from:
@@ -43,13 +44,18 @@ def select(window: Window, stored: int, settings: ShareSettings, max_records: in
             return Selection(first, last, is_exact=True)
     fresh = min(max_records, min(end, window.start + settings.max_record_locks) - window.end)
     if fresh > 0:
-        return Selection(window.end if first < 0 else first, window.end + fresh - 1, is_exact=False)
+        return tuple.__new__(Selection, (window.end if first < 0 else first, window.end + fresh - 1, False))
     return None if first < 0 else Selection(first, last, is_exact=True)
 
 
 def is_acquirable(run: Run, stored: int) -> bool:
+    """Whether a fetch may take the run now."""
+    return bool(acquirable((run,), stored))
+
+
+def acquirable(runs: Iterable[Run], stored: int) -> list[Run]:
     """A released record waits until its delivery count is stored, or a new leader could exceed the limit."""
-    return run.state is RecordState.AVAILABLE and run.change <= stored
+    return [run for run in runs if run.state is _AVAILABLE and run.change <= stored]
 
 
 def _suspects_at_once(run: Run, suspect_from: int, limit: int) -> int:

@@ -15,6 +15,7 @@ from threading import RLock
 from typing import NamedTuple
 
 from odradek.broker.config.share_settings import ShareSettings
+from odradek.broker.share._expiry_timer import ExpiryTimer
 from odradek.broker.share.acknowledgements import Acknowledgement, AcknowledgeType
 from odradek.broker.share.dead_letters import Cause, DeadLetterQueue, DeadLetters
 from odradek.broker.share.log_source import Source, Span
@@ -29,7 +30,7 @@ from odradek.broker.share.persister import (
     StoredState,
 )
 from odradek.broker.share.record_states import FINAL, Event
-from odradek.broker.share.selection import Selection, is_acquirable, select
+from odradek.broker.share.selection import Selection, acquirable, select
 from odradek.broker.share.sessions import ShareSession
 from odradek.broker.share.state_sync import RETRY_MS, SharedWrites, StateSync
 from odradek.broker.share.window import AcquisitionLock, Run, Window
@@ -40,6 +41,10 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.scheduler import Scheduler
 
 logger = logging.getLogger("broker.share.share_partition")
+
+_new = tuple.__new__  # a third of the time of a named tuple's constructor
+_RENEW, _ACCEPT = AcknowledgeType.RENEW, AcknowledgeType.ACCEPT
+_ON_ACQUIRE, _ON_ACCEPT = Event.ACQUIRE, Event.ACCEPT
 
 _MAX_READS = 4
 """Reads of one acquisition that find nothing to deliver. Storing what they skipped wakes the fetch again."""
@@ -86,6 +91,7 @@ class SharePartition:
         self._lock = RLock()
         self._window = Window(UNINITIALIZED)
         self._sync = StateSync(key, self, self._lock, services.persister, services.scheduler)
+        self._expiry = ExpiryTimer(services.scheduler, self._expire)
 
     def __str__(self) -> str:
         return f"{self.topic_partition} of group {self.key.group_id!r}"
@@ -134,7 +140,7 @@ class SharePartition:
     def has_records(self) -> bool:
         """A cheap check before `acquire`. Raises ApiError if this broker can no longer serve the partition."""
         with self._lock:
-            has_records = self._select(1) is not None
+            has_records = self._select(1, self._settings) is not None
             self._sync.run_soon()
         return has_records
 
@@ -146,26 +152,32 @@ class SharePartition:
             self._sync.run_soon()
         return acquired
 
-    def _select(self, max_records: int) -> Selection | None:
-        if self._sync.error is not None:
-            raise ApiError(self._sync.error.code, self._sync.error.message)
-        settings = self._settings
-        bounds = self._source.bounds(settings.reads_committed)
-        if bounds.leader_epoch != self._sync.leader_epoch:
-            self._sync.reload(bounds.leader_epoch)
-        if not self._sync.is_current:
+    def _select(self, max_records: int, settings: ShareSettings) -> Selection | None:
+        end = self._follow_log(settings)
+        return None if end is None else select(self._window, self._sync.stored, settings, max_records, end)
+
+    def _follow_log(self, settings: ShareSettings) -> int | None:
+        """Take over the log's leader epoch and start. Returns its readable end, or None while the state is loading."""
+        sync = self._sync
+        if sync.error is not None:
+            raise ApiError(sync.error.code, sync.error.message)
+        leader_epoch, start, end = self._source.bounds(settings.reads_committed)
+        if leader_epoch != sync.leader_epoch:
+            sync.reload(leader_epoch)
+        if not sync.is_current:
             return None
-        if bounds.start > self._window.start:
-            self._window.drop_below(bounds.start)
+        if start > self._window.start:
+            self._window.drop_below(start)
             self._window.advance()
-            self._sync.next_change()
-        return select(self._window, self._sync.stored, settings, max_records, bounds.end)
+            sync.next_change()
+        return end
 
     def _read(self, limits: Limits) -> tuple[LogFileRange, int, int] | None:
         """The batches of the next selection, with the first and the last offset to acquire of them."""
-        committed = self._settings.reads_committed
+        settings = self._settings
+        committed = settings.reads_committed
         for _ in range(_MAX_READS):
-            wanted = self._select(limits.max_records)
+            wanted = self._select(limits.max_records, settings)
             if wanted is None:
                 break
             try:
@@ -174,7 +186,8 @@ class SharePartition:
                 continue  # the log start offset has just moved
             if span is None:
                 break
-            self._archive_skipped(span)
+            if span.skipped:
+                self._archive_skipped(span)
             if span.records is not None:
                 is_exact = wanted.is_exact or limits.is_strict
                 return span.records, wanted.first, min(wanted.last, span.last_offset) if is_exact else span.last_offset
@@ -185,27 +198,23 @@ class SharePartition:
             for run in self._window.cut_out(first, last):
                 if run.state is RecordState.AVAILABLE:
                     self._change(run, Event.ARCHIVE)
-        if span.skipped:
-            self._window.advance()
+        self._window.advance()
 
     def _take(self, session: ShareSession, records: LogFileRange, first: int, last: int) -> Acquired | None:
-        runs = [run for run in self._window.cut_out(first, last) if is_acquirable(run, self._sync.stored)]
+        runs = acquirable(self._window.cut_out(first, last), self._sync.stored)
         if not runs:
             records.release()
             return None
         lock = self._new_lock(session)
         ranges: list[tuple[int, int, int]] = []
         for run in runs:
-            run.apply(Event.ACQUIRE, lock)
+            run.apply(_ON_ACQUIRE, lock)
             follows = ranges and ranges[-1][1:] == (run.first - 1, run.delivery_count)
             ranges.append((ranges.pop()[0] if follows else run.first, run.last, run.delivery_count))
-        return Acquired(records, ranges, lock.records)
+        return _new(Acquired, (records, ranges, lock.records))
 
     def _new_lock(self, session: ShareSession) -> AcquisitionLock:
-        lock = AcquisitionLock(session)
-        expire = partial(self._expire, lock)
-        lock.expiry = self._services.scheduler.schedule_once("share-lock", expire, self._settings.lock_duration_ms)
-        return lock
+        return AcquisitionLock(session, deadline_ms=self._expiry.cover(self._settings.lock_duration_ms))
 
     # --- acknowledging and releasing ---
 
@@ -231,8 +240,15 @@ class SharePartition:
         """Release all that a session holds."""
         self._release(lambda lock: lock.session is session)
 
-    def _expire(self, expired: AcquisitionLock) -> None:
-        self._services.meters.lock_timeouts.mark(self._release(lambda lock: lock is expired))
+    def _expire(self) -> None:
+        now_ms = self._expiry.now_ms()
+        try:
+            if count := self._release(lambda lock: lock.deadline_ms <= now_ms):
+                self._services.meters.lock_timeouts.mark(count)
+        finally:
+            with self._lock:
+                deadlines = [run.lock.deadline_ms for run in self._window.runs if run.lock is not None]
+                self._expiry.set(min(deadlines, default=None))
 
     def _release(self, applies: Callable[[AcquisitionLock], bool]) -> int:
         with self._lock:
@@ -245,13 +261,13 @@ class SharePartition:
         return count
 
     def _check(self, session: ShareSession, acknowledgements: Sequence[Acknowledgement]) -> None:
-        self._select(1)
+        self._follow_log(self._settings)
         window = self._window
         for first, last, kind in acknowledgements:
             if last >= window.end:
                 code = ErrorCode.INVALID_REQUEST if window.runs else ErrorCode.INVALID_RECORD_STATE
                 raise ApiError(code, f"Offset {last} has not been acquired.")
-            if kind is AcknowledgeType.RENEW and not self._settings.allows_renewal:
+            if kind is _RENEW and not self._settings.allows_renewal:
                 raise ApiError(ErrorCode.INVALID_RECORD_STATE, "The group has share.renew.acknowledge.enable=false.")
             for run in window.overlapping(first, last):
                 if run.lock is None or run.lock.session.member_id != session.member_id:
@@ -263,18 +279,22 @@ class SharePartition:
     def _apply(self, session: ShareSession, acknowledgement: Acknowledgement) -> None:
         first, last, kind = acknowledgement
         runs = self._window.cut_out(first, last)
-        renewed = self._new_lock(session) if kind is AcknowledgeType.RENEW and runs else None
+        renewed = self._new_lock(session) if kind is _RENEW and runs else None
+        count = 0
         for run in runs:
-            if kind is AcknowledgeType.RENEW:
+            count += run.size
+            if kind is _ACCEPT:
+                self._change(run, _ON_ACCEPT)
+            elif kind is _RENEW:
                 run.apply(Event.RENEW, renewed)
             elif kind is AcknowledgeType.RELEASE:
                 self._give_back(run)
             elif kind is AcknowledgeType.REJECT:
                 self._give_up(run, Cause.REJECTED)
             else:
-                self._change(run, Event.ACCEPT if kind is AcknowledgeType.ACCEPT else Event.ARCHIVE)
-        if kind is not AcknowledgeType.GAP:
-            self._services.meters.acknowledged[kind].mark(sum(run.size for run in runs))
+                self._change(run, Event.ARCHIVE)
+        if kind:  # gaps are not counted
+            self._services.meters.acknowledged[kind].mark(count)
 
     def _give_back(self, run: Run) -> None:
         if run.delivery_count >= self._settings.delivery_count_limit:

@@ -70,8 +70,11 @@ class SharePartitions:
             return
         if failed:
             fetch = fetch._replace(max_wait_ms=0)
-        operation = DelayedShareFetch(fetch, partitions, lambda results: callback(failed | results))
-        self._purgatory.try_complete_else_watch(operation, [each.topic_partition for each in partitions])
+        on_done = (lambda results: callback(failed | results)) if failed else callback
+        operation = DelayedShareFetch(fetch, partitions, on_done)
+        if not operation.try_at_once():
+            watched = [each.topic_partition for each in partitions]
+            self._purgatory.try_complete_else_watch(operation, watched, has_looked=True)
 
     def acknowledge(
         self, session: ShareSession, key: ShareKey, acknowledgements: Sequence[Acknowledgement], on_done: Done

@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from odradek.timer.scheduler import ScheduledTask
 
 _FIRST = attrgetter("first")
-_AVAILABLE = RecordState.AVAILABLE
+_AVAILABLE, _ACQUIRED = RecordState.AVAILABLE, RecordState.ACQUIRED
+_ACQUIRE = Event.ACQUIRE
 
 
 @dataclass(eq=False, slots=True)
@@ -30,6 +31,8 @@ class AcquisitionLock:
     session: ShareSession
     records: int = 0
     expiry: ScheduledTask | None = None
+    """A task to cancel with the last record. A share partition sets none: it has one timer for all its locks."""
+    deadline_ms: int = 0
 
 
 @dataclass(eq=False, slots=True)
@@ -55,21 +58,21 @@ class Run:
     def apply(self, event: Event, lock: AcquisitionLock | None = None) -> None:
         """Make a transition of the table; `lock` is the new one, for the events that lead to ACQUIRED."""
         state = TRANSITIONS[self.state, event]
-        assert (lock is not None) == (state is RecordState.ACQUIRED)
-        if event is Event.ACQUIRE:
+        assert (lock is not None) == (state is _ACQUIRED)
+        if event is _ACQUIRE:
             self.delivery_count += 1
-            self.batch_size = self.batch_size or self.size
+            self.batch_size = self.batch_size or self.last - self.first + 1
         self.state = state
         self.hand_to(lock)
 
     def hand_to(self, lock: AcquisitionLock | None) -> None:
-        """Replace the lock. One that covers nothing any more leaves the timer."""
+        """Replace the lock."""
         old, self.lock = self.lock, lock
         if lock is not None:
-            lock.records += self.size
+            lock.records += self.last - self.first + 1
         if old is not None:
-            old.records -= self.size
-            if not old.records and old.expiry is not None:
+            old.records -= self.last - self.first + 1
+            if old.expiry is not None and not old.records:
                 old.expiry.cancel()
 
 
@@ -92,8 +95,11 @@ class Window:
         if last < self.start:
             return []
         if last >= self.end:
-            self.runs.append(Run(self.end, last))
+            new = Run(self.end, last)
+            self.runs.append(new)
             self.end = last + 1
+            if first == new.first:
+                return [new]
         low = self._split(first)
         return self.runs[low : self._split(last + 1)]
 

@@ -11,13 +11,16 @@ from typing import Final
 
 from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.turns.produce import is_quick_to_append
+from odradek.broker.share.sessions import ShareSessions
+from odradek.broker.turns._cost import may_wait
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.handler_pool import run_request
 from odradek.network.server.request import Request
 
 MAX_PARTITIONS: Final = 200
 """Of a session and its request together, if that is served on the event loop."""
+_MAX_BYTES: Final = 16 << 10
+"""Of a request that is decoded on the event loop."""
 
 
 class ShareGroups:
@@ -30,28 +33,34 @@ class ShareGroups:
     def handle(self, requests: list[Request]) -> list[Request]:
         if not self._broker.features.has_kafka4 or not self._is_state_quick_to_append():
             return requests
-        declined = []
-        with self._broker.share_partitions().shared_writes():
+        declined, partitions = [], self._broker.share_partitions()
+        with partitions.shared_writes():
             for request in requests:
-                if self._is_small(request):
+                if _is_small(request, partitions.sessions):
                     run_request(request, self._serve, request.responder.now_ns())
                 else:
                     declined.append(request)
         return declined
 
     def _is_state_quick_to_append(self) -> bool:
-        count = self._broker.metadata_cache.partition_count(SHARE_TOPIC) or 0
-        log_of = self._broker.replica_manager.partitions.log_of
-        log = next(filter(None, (log_of(SHARE_TOPIC, number) for number in range(count))), None)
-        return log is None or is_quick_to_append(log.config)
+        """All partitions of the state topic have the same settings, and only those coordinated here are appended to."""
+        number = self._broker.share_coordinator.any_partition()
+        log = None if number is None else self._broker.replica_manager.partitions.log_of(SHARE_TOPIC, number)
+        return log is None or not may_wait(log.config)
 
-    def _is_small(self, request: Request) -> bool:
-        """A request that starts or ends its session is not: it may load or release any number of partitions."""
-        try:
-            message = request.message
-        except ProtocolError:
-            return False
-        session = self._broker.share_partitions().sessions.get(message.group_id, message.member_id)
-        if session is None or message.share_session_epoch <= 0:
-            return False
-        return len(session.partitions) + sum(len(topic.partitions) for topic in message.topics) <= MAX_PARTITIONS
+
+def _is_small(request: Request, sessions: ShareSessions) -> bool:
+    """A request that starts or ends its session is not: it may load or release any number of partitions."""
+    if request.size > _MAX_BYTES:
+        return False
+    try:
+        message = request.message
+    except ProtocolError:
+        return False
+    session = sessions.get(message.group_id, message.member_id)
+    if session is None or message.share_session_epoch <= 0:
+        return False
+    count = len(session.partitions)
+    for topic in message.topics:
+        count += len(topic.partitions)
+    return count <= MAX_PARTITIONS

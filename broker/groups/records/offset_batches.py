@@ -7,22 +7,19 @@ from functools import lru_cache
 from struct import Struct
 from typing import Final, NamedTuple
 
+from odradek.broker.coordinator._batches import plain_batch
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.records import keys
 from odradek.broker.groups.records.values import offset_value
-from odradek.log.records.batch import ATTRIBUTES_OFFSET, LOG_OVERHEAD, NO_LEADER_EPOCH
-from odradek.log.records.checksum import crc32c
-from odradek.log.records.compression import compress
 from odradek.log.records.varint import encode_varint
 from odradek.log.topic_partition import TopicPartition
 
-_UNCHECKED: Final = Struct(">qiibI").pack  # the header up to and including the CRC
-_CHECKED: Final = Struct(">hiqqqhii").pack
 _MAX_CACHED_ID: Final = 128
 _OFFSET_AT: Final = 2
 """In a value of any version, after the version. In version 3 the leader epoch follows the offset."""
-_TWO_BYTES_FROM: Final = 64
-_DELTAS: Final = tuple(map(encode_varint, range(_TWO_BYTES_FROM)))
+_DELTAS: Final = tuple(map(encode_varint, range(512)))
+_LONGER_DELTAS: Final = frozenset(encode_varint(64 << shift) for shift in (0, 7, 14, 21))
+"""The offset deltas that take one byte more than their predecessors."""
 
 
 def offsets_batch(
@@ -35,29 +32,26 @@ def offsets_batch(
     layout_of = _cached_layout if len(group_id) <= _MAX_CACHED_ID else _layout
     parts: list[bytes] = []
     last_topic = last_metadata = last_timestamp = last_expiry = None
-    for delta, ((topic, index), value) in enumerate(offsets.items()):
+    deltas = _DELTAS if len(offsets) <= len(_DELTAS) else map(encode_varint, range(len(offsets)))
+    for delta, ((topic, index), value) in zip(deltas, offsets.items()):  # noqa: B905  (there are more deltas)
         offset, epoch, metadata, timestamp, expiry = value
-        encoded_delta = _DELTAS[delta] if delta < _TWO_BYTES_FROM else encode_varint(delta)
         if (
             topic != last_topic
             or metadata != last_metadata
             or timestamp != last_timestamp
             or expiry != last_expiry
-            or (delta >= _TWO_BYTES_FROM and len(encoded_delta) != len(parts[-4]))
+            or delta in _LONGER_DELTAS
         ):
             last_topic, last_metadata = topic, metadata
             last_timestamp, last_expiry = timestamp, expiry
             first = offset_value(value, version)
             start, key, middle, pack, width, end_at = layout_of(
-                group_id, topic, first[:_OFFSET_AT], len(first), len(encoded_delta)
+                group_id, topic, first[:_OFFSET_AT], len(first), len(delta)
             )
             end = first[end_at:] + b"\0"  # no headers
-        parts += start, encoded_delta, key, pack(index, middle, offset, epoch)[:width], end
-    records, count = b"".join(parts), len(offsets)
-    # No producer, and the sequence 0 that Kafka's coordinator writes in batches of offsets.
-    checked = _CHECKED(codec, count - 1, now_ms, now_ms, -1, -1, 0, count)
-    checked += compress(codec, records) if codec else records
-    return _UNCHECKED(0, ATTRIBUTES_OFFSET - LOG_OVERHEAD + len(checked), NO_LEADER_EPOCH, 2, crc32c(checked)) + checked
+        parts += start, delta, key, pack(index, middle, offset, epoch)[:width], end
+    # The sequence 0 is what Kafka's coordinator writes in batches of offsets.
+    return plain_batch(b"".join(parts), len(offsets), now_ms, 0, codec)
 
 
 class _Layout(NamedTuple):

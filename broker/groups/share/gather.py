@@ -19,6 +19,9 @@ def gather(
     `on_done` gets the results in the order of the keys, on the thread of the last result.
     """
     distinct = list(dict.fromkeys(keys))
+    if len(distinct) == 1:
+        start(distinct[0], lambda result: on_done({distinct[0]: result}))
+        return
     results: dict[K, V] = {}
     lock = threading.Lock()
 

@@ -56,6 +56,10 @@ class ShareCoordinator:
         self._metrics = ShareCoordinatorMetrics(NULL_METRICS, lambda: 0)
         self._was_elected = False
 
+    def any_partition(self) -> int | None:
+        """One of the partitions of the state topic that this broker serves, if there is any."""
+        return self._ownership.any_partition()
+
     # --- operations ---
 
     def initialize(self, key: ShareKey, state_epoch: int, start_offset: int, on_done: Done) -> None:
@@ -107,7 +111,7 @@ class ShareCoordinator:
         def replicated(code: ErrorCode) -> None:
             if not shard.is_open:  # the offset may belong to another leader's record by now
                 code = ErrorCode.NOT_COORDINATOR
-            on_done(result if code is ErrorCode.NONE else ApiError(told(Caller.SHARE_STATE, code)))
+            on_done(ApiError(told(Caller.SHARE_STATE, code)) if code else result)
 
         shard.log.await_replication(offset, self._config.write_timeout_ms, replicated)
 

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 
 from odradek.broker.internal_topic_names import partition_for
 from odradek.broker.share.persister import ShareKey
 from odradek.network.protocol import uuids
 
 _PARTITION = re.compile(r"[+-]?[0-9]{1,10}")
+_SHORT = 128
+"""Characters of a group id whose keys are cached."""
 
 
 def coordinator_key(key: ShareKey) -> str:
@@ -29,4 +32,12 @@ def parse_coordinator_key(text: str) -> ShareKey:
 
 def state_partition(key: ShareKey, partitions: int) -> int:
     """The partition of `__share_group_state` that stores the key."""
+    return (_cached_partition if len(key.group_id) <= _SHORT else _partition)(key, partitions)
+
+
+def _partition(key: ShareKey, partitions: int) -> int:
     return partition_for(coordinator_key(key), partitions)
+
+
+_cached_partition = lru_cache(maxsize=4096)(_partition)
+"""Every write asks for it twice."""

@@ -53,7 +53,9 @@ class ReplicatedStateLog:
 
     def append(self, batch: bytes | bytearray) -> int:
         append = Append(batch, needs_all_replicas=True)
-        _, log_start_offset = self._appender.append(self._tp, [append], AppendOrigin.COORDINATOR)
+        is_stored, log_start_offset = self._appender.append(self._tp, [append], AppendOrigin.COORDINATOR)
+        if is_stored:
+            return append.first_offset
         result = self._appender.result(self._tp, append, log_start_offset)
         if result.error is not ErrorCode.NONE:
             raise ApiError(result.error)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import lru_cache
 from typing import Any, NamedTuple, TypeVar
 
 from odradek.broker.share.persister import ShareKey, StateBatch
@@ -12,6 +13,9 @@ from odradek.network.protocol.messages.share_snapshot_key import ShareSnapshotKe
 from odradek.network.protocol.messages.share_update_key import ShareUpdateKey
 
 T = TypeVar("T")
+
+_SHORT = 128
+"""Characters of a group id whose encoded keys are cached."""
 
 
 class Snapshot(NamedTuple):
@@ -56,8 +60,7 @@ def from_structs(structs: Iterable[Any]) -> list[StateBatch]:
 
 def encode(key: ShareKey, value: Value) -> tuple[bytes, bytes | None]:
     """The key and the value of a record."""
-    key_class = ShareUpdateKey if isinstance(value, Update) else ShareSnapshotKey
-    key_bytes = key_class(group_id=key.group_id, topic_id=key.topic_id, partition=key.partition).encode_versioned()
+    key_bytes = (_cached_key if len(key.group_id) <= _SHORT else _key)(key, isinstance(value, Update))
     if value is None:
         return key_bytes, None
     if isinstance(value, Update):
@@ -78,6 +81,14 @@ def encode(key: ShareKey, value: Value) -> tuple[bytes, bytes | None]:
         write_timestamp=value.write_timestamp,
         state_batches=to_structs(value.batches, share_snapshot_value.StateBatch),
     ).encode_versioned()
+
+
+def _key(key: ShareKey, is_update: bool) -> bytes:
+    key_class = ShareUpdateKey if is_update else ShareSnapshotKey
+    return key_class(group_id=key.group_id, topic_id=key.topic_id, partition=key.partition).encode_versioned()
+
+
+_cached_key = lru_cache(maxsize=4096)(_key)
 
 
 def decode(key: bytes, value: bytes | None) -> tuple[ShareKey, Value] | None:

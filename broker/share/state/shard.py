@@ -10,13 +10,15 @@ import logging
 import threading
 from typing import NamedTuple
 
+from odradek.broker.coordinator._batches import plain_batch
 from odradek.broker.share.persister import UNINITIALIZED, ShareKey, StateChange, StateSummary, StoredState
 from odradek.broker.share.state import records
 from odradek.broker.share.state.batches import merge
 from odradek.broker.share.state.config import ShareCoordinatorConfig
 from odradek.broker.share.state.log import StateLog
 from odradek.broker.share.state.records import Snapshot, Update
-from odradek.log.records.record import BatchBuilder, iter_records
+from odradek.log.records.batch import NO_SEQUENCE
+from odradek.log.records.record import encode_record, iter_records
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
 
@@ -103,7 +105,7 @@ class Shard:
         start_offset, complete_count = max(
             (state.start_offset, state.complete_count), (change.start_offset, change.complete_count)
         )
-        batches = merge((), change.batches, start_offset)
+        batches = merge((), change.batches, start_offset) if change.batches else ()
         update = Update(state.snapshot_epoch, state.leader_epoch, start_offset, complete_count, batches)
         return None, self._store_update(key, entry, update)
 
@@ -172,9 +174,8 @@ class Shard:
     def _append(self, key: ShareKey, value: records.Value) -> int:
         if not self.is_open:
             raise ApiError(ErrorCode.NOT_COORDINATOR)
-        builder = BatchBuilder()
-        builder.append(self._clock.wall_ms(), *records.encode(key, value))
-        offset = self.log.append(builder.build())
+        record = encode_record(0, 0, *records.encode(key, value))
+        offset = self.log.append(plain_batch(record, 1, self._clock.wall_ms(), NO_SEQUENCE))
         self.end_offset = offset + 1
         return offset
 
@@ -207,7 +208,7 @@ def _updated(state: Snapshot, update: Update) -> Snapshot:
         update.complete_count,
         state.create_timestamp,
         state.write_timestamp,
-        merge(state.batches, update.batches, start_offset),
+        merge(state.batches, update.batches, start_offset) if state.batches or update.batches else [],
     )
 
 

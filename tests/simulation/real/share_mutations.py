@@ -54,19 +54,19 @@ def share_state_in_use_is_pruned(patch: Patch) -> None:
 
 @mutation(Invariant.SHARE_DRAIN)
 def acquisition_locks_never_expire(patch: Patch) -> None:
-    patch.setattr(SharePartition, "_expire", lambda self, expired: None)
+    patch.setattr(SharePartition, "_expire", lambda self: None)
 
 
 @mutation(Invariant.SHARE_EXCLUSION)
 def acquired_records_are_delivered_again(patch: Patch) -> None:
-    real = selection.is_acquirable
+    real = selection.acquirable
 
-    def is_acquirable(run: Any, stored: int) -> bool:
-        return real(run, stored) or run.state is RecordState.ACQUIRED
+    def acquirable(runs: Any, stored: int) -> list[Any]:
+        return [run for run in runs if real([run], stored) or run.state is RecordState.ACQUIRED]
 
     patch.setitem(TRANSITIONS, (RecordState.ACQUIRED, Event.ACQUIRE), RecordState.ACQUIRED)
     for module in (selection, share_partition):
-        patch.setattr(module, "is_acquirable", is_acquirable)
+        patch.setattr(module, "acquirable", acquirable)
 
 
 @mutation(Invariant.SHARE_DELIVERY)

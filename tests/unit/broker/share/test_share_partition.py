@@ -176,13 +176,24 @@ def test_a_renewal_restarts_the_lock_of_its_records_only():
     assert leader.fetch(other) == [(1, 2, 2)]
 
 
-def test_a_lock_leaves_the_timer_with_its_last_record():
+def test_the_locks_of_a_partition_share_one_timer_that_ends_after_them():
     leader, member = holding(4)
     tasks = leader.scheduler.size
-    leader.acknowledge(member, (0, 1, ACCEPT))
+    leader.append(1)
+    assert leader.fetch(member) == [(4, 4, 1)]
     assert leader.scheduler.size == tasks
-    leader.acknowledge(member, (2, 3, ACCEPT))
+    leader.acknowledge(member, (0, 4, ACCEPT))
+    leader.advance(LOCK_MS)
     assert leader.scheduler.size == tasks - 1
+
+
+def test_a_shorter_lock_expires_before_an_earlier_longer_one():
+    leader, member = holding(1)
+    leader.settings = leader.settings._replace(lock_duration_ms=1_000)
+    leader.append(1)
+    assert leader.fetch(member) == [(1, 1, 1)]
+    leader.advance(1_000)
+    assert leader.fetch(leader.join("b")) == [(1, 1, 2)]
 
 
 def test_the_log_start_offset_ends_held_and_released_records():
