@@ -1,0 +1,34 @@
+"""Compiles the C record walk from the checkout's source, whatever the environment has installed."""
+
+import os
+import shutil
+import sysconfig
+from importlib.util import module_from_spec, spec_from_file_location
+from pathlib import Path
+from unittest import mock
+
+from hatch_build import compile_walk
+from tests.support.paths import ROOT
+from tests.support.prerequisites import unavailable
+
+MODULE = "odradek/log/records/_walk.abi3.so"
+SOURCE = ROOT / "log" / "records" / "_walk.c"
+INCLUDE = Path(sysconfig.get_path("include"))
+
+
+def require_compiler():
+    if not (shutil.which("cc") and (INCLUDE / "Python.h").exists()):
+        unavailable("a C compiler and Python's headers are not installed: apt-get install gcc libc6-dev python3-dev")
+
+
+def compiled(directory):
+    """The module's `summarize`. A compiler warning is an error here."""
+    target = directory / "_walk.abi3.so"
+    require_compiler()
+    with mock.patch.dict(os.environ, CC="cc", CFLAGS="-Wall -Wextra -Werror"):
+        failure = compile_walk(SOURCE, target)
+    assert failure is None, failure
+    spec = spec_from_file_location("_walk", target)
+    module = module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module.summarize
