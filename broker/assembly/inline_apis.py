@@ -1,8 +1,8 @@
-"""The named list of requests that a processor may run itself.
+"""The named list of requests that a processor may run itself, and the handlers for groups of requests.
 
-Nothing on it may wait: no compression, no decompression, no fsync, no ZooKeeper, no cold read. (Sending a range that is
-not in the page cache is the network layer's affair.) And nothing on it may be long: what is decoded here, or asks for
-very many partitions, would stop every connection of the listener.
+Nothing on the list may wait: no fsync, no ZooKeeper, no cold read. (Sending a range that is not in the page cache is
+the network layer's affair.) And nothing on it may be long, which would stop every connection of the listener. A group
+handler decides that for itself, and declines what costs too much.
 """
 
 from __future__ import annotations
@@ -12,14 +12,12 @@ from functools import partial
 
 from odradek.broker.api.metadata import creates_topics_of
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests._busy_groups import is_group_busy
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.turns.fetch import FetchGroups
-from odradek.broker.turns.offset_commit import MAX_COMMIT_BYTES, OffsetCommitGroups
+from odradek.broker.turns.offset_commit import OffsetCommitGroups
 from odradek.broker.turns.produce import ProduceGroups
 from odradek.broker.turns.share import ShareGroups
-from odradek.log.config import MAX_INT64
 from odradek.network.protocol.api import ApiKey
 from odradek.network.server.inline import GroupHandler, InlineRule, at_most
 from odradek.network.server.request import Request
@@ -28,12 +26,10 @@ MAX_BYTES = 1 << 16
 """Of a request without records, before it is decoded: some milliseconds."""
 MAX_METADATA_TOPICS = 100
 MAX_SESSION_PARTITIONS = 1_000
-_AS_IT_IS = ("producer", "uncompressed")
 
 
 def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None = None) -> InlineRule:
     """With `serve`, the dispatcher's, share fetches and acknowledgements are handled in groups too."""
-    compresses_offsets = broker.config.get_int("offsets.topic.compression.codec") != 0
 
     def fetch(request: Request) -> bool:
         """Also what a session has from before: a request of 40 bytes may ask for very many partitions. For clients of
@@ -42,16 +38,6 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
             return False
         session_id = request.message.session_id
         return session_id <= 0 or broker.fetch_manager.size_of(session_id) <= MAX_SESSION_PARTITIONS
-
-    def offset_commit(request: Request) -> bool:
-        """Offsets that are appended without compression; those of version 0 are ZooKeeper's."""
-        if request.size > MAX_COMMIT_BYTES or request.header.api_version == 0 or compresses_offsets:
-            return False
-        partition = broker.group_coordinator.partition_for(request.message.group_id)
-        log = broker.replica_manager.partitions.log_of(OFFSETS_TOPIC, partition)
-        if log is None or log.config.flush_messages != MAX_INT64:
-            return False
-        return log.config.compression_type in _AS_IT_IS
 
     def heartbeat(request: Request) -> bool:
         return request.size <= MAX_BYTES and not is_group_busy(broker, request.message.group_id)
@@ -70,14 +56,12 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
             ApiKey.FETCH: fetch,
             ApiKey.API_VERSIONS: at_most(MAX_BYTES),
             ApiKey.METADATA: metadata,
-            ApiKey.OFFSET_COMMIT: offset_commit,
             ApiKey.HEARTBEAT: heartbeat,
         }
     )
     rule.groups[ApiKey.PRODUCE] = ProduceGroups(broker).handle
     rule.groups[ApiKey.FETCH] = FetchGroups(broker).handle
-    if not compresses_offsets:
-        rule.groups[ApiKey.OFFSET_COMMIT] = OffsetCommitGroups(broker).handle
+    rule.groups[ApiKey.OFFSET_COMMIT] = OffsetCommitGroups(broker).handle
     if serve is not None:
         rule.groups[ApiKey.SHARE_FETCH] = rule.groups[ApiKey.SHARE_ACKNOWLEDGE] = ShareGroups(broker, serve).handle
     rule.groups = {key: partial(_for_served_versions, broker, key, handler) for key, handler in rule.groups.items()}
