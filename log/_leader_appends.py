@@ -12,14 +12,14 @@ from struct import Struct
 from typing import Any, Final
 
 from odradek.log.append_info import LogAppendInfo
-from odradek.log.config import LogConfig
 from odradek.log.earlier_batches import recall_earlier_batches
 from odradek.log.errors import InvalidTxnStateError, LogError, RecordBatchTooLargeError
+from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment
 from odradek.log.partition_log import PartitionLog
 from odradek.log.producer_entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, VerificationGuard
 from odradek.log.records._append_types import AppendOrigin, CheckedBatch
 from odradek.log.records._batch_checks import check_batch
-from odradek.log.records._budget import Budget, TooCostlyError
+from odradek.log.records._budget import Budget
 from odradek.log.records.batch import (
     CONTROL_MASK,
     LOG_APPEND_TIME,
@@ -98,19 +98,17 @@ def check_appends(log: PartitionLog, appends: Sequence[Append], origin: AppendOr
     """Check the batches that their sender has not checked, whatever that costs. Call it without a lock."""
     for append in appends:
         if append.checked is None and append.outcome is None:
-            clock = log.env.clock
-            check_append(append, origin, log.local.config, Budget(clock.wall_ms(), clock.monotonic_ns))
+            try:
+                clock = log.env.clock
+                budget = Budget(clock.wall_ms(), clock.monotonic_ns)
+                append.checked = check_batch(append.records, origin, log.local.config, budget)
+            except Exception as error:
+                append.outcome = as_outcome(error)
 
 
-def check_append(append: Append, origin: AppendOrigin, config: LogConfig, budget: Budget) -> None:
-    """Set `checked`, or the error as the outcome. Raises TooCostlyError."""
-    try:
-        append.checked = check_batch(append.records, origin, config, budget)
-    except TooCostlyError:
-        raise
-    except Exception as error:
-        # The frames of a traceback would keep the expanded records.
-        append.outcome = error.with_traceback(None) if isinstance(error, LogError) else error
+def as_outcome(error: Exception) -> Exception:
+    """The error of a check. A refusal loses its traceback, whose frames would keep the expanded records."""
+    return error.with_traceback(None) if isinstance(error, LogError) else error
 
 
 def write_appends(log: PartitionLog, appends: Sequence[Append], leader_epoch: int, origin: AppendOrigin) -> int:
@@ -161,9 +159,8 @@ def _write_leading(
     """
     if (log.offline or log.metadata_dirty) and not _make_writable(log, appends):
         return len(appends), -1
-    local, now_ms = log.local, log.env.clock.wall_ms()
-    active, offset = local.segments.active, local.end[0]
-    count = size = room = 0
+    offset, now_ms = log.local.end[0], log.env.clock.wall_ms()
+    count = size = 0
     max_timestamp = offset_of_max = -1
     as_sent = True
     taken: list[tuple[Append, Any]] = []
@@ -180,18 +177,18 @@ def _write_leading(
                 batch = checked.stamped(now_ms)
                 data, timestamp = batch.buffer, batch.max_timestamp
             last_offset, joined = offset + delta, size + len(data)
-            must_roll = active.should_roll(timestamp, last_offset, joined, now_ms)
             if not taken:
-                room = _begin_write(log, leader_epoch, joined, must_roll)
-                active = local.segments.active
-            elif must_roll or joined > room or count >= MAX_BATCHES_PER_WRITE or producer in continued:
+                active, room = _begin_write(log, leader_epoch, joined, timestamp, last_offset, now_ms)
+                last_indexable = active.base_offset + MAX_RELATIVE_OFFSET
+            elif (
+                joined > room or producer in continued or count >= MAX_BATCHES_PER_WRITE or last_offset > last_indexable
+            ) or (timestamp > max_timestamp and active.should_roll(timestamp, last_offset, joined, now_ms)):
                 break
             append.first_offset, append.last_offset = offset, last_offset
             if stamp is not None or rebuilt is not None:
                 append.outcome, as_sent = _details(log, append, timestamp, leader_epoch), False
             if producer >= 0:
-                is_transactional = attributes & TRANSACTIONAL_MASK != 0
-                entry = log.producers.continued_entry(producer, epoch, sequence, is_transactional)
+                entry = log.producers.continued_entry(producer, epoch, sequence, attributes & TRANSACTIONAL_MASK != 0)
                 if entry is not None and not attributes & CONTROL_MASK:
                     continued[producer] = entry, last_offset, delta, timestamp
                 else:
@@ -227,20 +224,25 @@ def _make_writable(log: PartitionLog, appends: Sequence[Append]) -> bool:
     return True
 
 
-def _begin_write(log: PartitionLog, leader_epoch: int, size: int, must_roll: bool) -> int:
-    """Prepare the log for the first batch of a write. Returns the size up to which others may join it."""
+def _begin_write(
+    log: PartitionLog, leader_epoch: int, size: int, timestamp: int, last_offset: int, now_ms: int
+) -> tuple[LogSegment, int]:
+    """Prepare the log for the first batch of a write. Returns its segment, and the size up to which others may join."""
     local = log.local
-    config = local.config
+    config, active = local.config, local.segments.active
     if leader_epoch >= 0:
-        log.leader_epoch_cache.assign(leader_epoch, local.end.message_offset)
-    if must_roll:
+        log.leader_epoch_cache.assign(leader_epoch, local.end[0])
+    if active.should_roll(timestamp, last_offset, size, now_ms):
         if size > config.segment_bytes:
             raise RecordBatchTooLargeError(
                 f"{log.topic_partition}: the batches ({size} bytes) exceed segment.bytes ({config.segment_bytes})"
             )
-        log.roll(local.end.message_offset)
-    # The age of a segment counts from the timestamp of its first write.
-    return _MAX_JOINED_BYTES if config.shares_writes and local.segments.active.records.size else 0
+        active = log.roll(local.end[0])
+    used = active.records.size
+    if not used or not config.shares_writes:  # the age of a segment counts from the timestamp of its first write
+        return active, 0
+    room = config.segment_bytes - used
+    return active, room if room < _MAX_JOINED_BYTES else _MAX_JOINED_BYTES
 
 
 def _check_producer(

@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
 
-from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import Partition
@@ -38,16 +37,11 @@ class LeaderAppender:
         self._metrics = metrics
         self._action_queue = action_queue
 
-    def refusal(
-        self, tp: TopicPartition, records: Any, required_acks: int, internal_topics_allowed: bool
-    ) -> PartitionAppendResult | None:
-        """The result of a request that may not append at all, or None."""
-        if not -1 <= required_acks <= 1:
-            return PartitionAppendResult(ErrorCode.INVALID_REQUIRED_ACKS)
-        if tp[0] in INTERNAL_TOPICS and not internal_topics_allowed:
-            self._metrics.append_failed(tp.topic, ErrorCode.INVALID_TOPIC_EXCEPTION, len(records))
-            return PartitionAppendResult(ErrorCode.INVALID_TOPIC_EXCEPTION)
-        return None
+    def refuse(self, tp: TopicPartition, refusal: ErrorCode, size: int) -> PartitionAppendResult:
+        """The result for `size` bytes that may not be appended. As in Kafka, invalid acks count for no topic."""
+        if refusal is not ErrorCode.INVALID_REQUIRED_ACKS:
+            self._metrics.append_failed(tp.topic, refusal, size)
+        return PartitionAppendResult(refusal)
 
     def append(
         self, tp: TopicPartition, group: Sequence[Append], origin: AppendOrigin, partition: Partition | None = None

@@ -11,6 +11,7 @@ from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication import partition_reads
+from odradek.broker.replication._append_refusals import refusal_of
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.awaited_followers import AwaitedFollowers, FollowerKey
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
@@ -262,8 +263,8 @@ class ReplicaManager:
         appender = self.appender
         results: dict[TopicPartition, PartitionAppendResult] = {}
         for tp, records in entries.items():
-            if (refusal := appender.refusal(tp, records, required_acks, internal_topics_allowed)) is not None:
-                results[tp] = refusal
+            if (refusal := refusal_of(tp.topic, required_acks, internal_topics_allowed)) is not None:
+                results[tp] = appender.refuse(tp, refusal, len(records))
                 continue
             if transaction_version:
                 append: Append = MarkerAppend(records, required_acks == ALL_REPLICAS, transaction_version)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from odradek.log.config import MAX_INT64, LogConfig
-from odradek.log.errors import InvalidRecordError, InvalidTimestampError, RecordFault, RecordTooLargeError
+from odradek.log.errors import InvalidRecordError, InvalidTimestampError, LogError, RecordFault, RecordTooLargeError
 from odradek.log.records._append_types import AppendOrigin, CheckedBatch, UpConverted
 from odradek.log.records._budget import Budget
 from odradek.log.records._rebuilding import as_checked, rebuild, target_codec, up_convert
@@ -55,45 +55,57 @@ def check_batch(records: Any, origin: AppendOrigin, config: LogConfig, budget: B
     if length + LOG_OVERHEAD != size:
         return _check_entries(records, origin, config, budget)
     is_client, codec = origin is _CLIENT, attributes & CODEC_MASK
-    _check_start_and_size(base if is_client else 0, size, config)
+    if base or size > config.max_message_bytes:
+        _check_start_and_size(base if is_client else 0, size, config)
     if crc32c(records[ATTRIBUTES_OFFSET:]) != crc or codec > _LAST_CODEC:
         _check_crc_and_codec(RecordBatch(records))
     if is_client:
-        _check_client_header(attributes, delta, count, producer, sequence)
-    in_place = (
-        config.compression_type == "producer"
-        or target_codec(codec, config) == codec
-        or (attributes & CONTROL_MASK and not codec)
-    )
-    sent_type = LOG_APPEND_TIME if attributes & TIMESTAMP_TYPE_MASK else CREATE_TIME
-    largest, memory = latest, 0
-    if is_client or not in_place:  # coordinators hand in what this process has built
-        if not IS_NATIVE:
-            budget.spend(count * _PYTHON_WALK_COST)
-        if codec:
-            plain, start = budget.expand(codec, records[HEADER_SIZE:]), 0
-            size = len(plain)
-            memory = HEADER_SIZE + size
-        else:
-            plain, start = records, HEADER_SIZE
-        largest, smallest, in_sequence, null_keys = summarize(plain, count, start, size)
-        if sent_type:
-            largest = smallest = latest
-        else:
-            largest += earliest
-            smallest += earliest
-        if largest > MAX_INT64 and config.message_timestamp_type != "LogAppendTime":
-            raise InvalidTimestampError(f"the timestamp {largest} does not fit in 64 bits")
+        if not 0 <= delta == count - 1 or attributes & CONTROL_MASK or sequence < 0 <= producer:
+            raise _header_fault(RecordBatch(records))
+    elif _keeps_codec(attributes, config):  # a coordinator has built it in this process
+        stamp = _stamp(attributes, True, config)
+        return _new(CheckedBatch, (records, attributes, delta, latest, producer, epoch, sequence, stamp, 0, None))
+    if not IS_NATIVE:
+        budget.spend(count * _PYTHON_WALK_COST)
+    if codec:
+        plain, start = budget.expand(codec, records[HEADER_SIZE:]), 0
+        size = len(plain)
+        memory = HEADER_SIZE + size
+    else:
+        plain, start, memory = records, HEADER_SIZE, 0
+    largest, smallest, in_sequence, null_keys = summarize(plain, count, start, size)
+    if attributes & TIMESTAMP_TYPE_MASK:
+        largest = smallest = latest
+    else:
+        largest += earliest
+        smallest += earliest
+    if largest > MAX_INT64 and config.message_timestamp_type != "LogAppendTime":
+        raise InvalidTimestampError(f"the timestamp {largest} does not fit in 64 bits")
+    has_rules = not config.stores_as_sent  # about keys, timestamps or the codec
+    if has_rules or smallest < 0:
+        sent_type = LOG_APPEND_TIME if attributes & TIMESTAMP_TYPE_MASK else CREATE_TIME
         if (null_keys and config.compact) or not timestamps_pass(sent_type, largest, smallest, config, budget.now_ms):
             _check_each_record(RecordBatch(records), size, config, budget)
-        if not in_place or (codec and not in_sequence):
-            return rebuild(RecordBatch(records), bytes(plain[start:]), largest, in_sequence, config, budget)
+    if (codec and not in_sequence) or (has_rules and not _keeps_codec(attributes, config)):
+        return rebuild(RecordBatch(records), bytes(plain[start:]), largest, in_sequence, config, budget)
     stamp = None
-    if config.message_timestamp_type == "LogAppendTime":
-        stamp = LOG_APPEND_TIME
-    elif sent_type or largest != latest:
-        stamp = CREATE_TIME
+    if has_rules or largest != latest or attributes & TIMESTAMP_TYPE_MASK:
+        stamp = _stamp(attributes, largest == latest, config)
     return _new(CheckedBatch, (records, attributes, delta, largest, producer, epoch, sequence, stamp, memory, None))
+
+
+def _keeps_codec(attributes: int, config: LogConfig) -> bool:
+    if config.compression_type == "producer":
+        return True
+    codec = attributes & CODEC_MASK
+    return target_codec(codec, config) == codec or bool(attributes & CONTROL_MASK and not codec)
+
+
+def _stamp(attributes: int, has_max_timestamp: bool, config: LogConfig) -> int | None:
+    """See `CheckedBatch.stamp`."""
+    if config.message_timestamp_type == "LogAppendTime":
+        return LOG_APPEND_TIME
+    return None if has_max_timestamp and not attributes & TIMESTAMP_TYPE_MASK else CREATE_TIME
 
 
 def _check_entries(
@@ -135,20 +147,19 @@ def _check_crc_and_codec(entry: Any) -> None:
     codec_for(entry.codec)
 
 
-def _check_client_header(attributes: int, delta: int, count: int, producer_id: int, sequence: int) -> None:
+def _header_fault(batch: RecordBatch) -> LogError:
+    """The error for a client's batch whose header is refused."""
+    delta, count = batch.last_offset_delta, batch.record_count
     if delta < 0:
-        raise _offset_fault(f"the last offset delta {delta} is negative")
-    if count <= 0:
-        raise _offset_fault(f"the record count {count} is not positive")
-    if delta + 1 != count:
-        raise _offset_fault(f"the record count {count} does not match the last offset delta {delta}")
-    if attributes & CONTROL_MASK:
-        raise _offset_fault("clients may not write control batches")
-    if sequence < 0 <= producer_id:
-        raise _offset_fault(f"the batch of producer {producer_id} has the invalid sequence number {sequence}")
-
-
-def _offset_fault(message: str) -> InvalidRecordError:
+        message = f"the last offset delta {delta} is negative"
+    elif count <= 0:
+        message = f"the record count {count} is not positive"
+    elif delta + 1 != count:
+        message = f"the record count {count} does not match the last offset delta {delta}"
+    elif batch.is_control:
+        message = "clients may not write control batches"
+    else:
+        message = f"the batch of producer {batch.producer_id} has the invalid sequence number {batch.base_sequence}"
     return InvalidRecordError(message).counted_as(RecordFault.OFFSET_OR_SEQUENCE)
 
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Container
 from struct import Struct
 from typing import Any, Final
 
+from odradek.broker.replication._append_refusals import refusal_of
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import PartitionAppendResult
 from odradek.broker.requests._produce.wire import Parsed
@@ -13,18 +14,23 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_topics import is_other_topic
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.log._leader_appends import Append, check_append
+from odradek.log._leader_appends import Append, as_outcome
 from odradek.log.config import LogConfig
+from odradek.log.records._batch_checks import check_batch
 from odradek.log.records._budget import Budget, TooCostlyError
-from odradek.log.records.batch import ATTRIBUTES_OFFSET, CODEC_MASK, HEADER_SIZE, MAGIC_OFFSET, TRANSACTIONAL_MASK
+from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_OVERHEAD, TRANSACTIONAL_MASK
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.server.request import Request
 
 _CLIENT: Final = AppendOrigin.CLIENT
-_LENGTH_AT, _ATTRIBUTES_AT = 8, ATTRIBUTES_OFFSET + 1
-_ZSTD: Final = 4
+_TOPIC: Final = ResourceType.TOPIC
+_ADMIN_CLIENT: Final = "__admin_client"
+_ZSTD, _ZSTD_VERSION = 4, 7
+_LENGTH_AT: Final = 8
+_BATCH_START: Final = Struct(">8xi4xb4xh").unpack_from  # length, magic, attributes
+_NO_BATCH: Final = 0, -1, 0
 _INT: Final = Struct(">i").unpack_from
 
 
@@ -104,33 +110,38 @@ class Admission:
     def admit(self, request: Request, parsed: Parsed, call: Call[Any] | None = None) -> Produce:
         """Sort the request's batches into those that fail at once and those that go to their logs."""
         produce = Produce(request, call, parsed)
-        version, needs_all_replicas = request.header.api_version, produce.acks == -1
-        authorizer = self._broker.authorizer
+        broker, header, admitted = self._broker, request.header, produce.admitted
+        version, acks, is_admin = header.api_version, produce.acks, header.client_id == _ADMIN_CLIENT
         for key, head, batches in parsed[3]:
             name, targets = self._topics.get(key) or self._add_topic(key)
             is_denied = not (
-                authorizer.allows_everything
-                or name is None
-                or may_write(self._broker, request, ResourceType.TOPIC, name)
+                broker.authorizer.allows_everything or name is None or may_write(broker, request, _TOPIC, name)
             )
+            refusal = refusal_of(name, acks, is_admin)
             entries: list[Entry] = []
             produce.topics.append((key, head, entries))
             for index, records in batches.items():
-                entry = Entry(records, needs_all_replicas, produce)
+                entry = Entry(records, acks == -1, produce)
                 target = entry.target = targets.get(index) or self._add_target(key, index)
                 entries.append(entry)
                 size = len(records)
-                attributes = records[_ATTRIBUTES_AT] if size >= HEADER_SIZE and records[MAGIC_OFFSET] == 2 else None
-                if attributes and attributes & TRANSACTIONAL_MASK:
+                length, magic, attributes = _BATCH_START(records) if size >= HEADER_SIZE else _NO_BATCH
+                if attributes & TRANSACTIONAL_MASK and magic == 2:
                     produce.transactional.append(entry)
                 if is_denied:
                     produce.failures[entry] = PartitionAppendResult(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
                 elif target.error is not None:
                     produce.failures[entry] = PartitionAppendResult(target.error)
-                elif version >= 3 and (fault := first_batch_fault(records, size, attributes, version)) is not None:
+                elif (
+                    (magic != 2 or length + LOG_OVERHEAD != size or version < _ZSTD_VERSION)
+                    and version >= 3
+                    and (fault := first_batch_fault(records, size, attributes if magic == 2 else None, version))
+                ):
                     produce.failures[entry] = fault
+                elif refusal is not None:
+                    produce.failures[entry] = broker.replica_manager.appender.refuse(target.tp, refusal, size)
                 else:
-                    produce.admitted.append(entry)
+                    admitted.append(entry)
         return produce
 
     def _add_topic(self, key: str | bytes) -> tuple[str | None, dict[int, Target]]:
@@ -173,9 +184,9 @@ def first_batch_fault(records: Any, size: int, attributes: int | None, version: 
     if attributes is None:
         return PartitionAppendResult(ErrorCode.INVALID_RECORD)
     length = _INT(records, _LENGTH_AT)[0]
-    if 0 <= length + 12 < size:
+    if 0 <= length + LOG_OVERHEAD < size:
         return PartitionAppendResult(ErrorCode.INVALID_RECORD)
-    if attributes & CODEC_MASK == _ZSTD and version < 7:
+    if attributes & CODEC_MASK == _ZSTD and version < _ZSTD_VERSION:
         return PartitionAppendResult(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
     return None
 
@@ -185,17 +196,22 @@ def check_batches(produce: Produce, budget: Budget) -> list[Entry]:
     costly = []
     time_ns = memory = 0
     for entry in produce.admitted:
-        if entry.checked is None and entry.outcome is None:
-            config = entry.target.config
-            if config is None:  # the append replaces this with the partition's own error
-                entry.outcome = ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        checked = entry.checked
+        if checked is None:
+            if entry.outcome is not None:
                 continue
             try:
-                check_append(entry, _CLIENT, config, budget)
+                config = entry.target.config
+                if config is None:  # the append replaces this with the partition's own error
+                    raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+                checked = entry.checked = check_batch(entry.records, _CLIENT, config, budget)
             except TooCostlyError:
                 costly.append(entry)
-        checked = entry.checked
-        if checked is not None and checked.memory_bytes:
+                continue
+            except Exception as error:
+                entry.outcome = as_outcome(error)
+                continue
+        if checked.memory_bytes:
             memory += checked.memory_bytes
             if checked.rebuilt is not None:
                 time_ns += checked.rebuilt[1].time_ns

@@ -18,7 +18,6 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.log.records.validation import AppendOrigin
 from odradek.network.protocol.errors import ErrorCode
 
-_ADMIN_CLIENT: Final = "__admin_client"
 _CLIENT: Final = AppendOrigin.CLIENT
 _LAST_OFFSET: Final = attrgetter("last_offset")
 
@@ -42,12 +41,8 @@ def append(broker: BrokerContext, produces: Sequence[Produce]) -> Waits:
     appender = broker.replica_manager.appender
     groups: dict[Target, list[Entry]] = {}
     for produce in produces:
-        acks, is_admin = produce.acks, produce.request.header.client_id == _ADMIN_CLIENT
         for entry in produce.admitted:
-            target = entry.target
-            if (refusal := appender.refusal(target.tp, entry.records, acks, is_admin)) is not None:
-                produce.failures[entry] = refusal
-            elif target in groups:
+            if (target := entry.target) in groups:
                 groups[target].append(entry)
             else:
                 groups[target] = [entry]

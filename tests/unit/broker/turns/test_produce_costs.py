@@ -7,7 +7,6 @@ import pytest
 
 from odradek.broker.requests._produce import admission, responses
 from odradek.broker.turns import produce as produce_groups
-from odradek.log import _leader_appends
 from odradek.log.files.file_records import FileRecords
 from odradek.log.records import _batch_checks
 from odradek.log.records._record_checks import MAX_RECORD_ERRORS
@@ -186,7 +185,7 @@ def test_a_flush_holds_no_lock_and_hides_its_records_until_it_is_done(broker, mo
 
 def test_a_batch_checked_for_a_deleted_topic_does_not_reach_its_successor(broker, monkeypatch):
     topic = new_topic(broker)
-    with held(monkeypatch, _leader_appends, "check_batch") as arrived:
+    with held(monkeypatch, admission, "check_batch") as arrived:
         (slow,) = send(broker, produce_request(topic, batch([bytes(3 << 20)], codec=Codec.ZSTD)))
         assert arrived.wait(30)
         assert not broker.call(DeleteTopicsRequest(topic_names=[topic], timeout_ms=30_000), 5).responses[0].error_code
@@ -206,7 +205,7 @@ def test_a_response_names_a_bounded_number_of_records(broker):
 
 
 @pytest.mark.parametrize(
-    ("owner", "name"), [(admission, "first_batch_fault"), (_leader_appends, "check_batch"), (responses, "_success")]
+    ("owner", "name"), [(admission, "refusal_of"), (admission, "check_batch"), (responses, "_success")]
 )
 def test_an_exception_fails_its_own_request_only(broker, monkeypatch, owner, name):
     topic, function, calls = new_topic(broker), getattr(owner, name), []
