@@ -229,9 +229,8 @@ class LocalLog:
                 break
             found = segment.read(start_offset, max_length, max_position, min_one_message=min_one_message)
             if found is not None:
-                info = FetchDataInfo(
-                    LogOffsetMetadata(start_offset, base, found.position), found.records, found.first_entry_incomplete
-                )
+                place = tuple.__new__(LogOffsetMetadata, (start_offset, base, found.position))
+                info = FetchDataInfo(place, found.records, found.first_entry_incomplete)
                 if include_aborted:
                     info.aborted_transactions = self._aborted(start_offset, segment, found.position, found.records.size)
                 return info

@@ -20,6 +20,7 @@ from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.local_log import LocalLog
+from odradek.log.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.durability import LogDurability
 from odradek.log.partition.offsets import LogOffsets
 from odradek.log.producer_state import (
@@ -33,6 +34,8 @@ from odradek.log.producer_state import (
 if TYPE_CHECKING:
     from odradek.log.files.segment import LogSegment
     from odradek.log.records.batch import Buffer
+
+_LOG_END, _TXN_COMMITTED = FetchIsolation.LOG_END, FetchIsolation.TXN_COMMITTED
 
 
 class PartitionLog(LogOffsets, LogDurability):
@@ -117,6 +120,12 @@ class PartitionLog(LogOffsets, LogDurability):
 
     # ---- reading
 
+    def read_limit(self, isolation: FetchIsolation) -> LogOffsetMetadata:
+        """The offset below which a reader with this isolation may read, with its place."""
+        if isolation == _LOG_END:
+            return self.local.end
+        return self.last_stable_offset_metadata if isolation == _TXN_COMMITTED else self.high_watermark_metadata
+
     def read(
         self,
         start_offset: int,
@@ -135,13 +144,8 @@ class PartitionLog(LogOffsets, LogDurability):
             raise OffsetOutOfRangeError(
                 f"{self.topic_partition}: offset {start_offset} is below the log start offset {self.log_start_offset}"
             )
-        committed = isolation == FetchIsolation.TXN_COMMITTED
-        if isolation == FetchIsolation.LOG_END:
-            limit = self.local.end
-        elif committed:
-            limit = self.last_stable_offset_metadata
-        else:
-            limit = self.high_watermark_metadata
+        committed = isolation == _TXN_COMMITTED
+        limit = self.read_limit(isolation)
         try:
             return self.local.read(
                 start_offset, max_length, limit, min_one_message=min_one_message, include_aborted=committed
@@ -157,7 +161,7 @@ class PartitionLog(LogOffsets, LogDurability):
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
         """(epoch, end offset) of the greatest known epoch <= `epoch`; (-1, -1) if unknown."""
-        return self.leader_epoch_cache.end_offset_for(epoch, self.log_end_offset)
+        return self.leader_epoch_cache.end_offset_for(epoch, self.local.end.message_offset)
 
     # ---- producers
 

@@ -8,14 +8,15 @@ caller, otherwise two threads that complete each other's operations could dead-l
 import itertools
 import threading
 from _thread import RLock
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from typing import Any, Generic, TypeVar
 
 from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.timer import Timer, TimerTask
 from odradek.timer.worker import Worker, Workers
 
-_SHARDS = 512
+_PURGED_TOGETHER = 256
+"""Keys that a purge looks at before it lets others have the lock."""
 # Guards the flags of all operations: it is held for a test and a store only, and an operation is smaller and cheaper
 # without a lock of its own.
 _flags = threading.Lock()
@@ -100,8 +101,8 @@ class DelayedOperation(TimerTask):
 T = TypeVar("T", bound=DelayedOperation)
 
 
-class _Shard(Generic[T]):
-    """The watch lists of some of the keys. Its methods are called under `lock`.
+class _WatchLists(Generic[T]):
+    """The operations by key. Its methods are called under `lock`.
 
     Most keys have one operation, which then stands for itself; more stand in a dict, used as an ordered set.
     """
@@ -112,14 +113,14 @@ class _Shard(Generic[T]):
         self.lock = threading.Lock()
         self.lists: dict[Hashable, T | dict[T, None]] = {}
 
-    def add(self, key: Hashable, operation: T) -> None:
-        watched = self.lists.get(key)
-        if watched is None:
-            self.lists[key] = operation
-        elif isinstance(watched, dict):
-            watched[operation] = None
-        elif watched is not operation:
-            self.lists[key] = {watched: None, operation: None}
+    def add(self, keys: Iterable[Hashable], operation: T) -> None:
+        lists = self.lists
+        for key in keys:
+            watched = lists.setdefault(key, operation)
+            if isinstance(watched, dict):
+                watched[operation] = None
+            elif watched is not operation:
+                lists[key] = {watched: None, operation: None}
 
     def discard(self, key: Hashable, operations: Sequence[T]) -> None:
         watched = self.lists.get(key)
@@ -137,13 +138,13 @@ class _Shard(Generic[T]):
             return []
         return list(watched) if isinstance(watched, dict) else [watched]
 
-    def size(self) -> int:
-        return sum(len(watched) if isinstance(watched, dict) else 1 for watched in self.lists.values())
-
-    def purge(self) -> int:
-        """Drop completed operations; returns how many entries went."""
+    def purge(self, keys: Iterable[Hashable]) -> int:
+        """Drop the completed operations of these keys; returns how many entries went."""
         purged = 0
-        for key, watched in list(self.lists.items()):
+        for key in keys:
+            watched = self.lists.get(key)
+            if watched is None:
+                continue
             operations = list(watched) if isinstance(watched, dict) else [watched]
             completed = [operation for operation in operations if operation.is_completed]
             if completed:
@@ -178,7 +179,7 @@ class Purgatory(Generic[T]):
         self._timer_enabled = timer_enabled
         self._purge_interval = purge_interval
         self._metrics = metrics
-        self._shards: list[_Shard[T]] = [_Shard() for _ in range(_SHARDS)]
+        self._lists: _WatchLists[T] = _WatchLists()
         # How many operations were ever watched, and how many of those are known to be gone from the lists.
         # Lock-free: a count is one step. On a free-threaded interpreter before 3.14 two threads may get one number,
         # which puts a purge off by one operation.
@@ -232,9 +233,8 @@ class Purgatory(Generic[T]):
 
     def watch(self, operation: T, key: Hashable) -> None:
         """Let a key that comes later complete an operation that is watched by others; the caller sees to the look."""
-        shard = self._shards[hash(key) % _SHARDS]
-        with shard.lock:
-            shard.add(key, operation)
+        with self._lists.lock:
+            self._lists.add((key,), operation)
 
     def restart(self, operation: T, timeout_ms: int) -> bool:
         """Give a watched operation a new timeout from now, in O(1); False if it is completed.
@@ -253,17 +253,21 @@ class Purgatory(Generic[T]):
 
     @property
     def watch_lists(self) -> list[Mapping[Hashable, object]]:
-        """Keys with operations, by the hash of the key, for `Watched`."""
-        return [shard.lists for shard in self._shards]
+        """Keys with operations, for `Watched`."""
+        return [self._lists.lists]
 
     def check_and_complete(self, key: Hashable) -> int:
         """An event on `key`: try every operation watched by it; returns how many this call completed."""
-        shard = self._shards[hash(key) % _SHARDS]
-        with shard.lock:
-            watched = shard.lists.get(key)
-            if watched is None:
-                return 0
-            operations = list(watched) if isinstance(watched, dict) else (watched,)
+        lists = self._lists
+        watched = lists.lists.get(key)  # lock-free, as `Watched` is
+        if watched is None:
+            return 0
+        operations: Sequence[T]
+        if isinstance(watched, dict):
+            with lists.lock:
+                operations = list(watched)
+        else:
+            operations = (watched,)
         completed = 0
         finished: list[T] = []
         for operation in operations:
@@ -274,15 +278,14 @@ class Purgatory(Generic[T]):
                 finished.append(operation)
                 completed += 1
         if finished:
-            with shard.lock:
-                shard.discard(key, finished)
+            with lists.lock:
+                lists.discard(key, finished)
         return completed
 
     def cancel_for_key(self, key: Hashable) -> list[T]:
         """Stop watching `key`: its operations leave the timer without being completed; returns those."""
-        shard = self._shards[hash(key) % _SHARDS]
-        with shard.lock:
-            operations = shard.pop(key)
+        with self._lists.lock:
+            operations = self._lists.pop(key)
         pending = [operation for operation in operations if not operation.is_completed]
         for operation in pending:
             operation.cancel()
@@ -291,12 +294,9 @@ class Purgatory(Generic[T]):
     @property
     def watched(self) -> int:
         """Entries over all watch lists: an operation counts once a key, completed ones until they are dropped."""
-        total = 0
-        for shard in self._shards:
-            if shard.lists:  # lock-free: most shards are empty, and each UpdateMetadata asks
-                with shard.lock:
-                    total += shard.size()
-        return total
+        with self._lists.lock:
+            lists = list(self._lists.lists.values())
+        return sum(len(watched) if isinstance(watched, dict) else 1 for watched in lists)
 
     @property
     def timer(self) -> Timer:
@@ -319,10 +319,12 @@ class Purgatory(Generic[T]):
 
     def purge_completed(self) -> int:
         """Drop completed operations from all lists; returns how many entries went."""
-        purged = 0
-        for shard in self._shards:
-            with shard.lock:
-                purged += shard.purge()
+        lists, purged = self._lists, 0
+        with lists.lock:
+            keys = list(lists.lists)
+        for at in range(0, len(keys), _PURGED_TOGETHER):
+            with lists.lock:
+                purged += lists.purge(keys[at : at + _PURGED_TOGETHER])
         return purged
 
     def shutdown(self) -> None:
@@ -335,10 +337,8 @@ class Purgatory(Generic[T]):
 
     def _watch(self, operation: T, keys: Sequence[Hashable]) -> int:
         """Put the operation into the list of each key; returns how many operations were ever watched."""
-        for key in keys:
-            shard = self._shards[hash(key) % _SHARDS]
-            with shard.lock:
-                shard.add(key, operation)
+        with self._lists.lock:
+            self._lists.add(keys, operation)
         number = self._last_watched = next(self._watched_ever)
         return number
 
@@ -351,15 +351,14 @@ class Watched:
     """Whether an operation may be waiting on a key: a lock-free look, for events that mostly find nobody.
 
     False is enough to leave `check_and_complete` out, if what the event changed can be seen already: an operation that
-    is watched only after this look checks for itself once more. Of several purgatories at once, so that the key's hash
-    is taken once.
+    is watched only after this look checks for itself once more.
     """
 
     def __init__(self, *purgatories: Purgatory[Any]) -> None:
-        self._places = list(zip(*(purgatory.watch_lists for purgatory in purgatories), strict=True))
+        self._places = [lists for purgatory in purgatories for lists in purgatory.watch_lists]
 
     def __call__(self, key: Hashable) -> bool:
-        for lists in self._places[hash(key) % _SHARDS]:  # noqa: SIM110  (a generator would cost more than the look)
+        for lists in self._places:  # noqa: SIM110  (a generator would cost more than the look)
             if key in lists:
                 return True
         return False

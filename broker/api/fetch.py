@@ -5,6 +5,10 @@ to `max_wait_ms`. Sessions (version 7 and later) leave out what has not changed.
 version 13 on. Followers read to the log end and may only ask the leader; consumers read to the high watermark or, with
 read_committed, to the last stable offset, and from version 11 on may ask any replica.
 
+`_serve` handles a group of requests: those of a turn of the event loop (`broker/turns/fetch.py`), or one in the handler
+pool (`handle`). Each request has its own session, authorization and quota. Consumers that then ask for the same share
+the read, the wait and the encoding; they arrived together, so they have one deadline.
+
 Versions: 1 throttle time; 2 record format 1; 3 max_bytes of the whole answer, in the order of the request (KIP-74);
 4 record format 2, isolation level, last stable offset and aborted transactions; 5 log start offsets;
 6 KAFKA_STORAGE_ERROR; 7 sessions (KIP-227); 8 a throttled client waits by itself (KIP-219); 9 current leader epoch
@@ -16,63 +20,35 @@ directory id; 18 the replica's high watermark, which only KRaft's metadata log u
 
 from __future__ import annotations
 
-import logging
-from collections.abc import Callable
-from functools import partial
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, Final
 
-from odradek.broker.fetching.fetch_contexts import Answer, FetchContext, FollowerContext
-from odradek.broker.fetching.fetch_session import PartitionKey, Wanted, len_of
-from odradek.broker.fetching.old_consumers import (
-    FIRST_VERSION_WITH_ZSTD,
-    ToConvert,
-    convert_answer,
-    to_convert,
-    withhold,
-)
-from odradek.broker.replication.results import (
-    ClientMetadata,
-    FetchEntry,
-    FetchParams,
-    FetchPartitionData,
-    LogReadResult,
-)
-from odradek.broker.requests.leader_hints import current_leader, endpoints
+from odradek.broker.api._fetch_responses import Responses, Results, plain_call
+from odradek.broker.api._fetch_responses import partition_answer as partition_answer
+from odradek.broker.fetching._parsing import Asked, Parsed, of_message
+from odradek.broker.fetching.fetch_contexts import FetchContext, FollowerContext
+from odradek.broker.fetching.fetch_session import CachedPartition, Outcome, PartitionKey
+from odradek.broker.replication.results import ClientMetadata, FetchEntry, FetchParams, LogReadResult
+from odradek.broker.requests._failures import fail_request
+from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.log.fetch_data import FetchIsolation
-from odradek.log.records.down_conversion import Convert
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.fetch import (
-    AbortedTransaction,
-    EpochEndOffset,
-    FetchableTopicResponse,
-    FetchRequest,
-    FetchResponse,
-    LeaderIdAndEpoch,
-    NodeEndpoint,
-    PartitionData,
-)
-from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.network.protocol.messages.fetch import FetchableTopicResponse, FetchRequest, FetchResponse
+from odradek.network.server.request import Request
 
 if TYPE_CHECKING:
     from odradek.broker.cluster.metadata_cache import MetadataSnapshot
-    from odradek.broker.replication.replica_manager import ReplicaManager
+    from odradek.broker.requests.context import BrokerContext
 
-logger = logging.getLogger("broker.api.fetch")
-
-_NONE = ErrorCode.NONE
-_NO_RECORDS = b""
-# About what an answer has beside records.
-_ANSWER_BYTES, _PARTITION_BYTES = 40, 50
 CONSUMER_METRICS = ("FetchConsumer", "Fetch")
 _FOLLOWER_METRICS = ("FetchFollower", "Fetch")
 _ANY_CLIENT = ClientMetadata("", "", "", "", "")
-_REFUSED_PAUSE_MS = 100
-"""A consumer without its records would ask at once, again and again."""
-_LEADER_HINT_ERRORS = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
+_FETCH: Final = int(ApiKey.FETCH)
+_LOG_END, _HIGH_WATERMARK, _TXN_COMMITTED = FetchIsolation
 
 
 def _error_form(call: Call[FetchRequest], code: ErrorCode, message: str | None) -> FetchResponse:
@@ -81,350 +57,213 @@ def _error_form(call: Call[FetchRequest], code: ErrorCode, message: str | None) 
         return FetchResponse(error_code=code, session_id=request.session_id)
     topics = []
     for topic in request.topics:
-        partitions = [_error_answer(partition.partition, code) for partition in topic.partitions]
+        failed = LogReadResult(code)
+        partitions = [partition_answer(TopicPartition("", each.partition), failed) for each in topic.partitions]
         topics.append(FetchableTopicResponse(topic=topic.topic, topic_id=topic.topic_id, partitions=partitions))
     return FetchResponse(responses=topics)
 
 
 @api(ApiKey.FETCH, versions=(0, 18), kafka4_from=18, error_form=_error_form)
 def handle(call: Call[FetchRequest]) -> FetchResponse | None:
-    request, broker, version = call.request, call.broker, call.header.api_version
-    replica_id = request.replica_state.replica_id if version >= 15 else request.replica_id
-    is_follower = replica_id >= 0
-    call.raw.metric_names = _FOLLOWER_METRICS if is_follower else CONSUMER_METRICS
-    snapshot = broker.metadata_cache.snapshot
-    may_read_all = _may_read_all(call, is_follower)
-    exempt = is_follower and may_read_all
-    context = broker.fetch_manager.context(
-        version,
-        request.session_id,
-        request.session_epoch if version >= 7 else -1,
-        exempt,
-        _wanted(request, version, snapshot),
-        _forgotten(request, version) if request.forgotten_topics_data else (),
-        snapshot.topic_names.get,
-        replica_id,
-        request.replica_state.replica_epoch if is_follower and version >= 15 else -1,
-    )
-    if context.error is not _NONE:
-        return FetchResponse(error_code=context.error)
-    manager = broker.replica_manager
-    standby = context if isinstance(context, FollowerContext) else None
-    if standby is not None:
-        standby.sweep(manager.partitions.slots, manager.metrics.fetch_requested)
-    keys, entries, failed = _to_read(call, context, snapshot, may_read_all, is_follower)
-    params = _params(call, replica_id)
-
-    def respond(results: list[tuple[TopicPartition, LogReadResult]]) -> None:
-        answers = failed.copy()
-        if standby is not None:
-            _read_woken(manager, standby, params, keys, entries, results)
-        # Of a client with quotas everything counts, also what it will not be sent.
-        leaves_out = exempt or not call.has_quotas
-        is_old = version < FIRST_VERSION_WITH_ZSTD and not is_follower
-        unconverted: list[ToConvert] = []
-        for key, (tp, result), (_, wanted) in zip(keys, results, entries, strict=True):
-            if not result.size and leaves_out and result.is_nothing and context.is_known(key, result):
-                if standby is not None:
-                    standby.let_rest(key, manager.partitions.slots.get(tp))
-                continue
-            answer = _answer(call, tp, result)
-            answers.append((key, answer))
-            if is_old:
-                unconverted += _to_convert(call, answer, tp, wanted.fetch_offset)
-        if unconverted:
-            _convert(call, answers, unconverted, partial(_respond, call, context, answers, replica_id, exempt=exempt))
-        else:
-            _respond(call, context, answers, replica_id, exempt=exempt)
-
-    if entries or (standby is not None and standby.has_resting):
-        manager.fetch_messages(params, entries, respond, standby)
-    else:
-        respond([])
+    snapshot = call.broker.metadata_cache.snapshot
+    parsed = of_message(call.request, call.header.api_version, snapshot.topic_names)
+    _serve(call.broker, snapshot, [(call.raw, parsed)], call.has_quotas)
     return None
 
 
-def _to_read(
-    call: Call[FetchRequest], context: FetchContext, snapshot: MetadataSnapshot, may_read_all: bool, is_follower: bool
-) -> tuple[list[PartitionKey], list[FetchEntry], list[Answer]]:
-    """What can be read, as the fetch names it and as the log does, and the answers of what can't."""
-    keys: list[PartitionKey] = []
+def _serve(
+    broker: BrokerContext, snapshot: MetadataSnapshot, requests: Sequence[tuple[Request, Parsed]], has_quotas: bool
+) -> None:
+    """Respond to each request, now or after its wait. An exception fails only the requests that it concerns."""
+    sessions, resolve, checks = broker.fetch_manager, snapshot.topic_names.get, not broker.authorizer.allows_everything
+    selects = broker.replica_manager.selects_replicas
+    began_ns = requests[0][0].responder.now_ns() if has_quotas else 0
+    reads: list[_Read] = []
+    latest: dict[tuple[Any, ...], _Read] = {}
+    for request, (asked, session_id, epoch) in requests:
+        try:
+            is_follower, connection = asked.replica_id >= 0, request.connection
+            request.metric_names = _FOLLOWER_METRICS if is_follower else CONSUMER_METRICS
+            connection.api_key = _FETCH
+            call = QuotaCall(request, None, broker) if has_quotas else None
+            is_broker = is_follower and (
+                not checks
+                or broker.authorizer.authorize(connection, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
+            )
+            context = sessions.context(
+                asked.version, session_id, epoch, is_broker, asked.wanted, asked.forgotten, resolve, asked.replica_id,
+                asked.replica_epoch,
+            )  # fmt: skip
+            if context.error:
+                request.dequeued_ns = request.dequeued_ns or began_ns
+                (call or plain_call(request, broker)).respond(FetchResponse(error_code=context.error))
+                continue
+            readable, entries, refused = _admit(
+                broker, snapshot, request, context, is_follower, checks and not is_broker
+            )
+            limit = broker.fetch_max_bytes if call is None else min(broker.fetch_max_bytes, call.most_bytes())
+            client = _client_of(request, asked) if selects else _ANY_CLIENT
+            key = (asked, limit, client, entries[0]) if entries and not is_follower and len(requests) > 1 else None
+            read = None if key is None else latest.get(key)
+            if read is None or read.entries != entries:
+                read = _Read(broker, _params(asked, limit, client), entries, is_broker)
+                reads.append(read)
+                if key is not None:
+                    latest[key] = read
+            read.members.append((request, call, context, readable, refused))
+        except Exception as error:
+            fail_request(request, broker, error)
+    share_ns = (requests[0][0].responder.now_ns() - began_ns) // len(requests) if has_quotas else None
+    for read in reads:
+        read.start(share_ns)
+
+
+def _admit(
+    broker: BrokerContext,
+    snapshot: MetadataSnapshot,
+    request: Request,
+    context: FetchContext,
+    is_follower: bool,
+    checks: bool,
+) -> tuple[list[CachedPartition], list[FetchEntry], list[Outcome]]:
+    """The partitions that may be read, as the session and as the log has them, and the errors of the others.
+
+    `checks` says that the client needs a permission for each topic, which one that claims to be a follower never has.
+    """
+    readable: list[CachedPartition] = []
     entries: list[FetchEntry] = []
-    failed: list[Answer] = []
-    readable: dict[str, bool] = {}
-    for key, wanted in context.partitions():
-        error = _NONE
-        topic, _, number = key
-        if topic is None:
-            error = ErrorCode.UNKNOWN_TOPIC_ID
-        elif not may_read_all and (is_follower or not _may_read(call, topic, readable)):
-            error = ErrorCode.TOPIC_AUTHORIZATION_FAILED
-        elif snapshot.partition(topic, number) is None:
-            error = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-        if error is not _NONE:
-            failed.append((key, _error_answer(number, error)))
+    refused: list[Outcome] = []
+    allowed: dict[str, bool] = {}
+    topic = None
+    known: Any = None
+    for cached in context.cached:
+        entry = cached.entry
+        if entry is None:
+            refused.append((cached, LogReadResult(ErrorCode.UNKNOWN_TOPIC_ID)))
             continue
-        assert topic is not None
-        keys.append(key)
-        entries.append((TopicPartition(topic, number), wanted))
-    return keys, entries, failed
+        name, number = entry[0]
+        if name != topic:
+            topic, known = name, snapshot.topics.get(name, ())
+            if checks:
+                if name not in allowed:
+                    allowed[name] = not is_follower and broker.authorizer.authorize(
+                        request.connection, Operation.READ, ResourceType.TOPIC, name
+                    )
+                if not allowed[name]:
+                    known = None
+        if known is None:
+            refused.append((cached, LogReadResult(ErrorCode.TOPIC_AUTHORIZATION_FAILED)))
+        elif number in known:
+            readable.append(cached)
+            entries.append(entry)
+        else:
+            refused.append((cached, LogReadResult(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)))
+    return readable, entries, refused
 
 
-def _params(call: Call[FetchRequest], replica_id: int) -> FetchParams:
-    request, version = call.request, call.header.api_version
-    if replica_id < 0:
-        limit = call.broker.fetch_max_bytes
-        if call.has_quotas:
-            limit = min(limit, call.most_bytes())
-        connection, client_id = call.connection, call.header.client_id or ""
-        client = ClientMetadata(
-            request.rack_id, client_id, connection.client_host, connection.principal, connection.listener_name
-        )
-        return consumer_params(request, version, limit, client, replica_id)
-    max_bytes = request.max_bytes if version >= 3 else 2**31 - 1
-    return FetchParams(
-        version,
-        replica_id,
-        request.replica_state.replica_epoch if version >= 15 else -1,
-        request.max_wait_ms,
-        min(request.min_bytes, max_bytes),
-        max_bytes,
-        FetchIsolation.LOG_END,
+class _Read(Responses):
+    """One read of some partitions, with its wait, and the requests that share it."""
+
+    __slots__ = ("_has_waited", "_is_done", "_params", "entries")
+
+    def __init__(self, broker: BrokerContext, params: FetchParams, entries: list[FetchEntry], exempt: bool) -> None:
+        Responses.__init__(self, broker, params.version, params.replica_id, exempt)
+        self._params = params
+        self._has_waited = self._is_done = False
+        self.entries = entries
+
+    def start(self, share_ns: int | None) -> None:
+        """With quotas, `share_ns` is the time that each request has taken so far."""
+        members, manager = self.members, self._broker.replica_manager
+        first, _, context, readable, _ = members[0]
+        if share_ns is not None:
+            began_ns = first.responder.now_ns() - share_ns
+            for member in members:
+                member[0].dequeued_ns = member[0].dequeued_ns or began_ns
+        try:
+            if type(context) is FollowerContext:
+                context.sweep(manager.partitions.slots, manager.metrics.fetch_requested)
+                if self.entries or context.has_resting:
+                    manager.fetch_messages(self._params, self.entries, self._on_results, context)
+                else:
+                    self._on_results([])
+            else:
+                earlier = [cached.earlier for cached in readable] if self.replica_id < 0 else None
+                manager.fetch_messages(self._params, self.entries, self._on_results, None, earlier)
+        except Exception as error:
+            if self._is_done:
+                raise
+            for member in members:
+                fail_request(member[0], self._broker, error)
+        if not self._is_done:
+            self._has_waited = True
+            self._end_local_time(members)
+
+    def _on_results(self, results: Results) -> None:
+        self._is_done = True
+        members, manager = self.members, self._broker.replica_manager
+        _, call, context, readable, _ = members[0]
+        if type(context) is FollowerContext:
+            # What has woken while the fetch waited comes last, with what the others left of the response's bytes.
+            woken = context.woken_partitions()
+            if woken:
+                readable += woken
+                more = [cached.entry for cached in woken if cached.entry]
+                size = sum([result.size for _, result in results])
+                results += manager.read_from_log(self._params, more, update_followers=False, read_before=size)
+            context.slots = manager.partitions.slots
+        elif len(members) > 1:
+            # The reads that the others were spared count as in Kafka.
+            manager.metrics.partitions_read(self.entries, (len(members) - 1) * (2 if self._has_waited else 1))
+            if call is not None:
+                self._end_local_time(members)
+        self.respond(results)
+        self.members = []  # the purgatory may list the completed fetch for a while
+
+    @staticmethod
+    def _end_local_time(members: Sequence[tuple[Any, ...]]) -> None:
+        now = members[0][0].responder.now_ns()
+        for member in members:
+            member[0].local_done_ns = member[0].local_done_ns or now
+
+
+def _client_of(request: Request, asked: Asked) -> ClientMetadata:
+    connection, client_id = request.connection, request.header.client_id or ""
+    return ClientMetadata(
+        asked.rack_id, client_id, connection.client_host, connection.principal, connection.listener_name
     )
+
+
+def _params(asked: Asked, limit: int, client: ClientMetadata) -> FetchParams:
+    """`limit` bounds the bytes of a consumer's response. Only a replica selector looks at `client`."""
+    version, max_bytes, min_bytes = asked.version, asked.max_bytes, asked.min_bytes
+    is_follower = asked.replica_id >= 0
+    if is_follower:
+        isolation = _LOG_END
+    else:
+        isolation = _TXN_COMMITTED if asked.isolation_level == 1 else _HIGH_WATERMARK
+        if limit < max_bytes:
+            max_bytes = limit
+    return FetchParams(
+        version, asked.replica_id, asked.replica_epoch, asked.max_wait_ms,
+        min_bytes if min_bytes < max_bytes else max_bytes, max_bytes, isolation,
+        None if is_follower or version < 11 else client,
+    )  # fmt: skip
 
 
 def consumer_params(
     request: FetchRequest, version: int, limit: int, client: ClientMetadata = _ANY_CLIENT, replica_id: int = -1
 ) -> FetchParams:
     """`limit` bounds the bytes of the response. Only a replica selector looks at `client`."""
-    max_bytes = min(request.max_bytes, limit) if version >= 3 else limit
-    return FetchParams(
-        version,
-        replica_id,
-        request.replica_state.replica_epoch if version >= 15 else -1,
-        request.max_wait_ms,
-        min(request.min_bytes, max_bytes),
-        max_bytes,
-        FetchIsolation.TXN_COMMITTED if request.isolation_level == 1 else FetchIsolation.HIGH_WATERMARK,
-        client if version >= 11 else None,
-    )
+    asked, _, _ = of_message(request, version, {})
+    asked.replica_id = replica_id
+    return _params(asked, limit, client)
 
 
 def respond_to_consumer(
     call: Call[FetchRequest], context: FetchContext, key: PartitionKey, tp: TopicPartition, result: LogReadResult
 ) -> None:
-    """Answer a fetch of one partition, of a version that needs no conversion."""
-    _respond(call, context, [(key, _answer(call, tp, result))], -1, exempt=False)
-
-
-def _read_woken(
-    manager: ReplicaManager,
-    standby: FollowerContext,
-    params: FetchParams,
-    keys: list[PartitionKey],
-    entries: list[FetchEntry],
-    results: list[tuple[TopicPartition, LogReadResult]],
-) -> None:
-    """What has woken while the fetch waited comes last, with what the others left of the answer's bytes."""
-    woken = standby.woken()
-    if woken:
-        size = sum(result.size for _, result in results)
-        more = [entry for _, entry in woken]
-        keys += [key for key, _ in woken]
-        entries += more
-        results += manager.read_from_log(params, more, update_followers=False, read_before=size)
-
-
-def _wanted(request: FetchRequest, version: int, snapshot: MetadataSnapshot) -> list[Wanted]:
-    wanted: list[Wanted] = []
-    for topic in request.topics:
-        if version >= 13:
-            topic_id = topic.topic_id
-            name = snapshot.topic_names.get(topic_id)
-        else:
-            topic_id, name = ZERO_UUID, topic.topic
-        for partition in topic.partitions:
-            wanted.append((
-                PartitionKey(name, topic_id, partition.partition),
-                FetchPartitionData(
-                    topic_id, partition.fetch_offset, partition.log_start_offset, partition.partition_max_bytes,
-                    partition.current_leader_epoch, partition.last_fetched_epoch,
-                ),
-            ))  # fmt: skip
-    return wanted
-
-
-def _forgotten(request: FetchRequest, version: int) -> list[PartitionKey]:
-    return [
-        PartitionKey(None if version >= 13 else topic.topic, topic.topic_id, partition)
-        for topic in request.forgotten_topics_data
-        for partition in topic.partitions
-    ]
-
-
-def _may_read_all(call: Call[FetchRequest], is_follower: bool) -> bool:
-    authorizer = call.broker.authorizer
-    if authorizer.allows_everything:
-        return True
-    return is_follower and authorizer.authorize(
-        call.connection, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME
-    )
-
-
-def _may_read(call: Call[FetchRequest], topic: str, known: dict[str, bool]) -> bool:
-    """`known`: what was decided for this request; a topic has many partitions."""
-    allowed = known.get(topic)
-    if allowed is None:
-        allowed = call.broker.authorizer.authorize(call.connection, Operation.READ, ResourceType.TOPIC, topic)
-        known[topic] = allowed
-    return allowed
-
-
-def _error_answer(partition: int, error: ErrorCode) -> PartitionData:
-    return PartitionData(partition_index=partition, error_code=error, high_watermark=-1, records=_NO_RECORDS)
-
-
-def _answer(call: Call[FetchRequest], tp: TopicPartition, result: LogReadResult) -> PartitionData:
-    version = call.header.api_version
-    error = result.error
-    if error is not _NONE:
-        if error is ErrorCode.KAFKA_STORAGE_ERROR and version <= 5:
-            error = ErrorCode.NOT_LEADER_OR_FOLLOWER
-        answer = _error_answer(tp.partition, error)
-        if version >= 16 and error in _LEADER_HINT_ERRORS:
-            answer.current_leader = current_leader(call, tp, LeaderIdAndEpoch)
-        return answer
-    return partition_answer(tp, result)
-
-
-def partition_answer(tp: TopicPartition, result: LogReadResult) -> PartitionData:
-    """Of a read without an error."""
-    answer = PartitionData(
-        partition_index=tp.partition,
-        high_watermark=result.high_watermark,
-        last_stable_offset=result.last_stable_offset,
-        log_start_offset=result.log_start_offset,
-        records=_NO_RECORDS if result.records is None else result.records,
-    )
-    if result.aborted_transactions is not None:
-        answer.aborted_transactions = [
-            AbortedTransaction(producer_id=aborted.producer_id, first_offset=aborted.first_offset)
-            for aborted in result.aborted_transactions
-        ]
-    if result.diverging_epoch is not None:
-        answer.diverging_epoch = EpochEndOffset(
-            epoch=result.diverging_epoch.epoch, end_offset=result.diverging_epoch.end_offset
-        )
-    if result.preferred_read_replica >= 0:
-        answer.preferred_read_replica = result.preferred_read_replica
-    return answer
-
-
-def _to_convert(call: Call[FetchRequest], answer: PartitionData, tp: TopicPartition, offset: int) -> list[ToConvert]:
-    manager = call.broker.replica_manager
-    each = to_convert(answer, tp, call.version, offset, manager, lambda cure: _too_old(call, tp.topic, cure))
-    return [] if each is None else [each]
-
-
-def _convert(
-    call: Call[FetchRequest], answers: list[Answer], unconverted: list[ToConvert], respond: Callable[..., None]
-) -> None:
-    """Respond, now or later, when these of the answers are converted; without their records if too many wait for that.
-
-    A call whose client has gone meanwhile is ended without more work.
-    """
-    manager = call.broker.replica_manager
-
-    def job(convert: Convert) -> None:
-        for each in unconverted:
-            if call.is_gone:
-                _release_unsent(answers, ())
-                call.close_connection()
-                return
-            call.raw.converted(convert_answer(each, convert, manager))
-        respond()
-
-    def failed(error: Exception) -> None:
-        if not call.answered:
-            _release_unsent(answers, ())
-            call.close_connection()
-
-    if not call.broker.run_conversion(job, failed):
-        for each in unconverted:
-            withhold(each)
-        respond(pause_ms=_REFUSED_PAUSE_MS)
-
-
-def _too_old(call: Call[FetchRequest], topic: str, cure: str) -> None:
-    """A consumer that cannot read a topic sees an error, and often shows none; the log says why."""
-    client, host = call.header.client_id, call.connection.client_host
-    if call.broker.client_faults.is_new((host, client, topic), call.version):
-        logger.warning(
-            "a client is too old: %r at %s cannot read topic %s with Fetch version %d; update the client, or %s",
-            client, host, topic, call.version, cure,
-        )  # fmt: skip
-
-
-def _respond(
-    call: Call[FetchRequest],
-    context: FetchContext,
-    answers: list[Answer],
-    replica_id: int,
-    *,
-    exempt: bool,
-    pause_ms: int = 0,
-) -> None:
-    if call.has_quotas and _is_withheld(call, answers, exempt=exempt):
-        _release_unsent(answers, ())
-        call.respond(FetchResponse(session_id=context.throttled()))
-        return
-    error, session_id, sent = context.finish(answers)
-    if len(sent) != len(answers):
-        _release_unsent(answers, sent)
-    by_id = call.header.api_version >= 13
-    topics: list[FetchableTopicResponse] = []
-    current: FetchableTopicResponse | None = None
-    manager = call.broker.replica_manager
-    metrics = manager.metrics
-    leaders: set[int] | None = None
-    for key, answer in sent:
-        name = key.topic or ""
-        if current is None or (current.topic_id != key.topic_id if by_id else current.topic != name):
-            current = FetchableTopicResponse(topic=name, topic_id=key.topic_id, partitions=[])
-            topics.append(current)
-        current.partitions.append(answer)
-        records = answer.records
-        size = 0 if records is None else len_of(records)
-        if size:
-            if replica_id >= 0:
-                manager.traffic.sent(TopicPartition(name, key.partition), replica_id, size)
-            else:
-                metrics.sent(name, size)
-        if answer.error_code and answer.current_leader.leader_id >= 0:
-            leaders = leaders or set()
-            leaders.add(answer.current_leader.leader_id)
-    response = FetchResponse(error_code=error, session_id=session_id, responses=topics)
-    if leaders:
-        response.node_endpoints = endpoints(call, leaders, NodeEndpoint)
-    if pause_ms:
-        response.throttle_time_ms = pause_ms
-        call.pause(pause_ms)
-    call.respond(response)
-
-
-def _is_withheld(call: Call[FetchRequest], answers: list[Answer], *, exempt: bool) -> bool:
-    """Whether a consumer gets an empty answer because of its quota; what brokers fetch has others, and who only says
-    to be one is a consumer."""
-    if exempt:
-        call.exempt()
-        return False
-    size = sum(_PARTITION_BYTES + len_of(answer.records or _NO_RECORDS) for _, answer in answers)
-    return call.withholds(_ANSWER_BYTES + size)
-
-
-def _release_unsent(answers: list[Answer], sent: object) -> None:
-    kept = {id(answer) for _, answer in sent}  # type: ignore[attr-defined]
-    for _, answer in answers:
-        release = getattr(answer.records, "release", None)
-        if release is not None and id(answer) not in kept and not isinstance(answer.records, memoryview):
-            release()
+    """Respond to a fetch of one partition."""
+    responses = Responses(call.broker, call.version, -1, False)
+    responses.members.append((call.raw, call if call.has_quotas else None, context, [context.cached_of(key)], []))
+    responses.respond([(tp, result)])

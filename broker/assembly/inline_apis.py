@@ -11,11 +11,11 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from odradek.broker.api.metadata import creates_topics_of
-from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_outline import has_more_than
 from odradek.broker.requests.produce_topics import TOPIC_IDS_VERSION, name_topics
+from odradek.broker.turns.fetch import MAX_SESSION_PARTITIONS as MAX_SESSION_PARTITIONS
 from odradek.broker.turns.fetch import FetchGroups
 from odradek.broker.turns.offset_commit import MAX_COMMIT_BYTES, OffsetCommitGroups
 from odradek.broker.turns.produce import ProduceGroups, is_quick_to_append
@@ -34,7 +34,6 @@ OUTLINE_ABOVE = 1 << 14
 MAX_BYTES = 1 << 16
 """Of a request without records, before it is decoded: some milliseconds."""
 MAX_METADATA_TOPICS = 100
-MAX_SESSION_PARTITIONS = 1_000
 _CODEC_AT = ATTRIBUTES_OFFSET + 1
 _NOT_INLINE = 0x07 | 0x10  # compressed or transactional
 _AS_IT_IS = ("producer", "uncompressed")
@@ -66,14 +65,6 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
                     return False
         return True
 
-    def fetch(request: Request) -> bool:
-        """Also what a session has from before: a request of 40 bytes may ask for very many partitions. For clients of
-        old the records have to be read and rewritten."""
-        if request.size > MAX_BYTES or request.header.api_version < FIRST_VERSION_OF_MAGIC_2:
-            return False
-        session_id = request.message.session_id
-        return session_id <= 0 or broker.fetch_manager.size_of(session_id) <= MAX_SESSION_PARTITIONS
-
     def offset_commit(request: Request) -> bool:
         """Offsets that are appended without compression; those of version 0 are ZooKeeper's."""
         if request.size > MAX_COMMIT_BYTES or request.header.api_version == 0 or compresses_offsets:
@@ -96,7 +87,6 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
     rule = InlineRule(
         {
             ApiKey.PRODUCE: produce,
-            ApiKey.FETCH: fetch,
             ApiKey.API_VERSIONS: at_most(MAX_BYTES),
             ApiKey.METADATA: metadata,
             ApiKey.OFFSET_COMMIT: offset_commit,

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from copy import copy
+from itertools import starmap
+from types import MappingProxyType
 
 from odradek.broker.fetching.fetch_session import (
     FINAL_EPOCH,
@@ -11,10 +14,11 @@ from odradek.broker.fetching.fetch_session import (
     CachedPartition,
     FetchSession,
     FetchSessionCache,
+    Outcome,
     PartitionKey,
     Wanted,
-    len_of,
     next_epoch,
+    result_of,
 )
 from odradek.broker.fetching.standby import Standby, Watch
 from odradek.broker.replication.partition import Partition
@@ -26,6 +30,10 @@ from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.purgatory import DelayedOperation
 
 Answer = tuple[PartitionKey, PartitionData]
+_NONE = ErrorCode.NONE
+
+Settled = tuple[ErrorCode, int, Sequence[Outcome]]
+"""The top-level error, the session id, and what to send."""
 
 
 class FetchContext:
@@ -35,18 +43,37 @@ class FetchContext:
     """
 
     error = ErrorCode.NONE
+    cached: Sequence[CachedPartition] = ()
+    """What to read, in order."""
 
     def partitions(self) -> Iterable[Wanted]:
         """What to read, in order."""
-        raise NotImplementedError
+        return [(cached.key, cached.wanted) for cached in self.cached]
+
+    def cached_of(self, key: PartitionKey) -> CachedPartition:
+        """The partition that the request names so. Raises KeyError."""
+        return {cached.key: cached for cached in self.cached}[key]
+
+    def news(
+        self, read: Sequence[CachedPartition], results: Sequence[tuple[TopicPartition, LogReadResult]]
+    ) -> list[Outcome]:
+        """The partitions with their results, without those that found nothing and that `settle` would leave out."""
+        return [(cached, result) for cached, (_, result) in zip(read, results)]  # noqa: B905  (slow with the keyword)
+
+    def settle(self, outcomes: Sequence[Outcome]) -> Settled:
+        """Decide what to send, and update the session."""
+        return self.error, INVALID_SESSION_ID, () if self.error else outcomes
 
     def is_known(self, key: PartitionKey, result: LogReadResult) -> bool:
         """Whether `finish` would leave out the answer of a read that found nothing, so that it need not be made."""
         return False
 
     def finish(self, answers: Sequence[Answer]) -> tuple[ErrorCode, int, Sequence[Answer]]:
-        """(top-level error, session id, what to send of `answers`); updates the session."""
-        raise NotImplementedError
+        """`settle` for the partitions of a response."""
+        known = {cached.key: cached for cached in self.cached}
+        given = {result_of(answer): (key, answer) for key, answer in answers if key in known}
+        error, session_id, sent = self.settle([(known[key], result) for result, (key, _) in given.items()])
+        return error, session_id, [given[result] for _, result in sent]
 
     def throttled(self) -> int:
         """The session id of an empty, throttled answer."""
@@ -57,24 +84,12 @@ class SessionErrorContext(FetchContext):
     def __init__(self, error: ErrorCode) -> None:
         self.error = error
 
-    def partitions(self) -> Iterable[Wanted]:
-        return ()
-
-    def finish(self, answers: Sequence[Answer]) -> tuple[ErrorCode, int, Sequence[Answer]]:
-        return self.error, INVALID_SESSION_ID, ()
-
 
 class SessionlessContext(FetchContext):
     """A full fetch that wants no session."""
 
     def __init__(self, wanted: Sequence[Wanted]) -> None:
-        self._wanted = wanted
-
-    def partitions(self) -> Iterable[Wanted]:
-        return self._wanted
-
-    def finish(self, answers: Sequence[Answer]) -> tuple[ErrorCode, int, Sequence[Answer]]:
-        return ErrorCode.NONE, INVALID_SESSION_ID, answers
+        self.cached = list(starmap(CachedPartition, wanted))
 
 
 class FullContext(SessionlessContext):
@@ -88,57 +103,70 @@ class FullContext(SessionlessContext):
         self._privileged = privileged
         self._uses_topic_ids = uses_topic_ids
 
-    def finish(self, answers: Sequence[Answer]) -> tuple[ErrorCode, int, Sequence[Answer]]:
-        wanted = dict(self._wanted)
-        cached: dict[tuple[str | bytes, int], CachedPartition] = {}
-        for key, answer in answers:
-            entry = CachedPartition(key, wanted[key])
-            entry.maybe_update(answer, update=True)
-            identity: tuple[str | bytes, int]
-            identity = (key.topic_id if self._uses_topic_ids else key.topic or "", key.partition)
-            cached[identity] = entry
-        return ErrorCode.NONE, self._cache.maybe_create(self._privileged, cached, self._uses_topic_ids), answers
+    def settle(self, outcomes: Sequence[Outcome]) -> Settled:
+        partitions: dict[tuple[str | bytes, int], CachedPartition] = {}
+        for cached, result in outcomes:
+            cached.note_sent(result)
+            key = cached.key
+            partitions[key.topic_id if self._uses_topic_ids else key.topic or "", key.partition] = cached
+        return _NONE, self._cache.maybe_create(self._privileged, partitions, self._uses_topic_ids), outcomes
 
 
 class IncrementalContext(FetchContext):
     """A request within a session; the answer leaves out what has not changed."""
 
-    def __init__(self, session: FetchSession, epoch: int, wanted: Sequence[Wanted]) -> None:
+    def __init__(self, session: FetchSession, epoch: int, wanted: Sequence[Wanted] | None = None) -> None:
+        """Under the session's lock. It reads the `wanted` partitions of the session, by default all."""
         self._session = session
-        self._epoch = epoch
-        self._wanted = wanted
+        self._next_epoch = next_epoch(epoch)
+        self.cached = list(session.partitions.values()) if wanted is None else [self.cached_of(k) for k, _ in wanted]
 
-    def partitions(self) -> Iterable[Wanted]:
-        return self._wanted
+    def cached_of(self, key: PartitionKey) -> CachedPartition:
+        return self._session.partitions[self._session.identity(key)]
+
+    def news(
+        self, read: Sequence[CachedPartition], results: Sequence[tuple[TopicPartition, LogReadResult]]
+    ) -> list[Outcome]:
+        # Without the lock: only `settle` changes what was sent, and it refuses all but the newest request.
+        outcomes = []
+        for cached, (_, result) in zip(read, results):  # noqa: B905
+            if (
+                result.size
+                or cached.high_watermark != result.high_watermark
+                or cached.log_start_offset != result.log_start_offset
+                or (result.basis is None and not result.is_nothing)
+            ):
+                outcomes.append((cached, result))
+            elif cached.earlier is not result:
+                self._found_nothing(cached, result)
+        return outcomes
+
+    def _found_nothing(self, cached: CachedPartition, result: LogReadResult) -> None:
+        cached.earlier = result
 
     def is_known(self, key: PartitionKey, result: LogReadResult) -> bool:
-        # Without the lock: only `finish` changes what was sent, and it refuses all but the newest request.
         cached = self._session.partitions.get(self._session.identity(key))
-        return cached is None or (
-            cached.high_watermark == result.high_watermark and cached.log_start_offset == result.log_start_offset
-        )
+        return cached is None or not copy(cached).note_sent(result)
 
-    def finish(self, answers: Sequence[Answer]) -> tuple[ErrorCode, int, Sequence[Answer]]:
+    def settle(self, outcomes: Sequence[Outcome]) -> Settled:
         session = self._session
+        partitions, standby = session.partitions, session.standby
         with session.lock:
-            if session.epoch != next_epoch(self._epoch):
+            if session.epoch != self._next_epoch:
                 return ErrorCode.INVALID_FETCH_SESSION_EPOCH, session.id, ()
             sent = []
-            for key, answer in answers:
-                identity = session.identity(key)
-                cached = session.partitions.get(identity)
-                if cached is None or not cached.maybe_update(answer, update=True):
+            for outcome in outcomes:
+                cached, result = outcome
+                if not cached.note_sent(result):
                     continue
-                sent.append((key, answer))
-                if answer.records is not None and len_of(answer.records) > 0:
+                sent.append(outcome)
+                if result.size and len(partitions) > 1:
                     # What returned data goes to the end, so that it does not starve the others.
-                    del session.partitions[identity]
-                    session.partitions[identity] = cached
-                    self._had_its_turn(cached)
-            return ErrorCode.NONE, session.id, sent
-
-    def _had_its_turn(self, cached: CachedPartition) -> None:
-        """It returned data and stands at the end of the session now."""
+                    identity = session.identity(cached.key)
+                    partitions[identity] = partitions.pop(identity)
+                    if standby is not None:
+                        standby.put_last(cached)
+            return _NONE, session.id, sent
 
     def throttled(self) -> int:
         return self._session.id
@@ -147,27 +175,40 @@ class IncrementalContext(FetchContext):
 class FollowerContext(IncrementalContext):
     """A follower's request within a session: what rests is left out."""
 
+    slots: Mapping[TopicPartition, object] = MappingProxyType({})
+    """The broker's partitions. With them, `news` lets those rest of which there is nothing to report."""
+
     def __init__(
         self,
         session: FetchSession,
         standby: Standby[CachedPartition],
         epoch: int,
-        read: dict[CachedPartition, Wanted],
+        read: Mapping[CachedPartition, object],
         replica_id: int,
     ) -> None:
-        super().__init__(session, epoch, list(read.values()))
+        self._session = session
+        self._next_epoch = next_epoch(epoch)
+        self.cached = list(read)
         self._standby = standby
         self._read = read
         self._replica_id = replica_id
 
-    def woken(self) -> Sequence[tuple[PartitionKey, FetchEntry]]:
+    def woken_partitions(self) -> list[CachedPartition]:
         """What has to be read in addition, as it has ended its rest since the fetch came."""
-        standby, read = self._standby, self._read
+        read = self._read
         return [
-            (cached.key, (tp, cached.wanted))
-            for cached in standby.members()
-            if cached not in read and (tp := cached.topic_partition) is not None
+            cached
+            for cached in list(self._standby.active)
+            if cached not in read and cached.standby is not None and cached.entry is not None
         ]
+
+    def woken(self) -> Sequence[tuple[PartitionKey, FetchEntry]]:
+        """`woken_partitions`, as the fetch names them and as they are read."""
+        return [(cached.key, cached.entry) for cached in self.woken_partitions() if cached.entry]
+
+    def _found_nothing(self, cached: CachedPartition, result: LogReadResult) -> None:
+        if cached.entry is not None and type(slot := self.slots.get(cached.entry[0])) is Partition:
+            self._standby.let_rest(cached, slot, self._replica_id)
 
     @property
     def has_resting(self) -> bool:
@@ -177,7 +218,7 @@ class FollowerContext(IncrementalContext):
     def wait(self, operation: DelayedOperation, watch: Watch) -> None:
         """The fetch waits as `operation`: what wakes from now on has `watch` check it, if it still is the newest."""
         with self._session.lock:
-            if self._session.epoch == next_epoch(self._epoch):
+            if self._session.epoch == self._next_epoch:
                 self._standby.wait(operation, watch)
 
     def let_rest(self, key: PartitionKey, slot: object) -> None:
@@ -192,9 +233,6 @@ class FollowerContext(IncrementalContext):
             with self._session.lock:
                 cached = list(self._session.partitions.values())
             self._standby.sweep(cached, slots, self._replica_id, note)
-
-    def _had_its_turn(self, cached: CachedPartition) -> None:
-        self._standby.put_last(cached)
 
 
 class FetchManager:
@@ -258,21 +296,25 @@ class FetchManager:
             session.epoch = next_epoch(epoch)
             empty = not session.partitions
             standby = session.standby if privileged else None
-            looked_at: Iterable[CachedPartition] = session.partitions.values()
-            if standby is not None and not standby.begin(cache.wall_ms(), replica_epoch):
-                looked_at = standby.members()
-            to_read: dict[CachedPartition, Wanted] = {}
-            for cached in looked_at:
-                key = cached.key
-                if key.topic is None and key.topic_id != ZERO_UUID:
-                    name = resolve(key.topic_id)
-                    if name is not None:
-                        key = cached.key = key._replace(topic=name)
-                to_read[cached] = (key, cached.wanted)
+            context: IncrementalContext
+            if standby is None:
+                context = IncrementalContext(session, epoch)
+            else:
+                is_new = standby.begin(cache.wall_ms(), replica_epoch)
+                read = dict.fromkeys(session.partitions.values() if is_new else standby.members())
+                context = FollowerContext(session, standby, epoch, read, replica_id)
+            for cached in context.cached:
+                if cached.entry is None and cached.key.topic_id != ZERO_UUID:
+                    _resolve_name(cached, resolve)
         if empty:
             cache.remove(session_id)
             return SessionlessContext(())
         cache.touch(session)
-        if standby is not None:
-            return FollowerContext(session, standby, epoch, to_read, replica_id)
-        return IncrementalContext(session, epoch, list(to_read.values()))
+        return context
+
+
+def _resolve_name(cached: CachedPartition, resolve: Callable[[bytes], str | None]) -> None:
+    name = resolve(cached.key.topic_id)
+    if name is not None:
+        cached.key = cached.key._replace(topic=name)
+        cached.entry = TopicPartition(name, cached.key.partition), cached.wanted

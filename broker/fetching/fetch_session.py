@@ -8,12 +8,14 @@ full, old sessions give way, and a newcomer that ranks below all of them is serv
 from __future__ import annotations
 
 import threading
+from collections import OrderedDict
 from collections.abc import Iterable
+from copy import copy
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from odradek.broker.fetching.standby import Standby
-from odradek.broker.replication.results import FetchPartitionData
+from odradek.broker.replication.results import EpochEndOffset, FetchEntry, FetchPartitionData, LogReadResult
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import PartitionData
@@ -27,6 +29,7 @@ FINAL_EPOCH = -1
 NUM_SHARDS = 8
 EVICTION_MS = 120_000
 _MAX_INT = 2**31 - 1
+_new = tuple.__new__
 
 
 def next_epoch(epoch: int) -> int:
@@ -50,11 +53,16 @@ class CachedPartition:
     In a follower's session it is also what a `RemoteReplica` holds while the partition rests.
     """
 
-    __slots__ = ("high_watermark", "key", "left_ms", "log_start_offset", "standby", "wanted")
+    __slots__ = ("earlier", "entry", "high_watermark", "key", "left_ms", "log_start_offset", "standby", "wanted")
 
     def __init__(self, key: PartitionKey, wanted: FetchPartitionData) -> None:
         self.key = key
         self.wanted = wanted
+        topic, _, number = key
+        self.entry: FetchEntry | None = None if topic is None else (_new(TopicPartition, (topic, number)), wanted)
+        """What is read; None while the name of its topic is not known."""
+        self.earlier: LogReadResult | None = None
+        """The last read that found nothing, which the next fetch may use again."""
         self.high_watermark = -1
         self.log_start_offset = -1
         self.standby: Standby[CachedPartition] | None = None
@@ -63,8 +71,7 @@ class CachedPartition:
 
     @property
     def topic_partition(self) -> TopicPartition | None:
-        topic, _, number = self.key
-        return None if topic is None else TopicPartition(topic, number)
+        return None if self.entry is None else self.entry[0]
 
     @property
     def is_member(self) -> bool:
@@ -82,24 +89,33 @@ class CachedPartition:
 
     def maybe_update(self, answer: PartitionData, *, update: bool) -> bool:
         """Whether the fetcher has to hear of `answer`; with `update`, remember that it did."""
-        must = bool(answer.records is not None and len_of(answer.records) > 0)
-        if self.high_watermark != answer.high_watermark:
-            must = True
-            if update:
-                self.high_watermark = answer.high_watermark
-        if self.log_start_offset != answer.log_start_offset:
-            must = True
-            if update:
-                self.log_start_offset = answer.log_start_offset
-        if answer.preferred_read_replica != -1:
-            must = True
-        if answer.error_code != ErrorCode.NONE:
-            must = True
-            if update:
-                self.high_watermark = -1  # so that the next good answer is sent in full
-        if answer.diverging_epoch.epoch >= 0:
-            must = True
-        return must
+        return (self if update else copy(self)).note_sent(result_of(answer))
+
+    def note_sent(self, result: LogReadResult) -> bool:
+        """Whether the fetcher has to hear of `result`, which from now on it is taken to know."""
+        is_news = self.high_watermark != result.high_watermark or self.log_start_offset != result.log_start_offset
+        # After an error the next good result is sent in full.
+        self.high_watermark = -1 if result.error else result.high_watermark
+        self.log_start_offset = result.log_start_offset
+        return is_news or result.size > 0 or not result.is_nothing
+
+
+Outcome = tuple[CachedPartition, LogReadResult]
+"""A partition of a fetch, and what was read of it or why nothing was."""
+
+
+def result_of(answer: PartitionData) -> LogReadResult:
+    """The result that a response's partition reports. Its records may be bytes, which need no release."""
+    diverging = answer.diverging_epoch
+    result = LogReadResult(
+        ErrorCode.of(answer.error_code), None, None, answer.high_watermark, answer.last_stable_offset,
+        answer.log_start_offset, -1, answer.aborted_transactions,
+        EpochEndOffset(diverging.epoch, diverging.end_offset) if diverging.epoch >= 0 else None,
+        answer.preferred_read_replica,
+    )  # fmt: skip
+    if answer.records is not None:
+        result.records, result.size = answer.records, len_of(answer.records)
+    return result
 
 
 def len_of(records: object) -> int:
@@ -152,14 +168,16 @@ class FetchSession:
         return key.topic or "", key.partition
 
     def apply(self, wanted: Iterable[Wanted], forgotten: Iterable[PartitionKey]) -> None:
-        standby = self.standby
+        standby, partitions, by_id = self.standby, self.partitions, self.uses_topic_ids
         for key, request in wanted:
-            cached = self.partitions.get(self.identity(key))
+            cached = partitions.get(key[1:] if by_id else (key[0] or "", key[2]))  # its identity
             if cached is None:
-                cached = self.partitions[self.identity(key)] = CachedPartition(key, request)
+                cached = partitions[self.identity(key)] = CachedPartition(key, request)
                 cached.standby = standby
             else:
                 cached.wanted = request
+                if cached.entry is not None:
+                    cached.entry = cached.entry[0], request
             if standby is not None:
                 standby.active[cached] = None
         for key in forgotten:
@@ -175,16 +193,12 @@ class _Shard:
     """A part of the cache with its own lock and id range."""
 
     lock: threading.Lock
-    sessions: dict[int, FetchSession]  # in order of last use, oldest first
+    sessions: OrderedDict[int, FetchSession]  # in order of last use, oldest first
     max_entries: int
     first_id: int
     last_id: int
     evictions: int = 0
     num_partitions: int = 0
-
-    def get(self, session_id: int) -> FetchSession | None:
-        with self.lock:
-            return self.sessions.get(session_id)
 
     def remove(self, session: FetchSession) -> None:
         with self.lock:
@@ -193,10 +207,10 @@ class _Shard:
 
     def touch(self, session: FetchSession, now_ms: int) -> None:
         with self.lock:
-            if self.sessions.pop(session.id, None) is None:
+            if session.id not in self.sessions:
                 return
             session.last_used_ms = now_ms
-            self.sessions[session.id] = session
+            self.sessions.move_to_end(session.id)
             self.num_partitions += len(session.partitions) - session.cached_size
             session.cached_size = len(session.partitions)
 
@@ -235,7 +249,7 @@ class FetchSessionCache:
         self._chance = chance
         width = _MAX_INT // NUM_SHARDS
         self._shards = [
-            _Shard(threading.Lock(), {}, slots // NUM_SHARDS, max(1, i * width), (i + 1) * width - 1)
+            _Shard(threading.Lock(), OrderedDict(), slots // NUM_SHARDS, max(1, i * width), (i + 1) * width - 1)
             for i in range(NUM_SHARDS)
         ]
         self._width = width
@@ -261,10 +275,12 @@ class FetchSessionCache:
         return sum(shard.evictions for shard in self._shards)
 
     def _shard_of(self, session_id: int) -> _Shard:
-        return self._shards[min(session_id // self._width, NUM_SHARDS - 1)]
+        number = session_id // self._width
+        return self._shards[number if number < NUM_SHARDS else -1]
 
     def get(self, session_id: int) -> FetchSession | None:
-        return None if session_id <= 0 else self._shard_of(session_id).get(session_id)
+        # Lock-free: a lookup is one step, and `touch` never takes a session out.
+        return None if session_id <= 0 else self._shard_of(session_id).sessions.get(session_id)
 
     def remove(self, session_id: int) -> None:
         session = self.get(session_id)

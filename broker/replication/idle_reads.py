@@ -1,8 +1,6 @@
 """The read that brings nothing: a follower in the ISR that has everything asks for more.
 
-Until such a partition rests (`broker/fetching/standby.py`) nearly every read of a fetch is one of these. So they are
-recognised by comparisons, and what `read_records` and `update_follower` would do is done here: the time is noted, and
-nothing else changes. Anything that is not so plain is left to them.
+Such a partition may rest (`broker/fetching/standby.py`), because reading it would only note the time.
 """
 
 from __future__ import annotations
@@ -11,6 +9,7 @@ from typing import Protocol
 
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.partition_reads import read_records
 from odradek.broker.replication.results import FetchParams, FetchPartitionData, LogReadResult
 from odradek.log.partition_log import PartitionLog
 
@@ -28,24 +27,12 @@ def idle_read(
 ) -> LogReadResult | None:
     """What the read answers, or None if it may bring records, an error, or a change of the follower's standing."""
     with partition.lock:
-        log = _log_without_news(partition, data)
         replica = partition.remote_replicas.get(params.replica_id)
-        if log is None or replica is None:
+        if replica is None or _log_without_news(partition, data) is None:
             return None
-        end = log.local.end
-        if is_progress:
-            if not _is_as_noted(partition, replica, data):
-                return None  # a watermark may move, or the follower may join
-            replica.update_fetch_state(
-                end, data.log_start_offset, fetch_time_ms, end.message_offset, params.replica_epoch
-            )
-        result = LogReadResult()
-        result.fetch_offset_metadata = end
-        result.high_watermark = log.high_watermark
-        result.last_stable_offset = log.last_stable_offset
-        result.log_start_offset = log.log_start_offset
-        result.leader_log_end_offset = end.message_offset
-        return result
+        if is_progress and not _is_as_noted(partition, replica, data):
+            return None  # a watermark may move, or the follower may join
+        return read_records(partition, params, data, 0, False, fetch_time_ms, is_progress)
 
 
 def may_rest(partition: Partition, replica: RemoteReplica, told: Told) -> bool:

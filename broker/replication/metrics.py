@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections import Counter, deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import TypeVar
 
 from odradek.log.errors import RecordFault
@@ -133,6 +133,18 @@ class ReplicaMetrics:
         reads.append(topic if count == 1 else (topic, count))
         if len(reads) >= _PENDING_BOUND:
             self.flush()
+
+    def partitions_read(self, entries: Iterable[tuple[TopicPartition, object]], times: int = 1) -> None:
+        """So many reads of each of these partitions."""
+        topic, count = "", 0
+        for tp, _ in entries:
+            if tp[0] != topic:
+                if count:
+                    self.fetch_requested(topic, count)
+                topic, count = tp[0], 0
+            count += times
+        if count:
+            self.fetch_requested(topic, count)
 
     def sent(self, topic: str, size: int) -> None:
         """Records of one partition to a consumer."""

@@ -5,7 +5,7 @@ Where the request brings a leader epoch, one that is not current is refused befo
 
 from __future__ import annotations
 
-from odradek.broker.replication.isr.changes import update_follower
+from odradek.broker.replication.isr.changes import _note_fetch
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.results import (
     CONSUMER_REPLICA_ID,
@@ -25,9 +25,11 @@ from odradek.log.offset_lookup import (
 )
 from odradek.log.offset_metadata import TimestampAndOffset
 from odradek.log.partition_log import PartitionLog
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 UNDEFINED_EPOCH_OFFSET = EpochEndOffset(-1, -1)
+_NONE, _TXN_COMMITTED = ErrorCode.NONE, FetchIsolation.TXN_COMMITTED
 
 # Fractions of the logs' descriptors that unsent responses may hold. Appends need the rest. A file counts once its
 # log has closed it, so consumers that stop at a quarter can end up holding five eighths.
@@ -44,58 +46,64 @@ def read_records(
     min_one_message: bool,
     fetch_time_ms: int,
     is_progress: bool,
+    moved: list[TopicPartition] | None = None,
 ) -> LogReadResult:
     """Read up to `max_bytes` for a fetch; a follower's progress is noted unless the answer diverges.
 
-    The high watermark in the result is that from before the read. Raises `ApiError` or a log error.
+    The high watermark in the result is that from before the read. If the progress moves a watermark, the purgatories
+    are checked, or the partition is added to `moved` for the caller to do so. Raises `ApiError` or a log error.
     """
-    follower = None
+    _, offset, follower_start, _, leader_epoch, last_fetched_epoch = data
+    isolation = params.isolation
     with partition.lock:
-        log = partition.local_log(data.current_leader_epoch, require_leader=params.only_leader)
-        if params.replica_id >= 0:
-            follower = partition.follower(params.replica_id, data.current_leader_epoch)
-        leader_end = log.log_end_offset
+        log = partition.local_log(leader_epoch, require_leader=params.only_leader)
+        follower = partition.follower(params.replica_id, leader_epoch) if params.replica_id >= 0 else None
+        leader_end = log.local.end.message_offset
         result = LogReadResult(
-            high_watermark=log.high_watermark,
-            last_stable_offset=log.last_stable_offset,
-            log_start_offset=log.log_start_offset,
-            leader_log_end_offset=leader_end,
+            _NONE, None, None, log.high_watermark, log.last_stable_offset, log.log_start_offset, leader_end
         )
-        if data.last_fetched_epoch >= 0:
+        if last_fetched_epoch >= 0:
             diverging = find_divergence(log, data)
             if diverging is not None:
                 result.diverging_epoch = diverging
                 return result
-        info = log.read(data.fetch_offset, max_bytes if max_bytes > 0 else 0, params.isolation, min_one_message)
-        if max_bytes < 0 and (info.records.size or info.first_entry_incomplete):
-            info.records.release()
-            raise ApiError(
-                ErrorCode.UNKNOWN_SERVER_ERROR,
-                f"cannot serve a fetch of at most {max_bytes} bytes: the size limit is negative",
-            )
-        result.fetch_offset_metadata = info.fetch_offset_metadata
-        if info.first_entry_incomplete and not params.hard_max_bytes:
-            # From version 3 a batch that does not fit is left out; older clients see a part of it and ask for more.
-            info.records.release()
-        elif info.records.size and not _may_hold_file(log.env.bound.share_in_flight, params, min_one_message):
-            info.records.release()
-            if min_one_message:  # an empty response would be requested again at once
-                raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "too many files are held open by unsent fetch responses")
+        if not log.offline and offset == (place := log.read_limit(isolation)).message_offset:
+            result.basis = (data, params.reader, partition.leader_epoch, partition.leader_id, partition.topic_id)
+            if isolation is _TXN_COMMITTED:
+                result.aborted_transactions = []
         else:
-            result.records = info.records
-            result.size = info.records.size
-        result.aborted_transactions = info.aborted_transactions
-    if follower is not None and is_progress:
-        update_follower(
-            partition,
-            follower,
-            info.fetch_offset_metadata,
-            data.log_start_offset,
-            fetch_time_ms,
-            leader_end,
-            params.replica_epoch,
-            log,
+            info = log.read(offset, max_bytes if max_bytes > 0 else 0, isolation, min_one_message)
+            place, records = info.fetch_offset_metadata, info.records
+            if max_bytes < 0 and (records.size or info.first_entry_incomplete):
+                records.release()
+                raise ApiError(
+                    ErrorCode.UNKNOWN_SERVER_ERROR,
+                    f"cannot serve a fetch of at most {max_bytes} bytes: the size limit is negative",
+                )
+            if not records.size or (info.first_entry_incomplete and not params.hard_max_bytes):
+                # From version 3 a batch that does not fit is left out; older clients see a part and ask for more.
+                records.release()
+            elif _may_hold_file(log.env.bound.share_in_flight, params, min_one_message):
+                result.records, result.size = records, records.size
+            else:
+                records.release()
+                if min_one_message:  # an empty response would be requested again at once
+                    raise ApiError(
+                        ErrorCode.KAFKA_STORAGE_ERROR, "too many files are held open by unsent fetch responses"
+                    )
+            result.aborted_transactions = info.aborted_transactions
+        result.fetch_offset_metadata = place
+    if (
+        is_progress
+        and follower is not None
+        and _note_fetch(
+            partition, follower, place, follower_start, fetch_time_ms, leader_end, params.replica_epoch, log
         )
+    ):
+        if moved is None:
+            partition.environment.delayed.check_all(partition.topic_partition)
+        else:
+            moved.append(partition.topic_partition)
     return result
 
 

@@ -11,10 +11,10 @@ from odradek.broker.cluster.metadata_cache import MetadataCache
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication import partition_reads
+from odradek.broker.replication._fetch_reads import read_entries
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.awaited_followers import AwaitedFollowers, FollowerKey
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
-from odradek.broker.replication.idle_reads import idle_read
 from odradek.broker.replication.isr.changes import maybe_shrink_isr
 from odradek.broker.replication.leader_appender import LeaderAppender
 from odradek.broker.replication.log_dirs import future_log
@@ -31,7 +31,6 @@ from odradek.broker.replication.results import (
     DeleteRecordsResult,
     FetchEntry,
     FetchParams,
-    FetchPartitionData,
     LogReadResult,
     PartitionAppendResult,
 )
@@ -289,30 +288,30 @@ class ReplicaManager:
         entries: Sequence[FetchEntry],
         callback: FetchCallback,
         standby: Standby | None = None,
+        earlier: Sequence[LogReadResult | None] | None = None,
     ) -> None:
         """Read; answer at once if there is enough or anything to report, else wait in the purgatory.
 
-        With `standby` other partitions may wake meanwhile; reading them is left to the callback.
+        With `standby` other partitions may wake meanwhile; reading them is left to the callback. See `read_from_log`
+        for `earlier`.
         """
-        results = self.read_from_log(params, entries, update_followers=True)
+        results = self.read_from_log(params, entries, True, 0, earlier)
         size = 0
         urgent = params.max_wait_ms <= 0 or (not entries and standby is None)
         for _, result in results:
-            size += result.size
-            if (
-                result.error is not ErrorCode.NONE
-                or result.diverging_epoch is not None
-                or result.preferred_read_replica >= 0
-            ):
+            if result.size:
+                size += result.size
+            elif result.basis is None and not result.is_nothing:
                 urgent = True
         if urgent or size >= params.min_bytes:
             callback(results)
             return
-        for _, result in results:
-            result.release()
-        positions = [result.fetch_offset_metadata for _, result in results]
-        # A tuple: the callback may add to its own list what has woken, while a check still looks at these.
-        operation = DelayedFetch(params, tuple(entries), positions, self, callback, standby)
+        found = [result for _, result in results]
+        if size:
+            for result in found:
+                result.release()
+        positions = [result.fetch_offset_metadata for result in found]
+        operation = DelayedFetch(params, tuple(entries), positions, self, callback, standby, found)
         keys: list[TopicPartition | FollowerKey] = [tp for tp, _ in entries]
         if params.replica_id >= 0:
             keys.append(FollowerKey(params.replica_id))
@@ -329,72 +328,19 @@ class ReplicaManager:
             self.delayed.check_fetches_of(key)
 
     def read_from_log(
-        self, params: FetchParams, entries: Sequence[FetchEntry], update_followers: bool, read_before: int = 0
+        self,
+        params: FetchParams,
+        entries: Sequence[FetchEntry],
+        update_followers: bool,
+        read_before: int = 0,
+        earlier: Sequence[LogReadResult | None] | None = None,
     ) -> list[tuple[TopicPartition, LogReadResult]]:
         """Read every entry in order within the byte limits; the first non-empty one may exceed them.
 
-        `read_before` are bytes that the answer has already.
+        `read_before` are bytes that the answer has already. `earlier` has a previous result or None for each entry; one
+        that found nothing is returned again if nothing has changed since, and does not count as a follower's progress.
         """
-        now = self.clock.wall_ms() if params.replica_id >= 0 else 0
-        limit = max(0, params.max_bytes - read_before)
-        min_one_message = not params.hard_max_bytes and not read_before
-        slots = self.partitions.slots if params.replica_id >= 0 else None
-        idle: dict[str, int] = {}
-        results = []
-        for tp, data in entries:
-            if slots is not None and type(slot := slots.get(tp)) is Partition:
-                nothing = idle_read(slot, params, data, now, update_followers)
-                if nothing is not None:
-                    idle[tp.topic] = idle.get(tp.topic, 0) + 1
-                    results.append((tp, nothing))
-                    continue
-            result = self._read_one(tp, params, data, limit, min_one_message, now, update_followers)
-            size = result.size
-            if size:
-                min_one_message = False
-                limit = limit - size if limit > size else 0
-            results.append((tp, result))
-        for topic, count in idle.items():
-            self.metrics.fetch_requested(topic, count)
-        return results
-
-    def _read_one(
-        self,
-        tp: TopicPartition,
-        params: FetchParams,
-        data: FetchPartitionData,
-        limit: int,
-        min_one_message: bool,
-        now: int,
-        update_followers: bool,
-    ) -> LogReadResult:
-        self.metrics.fetch_requested(tp.topic)
-        try:
-            partition = self.partitions.get_or_raise(tp)
-            if data.topic_id != partition.topic_id and ZERO_UUID not in (data.topic_id, partition.topic_id):
-                raise ApiError(ErrorCode.INCONSISTENT_TOPIC_ID)
-            if self._selector is not None and params.client is not None:
-                preferred = self._selector.preferred_replica(partition, params.client, data)
-                if preferred is not None:
-                    return preferred
-            max_bytes = data.max_bytes if data.max_bytes < limit else limit
-            result = partition_reads.read_records(
-                partition, params, data, max_bytes, min_one_message, now, update_followers
-            )
-        except Exception as error:
-            return self._read_failure(tp, error)
-        if result.size and self.traffic.holds_back(params, tp):
-            result.release()
-        return result
-
-    def _read_failure(self, tp: TopicPartition, error: Exception) -> LogReadResult:
-        code, _ = error_of(error)
-        if code is ErrorCode.UNKNOWN_SERVER_ERROR and not isinstance(error, ApiError):  # not a client's mistake
-            logger.error("reading %s failed", tp, exc_info=error)
-        if code in (ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.KAFKA_STORAGE_ERROR):
-            self.metrics.topic(tp.topic).failed_fetch.mark()
-            self.metrics.all_topics.failed_fetch.mark()
-        return LogReadResult(code)
+        return read_entries(self, self._selector, params, entries, update_followers, read_before, earlier)
 
     # ------------------------------------------------------------------ deletes
 

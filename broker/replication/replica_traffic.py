@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from odradek.broker.replication.follower.fetch_state import PartitionFetchState
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partition import Partition
@@ -36,17 +38,32 @@ class ReplicaTraffic:
 
     def received(self, tp: TopicPartition, partition: Partition, size: int) -> None:
         """Count what this follower was sent."""
-        self._metrics.all_topics.replication_bytes_in.mark(size)
-        if partition.is_reassigning and partition.is_adding_local_replica:
-            self._metrics.all_topics.reassignment_bytes_in.mark(size)
-        if self.throttles.follower.is_throttled(tp):
-            self.throttles.follower.record(size)
+        self.received_together([(tp, partition, size)])
+
+    def received_together(self, sizes: Iterable[tuple[TopicPartition, Partition, int]]) -> None:
+        """Count the records of one response to this follower."""
+        quota, total = self.throttles.follower, 0
+        for tp, partition, size in sizes:
+            total += size
+            if partition.adding_replicas and partition.is_adding_local_replica:
+                self._metrics.all_topics.reassignment_bytes_in.mark(size)
+            if quota.is_throttled(tp):
+                quota.record(size)
+        if total:
+            self._metrics.all_topics.replication_bytes_in.mark(total)
 
     def sent(self, tp: TopicPartition, replica_id: int, size: int) -> None:
         """Count what another follower is sent."""
-        self._metrics.all_topics.replication_bytes_out.mark(size)
-        partition = self._partitions.get(tp)
-        if partition is not None and replica_id in partition.adding_replicas:
-            self._metrics.all_topics.reassignment_bytes_out.mark(size)
-        if self.throttles.leader.is_throttled(tp):
-            self.throttles.leader.record(size)
+        self.sent_together(replica_id, [(tp, size)])
+
+    def sent_together(self, replica_id: int, sizes: Iterable[tuple[TopicPartition, int]]) -> None:
+        """Count the records of one response to another follower."""
+        slots, quota, total = self._partitions.slots, self.throttles.leader, 0
+        for tp, size in sizes:
+            total += size
+            if type(partition := slots.get(tp)) is Partition and replica_id in partition.adding_replicas:
+                self._metrics.all_topics.reassignment_bytes_out.mark(size)
+            if quota.is_throttled(tp):
+                quota.record(size)
+        if total:
+            self._metrics.all_topics.replication_bytes_out.mark(total)

@@ -78,6 +78,7 @@ class FetchParams:
         "max_wait_ms",
         "min_bytes",
         "only_leader",
+        "reader",
         "replica_epoch",
         "replica_id",
         "version",
@@ -105,6 +106,8 @@ class FetchParams:
         # A consumer old enough not to know of followers must be served by the leader; so must followers.
         self.only_leader = replica_id >= 0 or (replica_id != FUTURE_REPLICA_ID and client is None)
         self.hard_max_bytes = version <= 2
+        self.reader = isolation * 2 + self.only_leader
+        """Equal for fetches that may see the same."""
 
     @property
     def is_from_follower(self) -> bool:
@@ -137,6 +140,7 @@ class LogReadResult:
 
     __slots__ = (
         "aborted_transactions",
+        "basis",
         "diverging_epoch",
         "error",
         "fetch_offset_metadata",
@@ -173,16 +177,14 @@ class LogReadResult:
         self.aborted_transactions = aborted_transactions
         self.diverging_epoch = diverging_epoch
         self.preferred_read_replica = preferred_read_replica
+        self.basis: tuple[Any, ...] | None = None
+        """Of a read that found the reader at its end: what the result depends on beside its offsets. It is what was
+        asked, the `reader`, and the partition's leader epoch, leader and topic id."""
 
     @property
     def is_nothing(self) -> bool:
         """No records, and no error, divergence or other replica to tell of."""
-        return (
-            not self.size
-            and self.error is ErrorCode.NONE
-            and self.diverging_epoch is None
-            and self.preferred_read_replica < 0
-        )
+        return not self.size and not self.error and self.diverging_epoch is None and self.preferred_read_replica < 0
 
     def release(self) -> None:
         """Give the records back unsent."""

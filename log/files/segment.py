@@ -266,7 +266,7 @@ class LogSegment:
         position = self.position_of(start_offset)
         if position is None:
             return None
-        available = max(0, max_position - position)
+        available = max_position - position if max_position > position else 0
         incomplete = False
         if available > max_size:
             first = self.records.batch_at(position)

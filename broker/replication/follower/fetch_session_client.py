@@ -67,7 +67,7 @@ class FetchSessionClient:
             session_id=self._session_id,
             session_epoch=self._epoch,
             topics=_topics(to_send),
-            forgotten_topics_data=_forgotten(forgotten),
+            forgotten_topics_data=_forgotten(forgotten) if forgotten else [],
         )
         return request, version
 
@@ -82,6 +82,9 @@ class FetchSessionClient:
         for tp in changed:
             item, known = wanted.get(tp), self._partitions.get(tp)
             if item == known:
+                continue
+            if known is not None and item is not None and known.topic_id == item.topic_id:
+                self._partitions[tp] = to_send[tp] = item
                 continue
             if known is not None:
                 self._drop(tp, known)
@@ -108,8 +111,8 @@ class FetchSessionClient:
 
         `unknown` says that the answer names a topic id which is not in the session.
         """
-        error = ErrorCode.of(response.error_code)
-        if error is not ErrorCode.NONE:
+        if response.error_code:
+            error = ErrorCode.of(response.error_code)
             logger.info("%s: fetch session %d ended with %s", self._name, self._session_id, error.name)
             self._restart(0 if error is ErrorCode.FETCH_SESSION_ID_NOT_FOUND else self._session_id)
             return False
@@ -145,18 +148,18 @@ class FetchSessionClient:
 
 def _topics(partitions: Mapping[TopicPartition, FetchPartitionData]) -> list[FetchTopic]:
     topics: dict[str, FetchTopic] = {}
-    for tp, item in partitions.items():
-        topic = topics.get(tp.topic)
+    for (name, number), (topic_id, offset, log_start, max_bytes, leader_epoch, last_epoch) in partitions.items():
+        topic = topics.get(name)
         if topic is None:
-            topic = topics[tp.topic] = FetchTopic(topic=tp.topic, topic_id=item.topic_id)
+            topic = topics[name] = FetchTopic(topic=name, topic_id=topic_id)
         topic.partitions.append(
             FetchPartition(
-                partition=tp.partition,
-                current_leader_epoch=item.current_leader_epoch,
-                fetch_offset=item.fetch_offset,
-                last_fetched_epoch=item.last_fetched_epoch,
-                log_start_offset=item.log_start_offset,
-                partition_max_bytes=item.max_bytes,
+                partition=number,
+                current_leader_epoch=leader_epoch,
+                fetch_offset=offset,
+                last_fetched_epoch=last_epoch,
+                log_start_offset=log_start,
+                partition_max_bytes=max_bytes,
             )
         )
     return list(topics.values())

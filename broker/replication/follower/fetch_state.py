@@ -23,9 +23,12 @@ class ReplicaState(Enum):
     FETCHING = "fetching"
 
 
-@dataclass(frozen=True, slots=True)
+_TRUNCATING, _FETCHING = ReplicaState
+
+
+@dataclass(slots=True, unsafe_hash=True)  # a frozen one takes five times as long to create
 class PartitionFetchState:
-    """Immutable; every step of the fetcher makes a new one.
+    """Never changed; every step of the fetcher makes a new one.
 
     `lag` is unknown (`None`) until the first answer. `delay_until_ms` is a monotonic time until which the partition
     rests, 0 if it does not.
@@ -47,10 +50,10 @@ class PartitionFetchState:
         return self.delay_until_ms > now_ms
 
     def is_ready(self, now_ms: int) -> bool:
-        return self.state is ReplicaState.FETCHING and not self.is_delayed(now_ms)
+        return self.state is _FETCHING and self.delay_until_ms <= now_ms
 
     def is_truncating(self, now_ms: int) -> bool:
-        return self.state is ReplicaState.TRUNCATING and not self.is_delayed(now_ms)
+        return self.state is _TRUNCATING and self.delay_until_ms <= now_ms
 
     def with_(self, **changes: object) -> PartitionFetchState:
         return replace(self, **changes)  # type: ignore[arg-type]

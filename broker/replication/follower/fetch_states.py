@@ -16,6 +16,7 @@ from odradek.broker.replication.results import FetchPartitionData
 from odradek.log.topic_partition import TopicPartition
 
 LOOK_AT_ALL_MS = 5_000
+_pop, _set = dict.pop, dict.__setitem__
 
 Item = Callable[[TopicPartition, PartitionFetchState, int], FetchPartitionData | None]
 """What is asked for a partition at a (monotonic) time; None if it rests."""
@@ -40,8 +41,9 @@ class FetchStates(dict[TopicPartition, PartitionFetchState]):
 
     def put_last(self, tp: TopicPartition, state: PartitionFetchState) -> None:
         """Store, and move to the end of the order, so that busy partitions do not starve the others."""
-        super().pop(tp, None)
-        self[tp] = state
+        _pop(self, tp, None)
+        _set(self, tp, state)
+        self.changed[tp] = None
 
 
 class Wanted:
@@ -78,8 +80,10 @@ class Wanted:
         for tp in looked_at:
             state = states.get(tp)
             item = None if state is None else self._item(tp, state, now_ms)
-            self._unsettled.pop(tp, None)
-            self._lagging.pop(tp, None)
+            if self._unsettled:
+                self._unsettled.pop(tp, None)
+            if self._lagging:
+                self._lagging.pop(tp, None)
             if state is not None and item is None:
                 self._unsettled[tp] = None
             elif state is not None and not state.is_replica_in_sync:

@@ -109,6 +109,9 @@ class ReplicaFetcher:
         self._wanted = Wanted(self._states, self._item, lambda: self._traffic.throttles.follower.is_exceeded())
         self._lags = FetcherLagMetrics(metrics, name, self._states)
         self._moved_high_watermarks: list[TopicPartition] = []
+        # Of the response that is being applied.
+        self._received: list[tuple[TopicPartition, Partition, int]] = []
+        self._appended_bytes = 0
         self._worker = Worker(name, self.step, clock, interrupt=leader.close, backoff_ms=backoff_ms, workers=workers)
 
     # ------------------------------------------------------------------ life
@@ -259,10 +262,10 @@ class ReplicaFetcher:
     def _item(self, tp: TopicPartition, state: PartitionFetchState, now_ms: int) -> FetchPartitionData | None:
         if not state.is_ready(now_ms) or self._traffic.rests(tp, state):
             return None
-        log = self._partitions.get_log(tp)
+        log = self._partitions.log_of(*tp)
         if log is None:
             return None
-        return FetchPartitionData(
+        item = (
             state.topic_id,
             state.fetch_offset,
             log.log_start_offset,
@@ -270,6 +273,7 @@ class ReplicaFetcher:
             state.current_leader_epoch,
             state.last_fetched_epoch if self._truncates_on_fetch else -1,
         )
+        return tuple.__new__(FetchPartitionData, item)
 
     def _fetch(self) -> bool:
         with self._lock:
@@ -292,12 +296,17 @@ class ReplicaFetcher:
                 asked = wanted.get(tp)
                 if asked is not None:
                     self._apply(tp, asked, answer)
+        if self._received:
+            self._on_bytes(self._appended_bytes)
+            self._traffic.received_together(self._received)
+            self._received, self._appended_bytes = [], 0
         return True
 
     def _apply(self, tp: TopicPartition, asked: FetchPartitionData, answer: PartitionData) -> None:
         state = self._states.get(tp)
-        now = self._clock.monotonic_ms()
-        if state is None or state.fetch_offset != asked.fetch_offset or not state.is_ready(now):
+        if state is None or state.fetch_offset != asked.fetch_offset:
+            return
+        if not state.is_ready(self._clock.monotonic_ms() if state.delay_until_ms else 0):
             return
         if state.current_leader_epoch != asked.current_leader_epoch:
             return
@@ -316,14 +325,15 @@ class ReplicaFetcher:
     def _apply_one(
         self, tp: TopicPartition, asked: FetchPartitionData, answer: PartitionData, state: PartitionFetchState
     ) -> None:
-        error = ErrorCode.of(answer.error_code)
-        if error is ErrorCode.NONE:
-            if answer.diverging_epoch.epoch >= 0:
-                diverging = EpochEndOffset(answer.diverging_epoch.epoch, answer.diverging_epoch.end_offset)
-                self._truncate_one(tp, state, diverging)
+        if not answer.error_code:
+            diverging = answer.diverging_epoch
+            if diverging.epoch >= 0:
+                self._truncate_one(tp, state, EpochEndOffset(diverging.epoch, diverging.end_offset))
             else:
                 self._append(tp, answer, state)
-        elif error is ErrorCode.OFFSET_OUT_OF_RANGE:
+            return
+        error = ErrorCode.of(answer.error_code)
+        if error is ErrorCode.OFFSET_OUT_OF_RANGE:
             self._on_out_of_range(tp, state)
         elif error is ErrorCode.FENCED_LEADER_EPOCH:
             self._on_fenced(tp, asked.current_leader_epoch)
@@ -340,7 +350,7 @@ class ReplicaFetcher:
         next_offset = state.fetch_offset
         epoch = state.last_fetched_epoch
         if records is not None and len(records):  # type: ignore[arg-type]
-            if state.fetch_offset != log.log_end_offset:
+            if next_offset != log.local.end.message_offset:
                 raise LogError(
                     f"{tp}: offset {state.fetch_offset} was fetched, but the log ends at {log.log_end_offset}"
                 )
@@ -348,9 +358,9 @@ class ReplicaFetcher:
             if info is not None and info.valid_bytes > 0:
                 next_offset = info.last_offset + 1
                 epoch = info.last_leader_epoch
-                self._on_bytes(info.valid_bytes)
+                self._appended_bytes += info.valid_bytes
             # All that came, a batch that is cut at the end too: it is paid for again when it comes whole.
-            self._traffic.received(tp, partition, len(records))  # type: ignore[arg-type]
+            self._received.append((tp, partition, len(records)))  # type: ignore[arg-type]
         with partition.lock:
             before = log.high_watermark
             after = log.update_high_watermark(answer.high_watermark) if answer.high_watermark != before else before
@@ -358,8 +368,10 @@ class ReplicaFetcher:
                 log.maybe_increment_log_start_offset(answer.log_start_offset, "leader offset increment")
         if after != before:
             self._moved_high_watermarks.append(tp)
-        lag = max(0, answer.high_watermark - next_offset)
-        self._states.put_last(tp, state.with_(fetch_offset=next_offset, lag=lag, last_fetched_epoch=epoch))
+        lag = answer.high_watermark - next_offset if answer.high_watermark > next_offset else 0
+        self._states.put_last(
+            tp, PartitionFetchState(state.topic_id, next_offset, lag, state.current_leader_epoch, 0, state.state, epoch)
+        )
 
     def _on_out_of_range(self, tp: TopicPartition, state: PartitionFetchState) -> None:
         """The leader does not have our offset: unclean leader, or its log start has moved past us."""

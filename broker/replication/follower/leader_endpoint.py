@@ -122,7 +122,7 @@ class RemoteLeader:
                 unknown = True
                 continue
             for partition in topic.partitions:
-                answers[TopicPartition(name, partition.partition_index)] = partition
+                answers[tuple.__new__(TopicPartition, (name, partition.partition_index))] = partition
         if not session.handle(response, answers, unknown):
             if response.error_code == ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR:
                 raise ApiError(ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR)

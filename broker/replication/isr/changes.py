@@ -34,13 +34,32 @@ def update_follower(
 
     `read_from` is the log that `fetch_offset` has its place in.
     """
-    delayed = partition.environment.delayed
+    if _note_fetch(
+        partition, replica, fetch_offset, log_start_offset, fetch_time_ms, leader_end_offset, broker_epoch, read_from
+    ):
+        partition.environment.delayed.check_all(partition.topic_partition)
+
+
+def _note_fetch(
+    partition: Partition,
+    replica: RemoteReplica,
+    fetch_offset: LogOffsetMetadata,
+    log_start_offset: int,
+    fetch_time_ms: int,
+    leader_end_offset: int,
+    broker_epoch: int,
+    read_from: PartitionLog | None,
+) -> bool:
+    """`update_follower` without the check of the purgatories; returns whether that is due."""
     with partition.lock:
         if partition.remote_replicas.get(replica.broker_id) is not replica:
-            return  # the role changed since the read
+            return False  # the role changed since the read
         if read_from is not partition.log:
             fetch_offset = LogOffsetMetadata(fetch_offset.message_offset)
-        watches_low_watermark = delayed.num_delete_records > 0
+        # The low watermark depends on a follower's log start offset only.
+        watches_low_watermark = (
+            log_start_offset != replica.log_start_offset and partition.environment.delayed.num_delete_records > 0
+        )
         old_low = partition.low_watermark() if watches_low_watermark else -1
         old_end = replica.log_end_offset
         replica.update_fetch_state(fetch_offset, log_start_offset, fetch_time_ms, leader_end_offset, broker_epoch)
@@ -53,8 +72,7 @@ def update_follower(
             moved = True
     if expand is not None:
         _submit(partition, expand)
-    if moved:
-        delayed.check_all(partition.topic_partition)
+    return moved
 
 
 def _may_join(partition: Partition, replica: RemoteReplica) -> bool:

@@ -83,13 +83,15 @@ class RemoteReplica:
         if offset < self.log_end_offset:
             self.rest = None  # it has not everything any more
         if offset >= leader_end_offset:
-            self.last_caught_up_ms = max(self.last_caught_up_ms, fetch_time_ms)
-        elif offset >= self.last_fetch_leader_end_offset:
-            self.last_caught_up_ms = max(self.last_caught_up_ms, self.last_fetch_ms)
+            if fetch_time_ms > self.last_caught_up_ms:
+                self.last_caught_up_ms = fetch_time_ms
+        elif offset >= self.last_fetch_leader_end_offset and self.last_fetch_ms > self.last_caught_up_ms:
+            self.last_caught_up_ms = self.last_fetch_ms
         self.log_start_offset = log_start_offset
         self.log_end_offset_metadata = fetch_offset
         self.log_end_offset = offset
-        self.last_fetch_leader_end_offset = max(leader_end_offset, self.last_fetch_leader_end_offset)
+        if leader_end_offset > self.last_fetch_leader_end_offset:
+            self.last_fetch_leader_end_offset = leader_end_offset
         self.last_fetch_ms = fetch_time_ms
         self.broker_epoch = broker_epoch
 

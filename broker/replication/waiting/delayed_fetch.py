@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import itertools
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from itertools import chain
 from typing import Protocol
 
 from odradek.broker.replication.awaited_followers import SHORT_WAIT_MS, AwaitedFollowers
 from odradek.broker.replication.metrics import ReplicaMetrics
-from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.partition_reads import find_divergence
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.replica_traffic import ReplicaTraffic
-from odradek.broker.replication.results import FetchEntry, FetchParams, FetchPartitionData, LogReadResult
-from odradek.log.fetch_data import FetchIsolation
+from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
 from odradek.log.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -43,14 +42,20 @@ class Reads(Protocol):
     metrics: ReplicaMetrics
 
     def read_from_log(
-        self, params: FetchParams, entries: Sequence[FetchEntry], update_followers: bool
+        self,
+        params: FetchParams,
+        entries: Sequence[FetchEntry],
+        update_followers: bool,
+        read_before: int = 0,
+        earlier: Sequence[LogReadResult | None] | None = None,
     ) -> list[tuple[TopicPartition, LogReadResult]]: ...
 
 
 class DelayedFetch(DelayedOperation):
     """Complete as soon as `min_bytes` could be read, or anything happened that the fetcher should know of.
 
-    Completion reads again, without noting the read as a follower's progress, and answers whatever is there.
+    Completion reads the partitions again that have changed since their `earlier` results, without noting the read as a
+    follower's progress, and answers whatever is there.
     """
 
     def __init__(
@@ -61,6 +66,7 @@ class DelayedFetch(DelayedOperation):
         replicas: Reads,
         callback: FetchCallback,
         standby: Standby | None = None,
+        earlier: Sequence[LogReadResult] | None = None,
     ) -> None:
         is_short = params.is_from_follower and replicas.awaited.is_awaited(params.replica_id)
         super().__init__(min(params.max_wait_ms, SHORT_WAIT_MS) if is_short else params.max_wait_ms)
@@ -71,24 +77,34 @@ class DelayedFetch(DelayedOperation):
         self._replicas = replicas
         self._callback = callback
         self._standby = standby
+        self._earlier = earlier
 
     def try_complete(self) -> bool:
         accumulated = 0
         params = self._params
         if self._ends_when_awaited and self._replicas.awaited.is_awaited(params.replica_id):
             return self.force_complete()
-        slots = self._replicas.partitions.slots
-        for (tp, data), start in self._places():
+        slots, isolation, only_leader = self._replicas.partitions.slots, params.isolation, params.only_leader
+        places = zip(self._entries, self._positions)  # noqa: B905  (slow with the keyword)
+        for (tp, data), start in places if self._standby is None else chain(places, self._woken(self._standby)):
             if start is None or start.message_offset < 0:
                 continue
             slot = slots.get(tp)
-            if type(slot) is Partition and self._is_as_it_was(slot, data, start):
+            # A look without the lock: who changes any of this looks at the operation afterwards.
+            if (
+                type(slot) is Partition
+                and (log := slot.log) is not None
+                and not log.offline
+                and data.current_leader_epoch in (slot.leader_epoch, NO_EPOCH)
+                and ((not only_leader and data.last_fetched_epoch < 0) or slot.leader_id == slot.environment.broker_id)
+                and log.read_limit(isolation).message_offset == start.message_offset
+            ):
                 continue
             try:
                 partition = self._replicas.partitions.get_or_raise(tp)
                 with partition.lock:
                     log = partition.local_log(data.current_leader_epoch, require_leader=params.only_leader)
-                    snapshot = log.fetch_offset_snapshot()
+                    end = log.read_limit(isolation)
                     diverges = data.last_fetched_epoch >= 0 and find_divergence(log, data) is not None
             except ApiError as error:
                 if error.code is ErrorCode.UNKNOWN_LEADER_EPOCH:
@@ -96,12 +112,6 @@ class DelayedFetch(DelayedOperation):
                 return self.force_complete()
             if diverges:
                 return self.force_complete()
-            if params.isolation is FetchIsolation.LOG_END:
-                end = snapshot.log_end_offset
-            elif params.isolation is FetchIsolation.HIGH_WATERMARK:
-                end = snapshot.high_watermark
-            else:
-                end = snapshot.last_stable_offset
             if end.message_offset == start.message_offset:
                 continue
             if start.message_offset > end.message_offset:
@@ -114,16 +124,14 @@ class DelayedFetch(DelayedOperation):
                     return self.force_complete()
             elif not throttled:
                 accumulated += min(end.relative_position - start.relative_position, data.max_bytes)
-        if accumulated >= params.min_bytes:
-            return self.force_complete()
-        return False
+                if accumulated >= params.min_bytes:
+                    break
+        return accumulated >= params.min_bytes and self.force_complete()
 
-    def _places(self) -> Iterable[tuple[FetchEntry, LogOffsetMetadata | None]]:
-        """What is read, and where the read begins."""
-        places = zip(self._entries, self._positions, strict=True)
-        if self._standby is None:
-            return places
-        return itertools.chain(places, [(entry, self._noted(entry)) for _, entry in self._standby.woken()])
+    def _woken(self, standby: Standby) -> Iterator[tuple[FetchEntry, LogOffsetMetadata]]:
+        """What is read in addition, and where the read begins."""
+        for _, entry in standby.woken():
+            yield entry, self._noted(entry)
 
     def _noted(self, entry: FetchEntry) -> LogOffsetMetadata:
         """The place of a follower that rested there."""
@@ -135,23 +143,9 @@ class DelayedFetch(DelayedOperation):
             return noted
         return LogOffsetMetadata(data.fetch_offset)
 
-    def _is_as_it_was(self, partition: Partition, data: FetchPartitionData, start: LogOffsetMetadata) -> bool:
-        """Whether the leader and its epoch still are those of the fetch, and the log ends at the very place of it.
-
-        A look without the lock: who changes any of this looks at the operation afterwards.
-        """
-        log = partition.log
-        return (
-            log is not None
-            and not log.offline
-            and self._params.isolation is FetchIsolation.LOG_END
-            and data.current_leader_epoch == partition.leader_epoch
-            and partition.leader_id == partition.environment.broker_id
-            and log.local.end == start
-        )
-
     def on_complete(self) -> None:
-        results = self._replicas.read_from_log(self._params, self._entries, update_followers=False)
+        results = self._replicas.read_from_log(self._params, self._entries, False, 0, self._earlier)
+        self._earlier = None
         self._callback(results)
 
     def on_expiration(self) -> None:

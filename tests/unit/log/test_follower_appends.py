@@ -30,8 +30,8 @@ def write(leader, random, positions, leader_epoch):
     if producer < 0:
         appends.append_as_leader(leader, batch(*values, timestamp=timestamp), leader_epoch)
         return
-    epoch, sequence = positions.setdefault(producer, (0, MAX_INT32 - 20))
-    if random.random() < 0.15 and producer >= 2:
+    epoch, sequence = positions.get(producer, (0, MAX_INT32 - 20))
+    if random.random() < 0.15 and producer >= 2 and producer in positions:
         marker = EndTxnMarker(random.choice((ControlType.ABORT, ControlType.COMMIT)), 0)
         records = build_end_txn_marker(producer, epoch, marker, timestamp)
         appends.append_as_leader(leader, records, leader_epoch, AppendOrigin.COORDINATOR)

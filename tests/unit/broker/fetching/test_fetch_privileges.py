@@ -9,6 +9,7 @@ import pytest
 
 from odradek.broker.api.fetch import handle
 from odradek.broker.fetching.fetch_contexts import SessionErrorContext
+from odradek.broker.requests.registry import Call
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader
 from odradek.network.protocol.messages.fetch import FetchRequest
@@ -20,22 +21,24 @@ from odradek.network.server.connection_info import ConnectionInfo
 )
 def test_who_gets_a_session_of_followers(replica_id: int, may_act_as_broker: bool, privileged: bool) -> None:
     asked: list[Any] = []
+    responses: list[Any] = []
 
     def context(version: int, session_id: int, epoch: int, privileged: bool, *_: Any) -> SessionErrorContext:
         asked.append(privileged)
         return SessionErrorContext(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)  # enough has been seen
 
-    broker = SimpleNamespace(
+    broker: Any = SimpleNamespace(
         authorizer=SimpleNamespace(allows_everything=False, authorize=lambda *_, **__: may_act_as_broker),
         fetch_manager=SimpleNamespace(context=context),
+        replica_manager=SimpleNamespace(selects_replicas=False),
         metadata_cache=SimpleNamespace(snapshot=SimpleNamespace(topic_names={})),
     )
-    call: Any = SimpleNamespace(
-        request=FetchRequest(replica_id=replica_id, topics=[], forgotten_topics_data=[]),
-        broker=broker,
+    raw: Any = SimpleNamespace(
         header=RequestHeader(1, 12, 1),
         connection=ConnectionInfo("id", principal="User:mallory"),
-        raw=SimpleNamespace(metric_names=()),
+        dequeued_ns=1,
+        respond=responses.append,
     )
-    assert handle(call).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
+    handle(Call(raw, FetchRequest(replica_id=replica_id, topics=[], forgotten_topics_data=[]), broker))
+    assert [response.error_code for response in responses] == [ErrorCode.FETCH_SESSION_ID_NOT_FOUND]
     assert asked == [privileged]

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from weakref import WeakSet
 
 import pytest
 
@@ -40,7 +41,10 @@ class Fetched:
     def __init__(self, path: Path, data: bytes, run: Callable[[Job, Failed], bool], **topic: Any) -> None:
         path.write_bytes(b"before" + data + b"after")
         config = {"compression_type": "producer", "message_downconversion_enable": True, **topic}
-        self.ranges = [LogFileRange(OpenFile(os.open(path, os.O_RDONLY)), 6, len(data)) for _ in range(2)]
+        files = [OpenFile(os.open(path, os.O_RDONLY)) for _ in range(2)]
+        self.open_files = WeakSet(files)
+        self.ranges = [LogFileRange(file, 6, len(data)) for file in files]
+        self.first_fd = files[0].fd
         self.log: Any = SimpleNamespace(config=SimpleNamespace(**config))
         self.said: list[tuple[int, Any]] = []
         self.gone = False
@@ -50,12 +54,13 @@ class Fetched:
         results = [(TopicPartition("t", n), LogReadResult(records=each)) for n, each in enumerate(self.ranges)]
         self.broker: Any = SimpleNamespace(
             authorizer=SimpleNamespace(allows_everything=True),
-            metadata_cache=SimpleNamespace(snapshot=SimpleNamespace(partition=lambda *_: self, topic_names={})),
+            metadata_cache=SimpleNamespace(snapshot=SimpleNamespace(topics={"t": {0, 1}}, topic_names={})),
             fetch_manager=SimpleNamespace(context=lambda *arguments: SessionlessContext(arguments[4])),
             fetch_max_bytes=1 << 20,
             replica_manager=SimpleNamespace(
                 partitions=SimpleNamespace(get=lambda tp: SimpleNamespace(log=self.log)),
-                fetch_messages=lambda params, entries, respond, standby: respond(results),
+                fetch_messages=lambda params, entries, respond, *_: respond(results),
+                selects_replicas=False,
                 metrics=SimpleNamespace(sent=lambda *_: None, fetch_converted=lambda *_: None),
                 clock=ManualClock(),
             ),
@@ -94,7 +99,7 @@ class Fetched:
 
     @property
     def held(self) -> int:
-        return sum(each.fd >= 0 for each in self.ranges)
+        return len(self.open_files)
 
 
 def _refuse(job: Job, failed: Failed) -> bool:
@@ -164,7 +169,7 @@ def test_a_conversion_that_fails_ends_the_connection(path: Path) -> None:
 
 def test_a_log_that_was_cut_fails_only_its_partition(path: Path) -> None:
     def convert(source: Any, magic: int, first_offset: int) -> Any:
-        if source is fetched.ranges[0]:
+        if source.fd == fetched.first_fd:
             raise EOFError("file ended")
         return convert_here(source, magic, first_offset)
 

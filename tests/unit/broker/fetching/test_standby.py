@@ -51,7 +51,7 @@ class Leader(LeadingBroker):
     def __init__(self, directory: Path, seed: int = 0) -> None:
         super().__init__(directory)
         self.sessions = FetchSessionCache(1000, self.clock, SeededChance(seed), NULL_METRICS)
-        snapshot = SimpleNamespace(topic_names={TOPIC_ID: "t"}, partition=lambda *_: self)
+        snapshot = SimpleNamespace(topic_names={TOPIC_ID: "t"}, topics={"t": {0: self}})
         self.context: Any = SimpleNamespace(
             authorizer=SimpleNamespace(allows_everything=True),
             metadata_cache=SimpleNamespace(snapshot=snapshot, broker_node=lambda *_: None),
@@ -88,6 +88,10 @@ class Leader(LeadingBroker):
             if hasattr(part, "release") and not isinstance(part, memoryview):
                 part.release()
         self.said.append(API[ApiKey.FETCH].response.decode(data, 17, 9))
+
+    def respond_group(self, requests, frames, error_codes):
+        for request, frame in zip(requests, frames, strict=True):
+            self.respond(request, SEND, [frame])
 
     def now_ns(self) -> int:
         return 1

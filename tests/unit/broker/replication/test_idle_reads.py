@@ -1,9 +1,8 @@
-"""A follower that has everything is answered by comparisons, and nothing shows that it was."""
+"""A reader that has everything is answered by comparisons, and nothing shows that it was."""
 
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -11,10 +10,9 @@ import pytest
 
 from odradek.broker.fetching.fetch_contexts import FetchManager
 from odradek.broker.fetching.fetch_session import FetchSessionCache, PartitionKey
-from odradek.broker.replication import replica_manager
+from odradek.broker.replication import partition_reads
 from odradek.broker.replication.idle_reads import idle_read
-from odradek.broker.replication.isr.remote_replica import RemoteReplica
-from odradek.broker.replication.results import FetchEntry, FetchParams, FetchPartitionData, LogReadResult
+from odradek.broker.replication.results import ClientMetadata, FetchParams, FetchPartitionData, LogReadResult
 from odradek.log.fetch_data import FetchIsolation
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
@@ -41,15 +39,11 @@ def told(results: Results) -> list[object]:
     """All that is answered, and where a wait would begin."""
     ((_, each),) = results
     found: list[object] = [
-        each.error, each.high_watermark, each.last_stable_offset, each.log_start_offset, each.leader_log_end_offset,
+        each.error, each.high_watermark, each.last_stable_offset, each.log_start_offset, each.aborted_transactions,
         each.diverging_epoch, each.fetch_offset_metadata, each.size,
     ]  # fmt: skip
     each.release()
     return found
-
-
-def noted(replica: RemoteReplica) -> list[object]:
-    return [getattr(replica, name) for name in RemoteReplica.__slots__]
 
 
 def append(broker: LeadingBroker) -> None:
@@ -58,57 +52,55 @@ def append(broker: LeadingBroker) -> None:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_answers_and_what_is_noted_are_those_of_a_whole_read(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
-) -> None:
-    chance = random.Random(seed)
-    brokers = [LeadingBroker(tmp_path / name) for name in ("quick", "whole")]
-    epoch, isr, idle = 1, [1, 2], 0
-    for broker in brokers:
-        broker.lead(isr)
-    for _ in range(300):
-        event = chance.random()
-        if event < 0.08:
-            for broker in brokers:
-                append(broker)
-        elif event < 0.12:
+def test_an_earlier_result_is_used_again_only_while_a_read_gives_the_same(tmp_path: Path, seed: int) -> None:
+    chance, broker = random.Random(seed), LeadingBroker(tmp_path)
+    broker.lead([1, 2])
+    log, epoch, reused = broker.partition.log, 1, 0
+    assert log is not None
+    readers = [
+        params(),
+        FetchParams(10, -1, -1, 0, 1, 1 << 20, FetchIsolation.HIGH_WATERMARK),
+        FetchParams(17, -1, -1, 0, 1, 1 << 20, FetchIsolation.HIGH_WATERMARK, ClientMetadata("", "", "", "", "")),
+        FetchParams(17, -1, -1, 0, 1, 1 << 20, FetchIsolation.TXN_COMMITTED, ClientMetadata("", "", "", "", "")),
+    ]
+    reader, asked, earlier = readers[0], wanted(0), None
+    for _ in range(600):
+        event, is_leader = chance.random(), broker.partition.is_leader
+        if event < 0.08 and is_leader:
+            append(broker)
+        elif event < 0.16 and is_leader:
+            broker.fetch(log.log_end_offset)
+        elif event < 0.2 and is_leader:
+            partition_reads.delete_records(broker.partition, -1)
+        elif 0.2 <= event < 0.26:
             epoch += 1
-            isr = chance.choice([[1, 2], [1]])
-            for broker in brokers:
-                broker.lead(isr, epoch)
-        elif event < 0.2:
-            passed = chance.choice([1, 10])
-            for broker in brokers:
-                broker.clock.advance(passed)
-        log = brokers[0].partition.log
-        assert log is not None
-        end = log.log_end_offset
-        asked = wanted(
-            chance.choice([end] * 8 + [0, max(0, end - 1), end + 1]),
-            chance.choice([epoch] * 8 + [epoch - 1, epoch + 1]),
-            chance.choice([log.latest_epoch or -1] * 8 + [-1, 1]),
-            chance.choice([0] * 8 + [end]),
-        )
-        is_progress = chance.random() < 0.8
-        seen = []
-        for broker, is_quick in zip(brokers, (True, False), strict=True):
-            with monkeypatch.context() as patch:
-                calls: list[LogReadResult | None] = []
-                patch.setattr(
-                    replica_manager,
-                    "idle_read",
-                    lambda *given, quick=is_quick, calls=calls: (
-                        calls.append(idle_read(*given) if quick else None) or calls[-1]
-                    ),
-                )
-                answered = told(broker.manager.read_from_log(params(), [(TP, asked)], is_progress))
-                idle += is_quick and calls[0] is not None
-            partition = broker.partition
-            answers = len(broker.answers)
-            broker.answers.clear()
-            seen.append((answered, noted(partition.remote_replicas[2]), repr(partition.isr_state), answers))
-        assert seen[0] == seen[1]
-    assert idle > 50
+            broker.obey(chance.choice([1, 1, 1, 2]), [1, 2], epoch)
+        elif 0.26 <= event < 0.33:
+            reader = chance.choice(readers)
+        elif 0.33 <= event < 0.6:
+            asked = wanted(
+                chance.choice([log.read_limit(reader.isolation).message_offset] * 8 + [0, log.log_end_offset + 1]),
+                chance.choice([epoch, -1] * 4 + [epoch - 1, epoch + 1]),
+                chance.choice([log.latest_epoch or -1, -1] * 4 + [1]),
+            )
+        results = broker.manager.read_from_log(reader, [(TP, asked)], False, 0, [earlier])
+        reused += results[0][1] is earlier
+        earlier = results[0][1]
+        assert told(results) == told(broker.manager.read_from_log(reader, [(TP, asked)], False))
+    assert reused > 100
+
+
+def test_an_idle_read_is_that_of_a_follower_whose_position_is_known(tmp_path: Path) -> None:
+    broker = LeadingBroker(tmp_path)
+    broker.lead([1, 2])
+    assert idle_read(broker.partition, params(), wanted(0), 1, True) is None
+    whole = told(broker.manager.read_from_log(params(), [(TP, wanted(0))], True))
+    result = idle_read(broker.partition, params(), wanted(0), 1 << 50, True)
+    assert result is not None
+    assert told([(TP, result)]) == whole
+    assert broker.partition.remote_replicas[2].caught_up_ms == 1 << 50
+    append(broker)
+    assert idle_read(broker.partition, params(), wanted(0), 1, True) is None
 
 
 def test_a_record_that_comes_between_the_read_and_the_wait_is_answered(
@@ -119,8 +111,8 @@ def test_a_record_that_comes_between_the_read_and_the_wait_is_answered(
     broker.manager.fetch_messages(params(), [(TP, wanted(0))], lambda results: None)
     read = broker.manager.read_from_log
 
-    def read_then_append(given: FetchParams, entries: Sequence[FetchEntry], update_followers: bool) -> Results:
-        results = read(given, entries, update_followers)
+    def read_then_append(*given: Any) -> Results:
+        results = read(*given)
         monkeypatch.undo()
         broker.append()
         return results

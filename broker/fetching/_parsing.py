@@ -1,0 +1,201 @@
+"""Fetch requests in the form that the handler uses, read straight from their bytes where these are the usual ones.
+
+No rule is decided here. The protocol codec reads what `parse` does not, and it alone reports a malformed request.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from struct import Struct
+from struct import error as struct_error
+from typing import Final
+
+from odradek.broker.fetching.fetch_session import FINAL_EPOCH, PartitionKey, Wanted
+from odradek.broker.replication.results import FetchPartitionData
+from odradek.network.protocol.errors import ProtocolError
+from odradek.network.protocol.messages.fetch import FetchRequest
+from odradek.network.protocol.primitives import decode_numbers, decode_unsigned_varint
+from odradek.network.protocol.uuids import ZERO_UUID
+
+FIRST_PARSED_VERSION: Final = 11
+_START: Final = Struct(">iiiibii").unpack_from  # replica id, wait, min and max bytes, isolation, session id and epoch
+_START_15: Final = Struct(">iiibii").unpack_from
+_PARTITIONS_11: Final = Struct(">iiqqi").iter_unpack
+_PARTITIONS: Final = Struct(">iiqiqiB").iter_unpack
+_INT16: Final = Struct(">h").unpack_from
+_INT32: Final = Struct(">i").unpack_from
+_REPLICA_STATE: Final = Struct(">3siqB").unpack_from
+_ONLY_REPLICA_STATE: Final = b"\x01\x01\x0d"  # one tagged field, with tag 1 and 13 bytes
+_MAX_STRING: Final = 0x7FFF
+_new: Final = tuple.__new__
+
+
+class Asked:
+    """What a request asks for, apart from its session. Requests with equal bytes may share one object."""
+
+    __slots__ = (
+        "forgotten",
+        "isolation_level",
+        "max_bytes",
+        "max_wait_ms",
+        "min_bytes",
+        "rack_id",
+        "replica_epoch",
+        "replica_id",
+        "version",
+        "wanted",
+    )
+    version: int
+    replica_id: int
+    replica_epoch: int
+    max_wait_ms: int
+    min_bytes: int
+    max_bytes: int
+    isolation_level: int
+    rack_id: str
+    wanted: list[Wanted]
+    forgotten: list[PartitionKey]
+
+
+Parsed = tuple[Asked, int, int]
+"""With the session id and epoch."""
+
+
+def of_message(message: FetchRequest, version: int, topic_names: Mapping[bytes, str]) -> Parsed:
+    """From a request that the codec has decoded."""
+    asked = Asked()
+    asked.version, asked.rack_id, asked.isolation_level = version, message.rack_id, message.isolation_level
+    asked.max_wait_ms, asked.min_bytes, asked.max_bytes = message.max_wait_ms, message.min_bytes, message.max_bytes
+    asked.replica_id, asked.replica_epoch = message.replica_id, -1
+    if version >= 15:
+        asked.replica_id, asked.replica_epoch = message.replica_state.replica_id, message.replica_state.replica_epoch
+    asked.wanted = []
+    for topic in message.topics:
+        topic_id = topic.topic_id if version >= 13 else ZERO_UUID
+        name = topic_names.get(topic_id) if version >= 13 else topic.topic
+        for each in topic.partitions:
+            data = (
+                topic_id, each.fetch_offset, each.log_start_offset, each.partition_max_bytes,
+                each.current_leader_epoch, each.last_fetched_epoch,
+            )  # fmt: skip
+            asked.wanted.append((_new(PartitionKey, (name, topic_id, each.partition)), _new(FetchPartitionData, data)))
+    asked.forgotten = [
+        PartitionKey(None if version >= 13 else topic.topic, topic.topic_id, number)
+        for topic in message.forgotten_topics_data
+        for number in topic.partitions
+    ]
+    return asked, message.session_id, message.session_epoch if version >= 7 else FINAL_EPOCH
+
+
+def parse(frame: bytes, at: int, version: int, topic_names: Mapping[bytes, str]) -> Parsed | None:
+    """What `of_message` gives for the body at `at`; None for old versions, rare tagged fields and malformed bytes."""
+    try:
+        if version > FIRST_PARSED_VERSION:
+            return _parse_flexible(frame, at, version, topic_names)
+        return _parse_11(frame, at) if version == FIRST_PARSED_VERSION else None
+    except (IndexError, ValueError, struct_error, ProtocolError):
+        return None
+
+
+def session_position(version: int) -> int:
+    """Where the body of a version with sessions has the eight bytes of session id and epoch."""
+    return 13 if version >= 15 else 17
+
+
+def _parse_flexible(frame: bytes, at: int, version: int, topic_names: Mapping[bytes, str]) -> Parsed | None:
+    asked = Asked()
+    asked.version = version
+    asked.replica_id = asked.replica_epoch = -1
+    if version >= 15:
+        asked.max_wait_ms, asked.min_bytes, asked.max_bytes, asked.isolation_level, session_id, epoch = _START_15(
+            frame, at
+        )
+        at += 21
+    else:
+        (
+            asked.replica_id, asked.max_wait_ms, asked.min_bytes, asked.max_bytes, asked.isolation_level, session_id,
+            epoch,
+        ) = _START(frame, at)  # fmt: skip
+        at += 25
+    wanted = asked.wanted = []
+    forgotten = asked.forgotten = []
+    name: str | None
+    for is_wanted in (True, False):
+        topics, at = (frame[at] - 1, at + 1) if 0 < frame[at] < 0x80 else _compact_length(frame, at)
+        for _ in range(topics):
+            if version >= 13:
+                topic_id = frame[at : at + 16]
+                name, at = topic_names.get(topic_id) if is_wanted else None, at + 16
+            else:
+                topic_id = ZERO_UUID
+                name, at = _string(frame, *_compact_length(frame, at))
+            count, at = (frame[at] - 1, at + 1) if 0 < frame[at] < 0x80 else _compact_length(frame, at)
+            end = at + count * (33 if is_wanted else 4)
+            if frame[end]:
+                return None
+            if is_wanted:
+                for number, leader_epoch, offset, last_epoch, start, max_bytes, tags in _PARTITIONS(frame[at:end]):
+                    if tags:
+                        return None
+                    wanted.append((
+                        _new(PartitionKey, (name, topic_id, number)),
+                        _new(FetchPartitionData, (topic_id, offset, start, max_bytes, leader_epoch, last_epoch)),
+                    ))  # fmt: skip
+            else:
+                forgotten += [PartitionKey(name, topic_id, each) for each in decode_numbers(frame, at, count, "i")]
+            at = end + 1
+    asked.rack_id, at = ("", at + 1) if frame[at] == 1 else _string(frame, *_compact_length(frame, at))
+    if frame[at]:
+        field, asked.replica_id, asked.replica_epoch, tags = _REPLICA_STATE(frame, at)
+        if version < 15 or field != _ONLY_REPLICA_STATE or tags:
+            return None
+    return asked, session_id, epoch
+
+
+def _parse_11(frame: bytes, at: int) -> Parsed | None:
+    asked = Asked()
+    asked.version, asked.replica_epoch = 11, -1
+    asked.replica_id, asked.max_wait_ms, asked.min_bytes, asked.max_bytes, asked.isolation_level, session_id, epoch = (
+        _START(frame, at)
+    )
+    at += 25
+    wanted = asked.wanted = []
+    forgotten = asked.forgotten = []
+    for is_wanted in (True, False):
+        (topics,) = _INT32(frame, at)
+        at += 4
+        if topics < 0:
+            return None
+        for _ in range(topics):
+            name, at = _string(frame, _INT16(frame, at)[0], at + 2)
+            (count,) = _INT32(frame, at)
+            at += 4
+            end = at + count * (28 if is_wanted else 4)
+            if not at <= end <= len(frame):
+                return None
+            if is_wanted:
+                for number, leader_epoch, offset, start, max_bytes in _PARTITIONS_11(frame[at:end]):
+                    wanted.append((
+                        _new(PartitionKey, (name, ZERO_UUID, number)),
+                        _new(FetchPartitionData, (ZERO_UUID, offset, start, max_bytes, leader_epoch, -1)),
+                    ))  # fmt: skip
+            else:
+                forgotten += [PartitionKey(name, ZERO_UUID, each) for each in decode_numbers(frame, at, count, "i")]
+            at = end
+    (size,) = _INT16(frame, at)
+    asked.rack_id = _string(frame, size, at + 2)[0] if size else ""
+    return asked, session_id, epoch
+
+
+def _compact_length(frame: bytes, at: int) -> tuple[int, int]:
+    length, at = decode_unsigned_varint(frame, at)
+    if not 0 < length <= len(frame):
+        raise ValueError("null, or longer than the frame")
+    return length - 1, at
+
+
+def _string(frame: bytes, size: int, at: int) -> tuple[str, int]:
+    end = at + size
+    if not 0 <= size <= _MAX_STRING or end > len(frame):
+        raise ValueError("null, or longer than the frame")
+    return frame[at:end].decode(), end

@@ -1,0 +1,105 @@
+"""One pass of a fetch over its partitions."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Sequence
+from itertools import repeat
+from typing import TYPE_CHECKING, Final
+
+from odradek.broker.replication import partition_reads
+from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
+from odradek.log.fetch_data import FetchIsolation
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
+from odradek.network.protocol.uuids import ZERO_UUID
+
+if TYPE_CHECKING:
+    from odradek.broker.replication.replica_manager import ReplicaManager
+    from odradek.broker.replication.replica_selector import ReplicaSelector
+
+logger = logging.getLogger("broker.replication.replica_manager")
+
+_NO_RESULTS: Final = repeat(None)
+_LOG_END: Final = FetchIsolation.LOG_END
+
+
+def read_entries(
+    manager: ReplicaManager,
+    selector: ReplicaSelector | None,
+    params: FetchParams,
+    entries: Sequence[FetchEntry],
+    is_progress: bool,
+    read_before: int,
+    earlier: Iterable[LogReadResult | None] | None,
+) -> list[tuple[TopicPartition, LogReadResult]]:
+    """See `ReplicaManager.read_from_log`.
+
+    Operations that a follower's progress completes are checked at the end, so that each finds all partitions done.
+    """
+    is_follower, client = params.replica_id >= 0, params.client
+    now = manager.clock.wall_ms() if is_follower else 0
+    limit = params.max_bytes - read_before if params.max_bytes > read_before else 0
+    min_one_message = not params.hard_max_bytes and not read_before
+    slots, reader, sees_end = manager.partitions.slots, params.reader, params.isolation is _LOG_END
+    if client is None:
+        selector = None
+    if earlier is None or selector is not None:  # its choice depends on more than a result's basis
+        earlier = _NO_RESULTS
+    results = []
+    moved: list[TopicPartition] = []
+    for (tp, data), result in zip(entries, earlier):  # noqa: B905
+        partition = slots.get(tp)
+        # A look without the lock: a change that it misses counts as made after the read.
+        if (
+            result is not None
+            and type(partition) is Partition
+            and (log := partition.log) is not None
+            and result.high_watermark == log.high_watermark
+            and result.basis == (data, reader, partition.leader_epoch, partition.leader_id, partition.topic_id)
+            and result.last_stable_offset == log.last_stable_offset
+            and result.log_start_offset == log.log_start_offset
+            and not log.offline
+            and not (sees_end and result.leader_log_end_offset != log.local.end.message_offset)
+        ):
+            results.append((tp, result))
+            continue
+        try:
+            if type(partition) is not Partition:
+                partition = manager.partitions.get_or_raise(tp)
+            if data.topic_id != partition.topic_id and ZERO_UUID not in (data.topic_id, partition.topic_id):
+                raise ApiError(ErrorCode.INCONSISTENT_TOPIC_ID)
+            result = None if selector is None or client is None else selector.preferred_replica(partition, client, data)
+            if result is None:
+                max_bytes = data.max_bytes if data.max_bytes < limit else limit
+                result = partition_reads.read_records(
+                    partition, params, data, max_bytes, min_one_message, now, is_progress, moved
+                )
+        except Exception as error:
+            result = _failure(manager, tp, error)
+        size = result.size
+        if size:
+            if is_follower and manager.traffic.holds_back(params, tp):
+                result.release()
+            else:
+                min_one_message = False
+                limit = limit - size if limit > size else 0
+        results.append((tp, result))
+    manager.metrics.partitions_read(entries)
+    for tp in moved:
+        try:
+            manager.delayed.check_all(tp)
+        except Exception:
+            logger.exception("checking the operations that wait for %s failed", tp)
+    return results
+
+
+def _failure(manager: ReplicaManager, tp: TopicPartition, error: Exception) -> LogReadResult:
+    code, _ = error_of(error)
+    if code is ErrorCode.UNKNOWN_SERVER_ERROR and not isinstance(error, ApiError):  # not a client's mistake
+        logger.error("reading %s failed", tp, exc_info=error)
+    if code in (ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.KAFKA_STORAGE_ERROR):
+        manager.metrics.topic(tp.topic).failed_fetch.mark()
+        manager.metrics.all_topics.failed_fetch.mark()
+    return LogReadResult(code)
