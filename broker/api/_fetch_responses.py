@@ -47,7 +47,7 @@ _REFUSED_PAUSE_MS: Final = 100
 _LEADER_HINT_ERRORS: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
 Results = list[tuple[TopicPartition, LogReadResult]]
-Member = tuple[Request, "Call[Any] | None", FetchContext, list[CachedPartition], list[Outcome]]
+Member = tuple[Request, "Call[Any] | None", FetchContext, Sequence[CachedPartition], Sequence[Outcome]]
 """A request, its call if a quota may apply, its context, the partitions that are read, and the refused ones."""
 
 
@@ -85,7 +85,7 @@ class Responses:
             try:
                 outcomes = member[2].news(member[3], results)
                 if member[4]:
-                    outcomes = member[4] + outcomes
+                    outcomes = [*member[4], *outcomes]
                 if not is_old or not self._converts(member, outcomes):
                     self._respond(member, outcomes)
             except Exception as error:

@@ -21,6 +21,7 @@ directory id; 18 the replica's high watermark, which only KRaft's metadata log u
 from __future__ import annotations
 
 from collections.abc import Sequence
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.api._fetch_responses import Responses, Results, plain_call
@@ -48,6 +49,7 @@ CONSUMER_METRICS = ("FetchConsumer", "Fetch")
 _FOLLOWER_METRICS = ("FetchFollower", "Fetch")
 _ANY_CLIENT = ClientMetadata("", "", "", "", "")
 _FETCH: Final = int(ApiKey.FETCH)
+_ENTRY: Final = attrgetter("entry")
 _LOG_END, _HIGH_WATERMARK, _TXN_COMMITTED = FetchIsolation
 
 
@@ -76,7 +78,7 @@ def _serve(
 ) -> None:
     """Respond to each request, now or after its wait. An exception fails only the requests that it concerns."""
     sessions, resolve, checks = broker.fetch_manager, snapshot.topic_names.get, not broker.authorizer.allows_everything
-    selects = broker.replica_manager.selects_replicas
+    selects, max_bytes, shares = broker.replica_manager.selects_replicas, broker.fetch_max_bytes, len(requests) > 1
     began_ns = requests[0][0].responder.now_ns() if has_quotas else 0
     reads: list[_Read] = []
     latest: dict[tuple[Any, ...], _Read] = {}
@@ -98,15 +100,21 @@ def _serve(
                 request.dequeued_ns = request.dequeued_ns or began_ns
                 (call or plain_call(request, broker)).respond(FetchResponse(error_code=context.error))
                 continue
+            limit = max_bytes if call is None else min(max_bytes, call.most_bytes())
+            client = _client_of(request, asked) if selects else None
+            readable, read, key = context.cached, None, None
+            if shares and readable and not is_follower:
+                key = asked, limit, client, readable[0].entry
+                read = latest.get(key)
+                # Without an authorizer, what one consumer may read every consumer may.
+                if read is not None and not checks and read.entries == [*map(_ENTRY, readable)]:
+                    read.members.append((request, call, context, readable, ()))
+                    continue
             readable, entries, refused = _admit(
                 broker, snapshot, request, context, is_follower, checks and not is_broker
             )
-            limit = broker.fetch_max_bytes if call is None else min(broker.fetch_max_bytes, call.most_bytes())
-            client = _client_of(request, asked) if selects else _ANY_CLIENT
-            key = (asked, limit, client, entries[0]) if entries and not is_follower and len(requests) > 1 else None
-            read = None if key is None else latest.get(key)
             if read is None or read.entries != entries:
-                read = _Read(broker, _params(asked, limit, client), entries, is_broker)
+                read = _Read(broker, _params(asked, limit, client or _ANY_CLIENT), entries, is_broker)
                 reads.append(read)
                 if key is not None:
                     latest[key] = read
@@ -202,12 +210,12 @@ class _Read(Responses):
     def _on_results(self, results: Results) -> None:
         self._is_done = True
         members, manager = self.members, self._broker.replica_manager
-        _, call, context, readable, _ = members[0]
+        request, call, context, readable, refused = members[0]
         if type(context) is FollowerContext:
             # What has woken while the fetch waited comes last, with what the others left of the response's bytes.
             woken = context.woken_partitions()
             if woken:
-                readable += woken
+                members[0] = (request, call, context, [*readable, *woken], refused)
                 more = [cached.entry for cached in woken if cached.entry]
                 size = sum([result.size for _, result in results])
                 results += manager.read_from_log(self._params, more, update_followers=False, read_before=size)

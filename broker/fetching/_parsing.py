@@ -34,6 +34,7 @@ class Asked:
     """What a request asks for, apart from its session. Requests with equal bytes may share one object."""
 
     __slots__ = (
+        "count",
         "forgotten",
         "isolation_level",
         "max_bytes",
@@ -55,6 +56,8 @@ class Asked:
     rack_id: str
     wanted: list[Wanted]
     forgotten: list[PartitionKey]
+    count: int
+    """The partitions in `wanted` and `forgotten`."""
 
 
 Parsed = tuple[Asked, int, int]
@@ -84,6 +87,7 @@ def of_message(message: FetchRequest, version: int, topic_names: Mapping[bytes, 
         for topic in message.forgotten_topics_data
         for number in topic.partitions
     ]
+    asked.count = len(asked.wanted) + len(asked.forgotten)
     return asked, message.session_id, message.session_epoch if version >= 7 else FINAL_EPOCH
 
 
@@ -121,6 +125,9 @@ def _parse_flexible(frame: bytes, at: int, version: int, topic_names: Mapping[by
     forgotten = asked.forgotten = []
     name: str | None
     for is_wanted in (True, False):
+        if frame[at] == 1:
+            at += 1
+            continue
         topics, at = (frame[at] - 1, at + 1) if 0 < frame[at] < 0x80 else _compact_length(frame, at)
         for _ in range(topics):
             if version >= 13:
@@ -149,6 +156,7 @@ def _parse_flexible(frame: bytes, at: int, version: int, topic_names: Mapping[by
         field, asked.replica_id, asked.replica_epoch, tags = _REPLICA_STATE(frame, at)
         if version < 15 or field != _ONLY_REPLICA_STATE or tags:
             return None
+    asked.count = len(wanted) + len(forgotten)
     return asked, session_id, epoch
 
 
@@ -184,6 +192,7 @@ def _parse_11(frame: bytes, at: int) -> Parsed | None:
             at = end
     (size,) = _INT16(frame, at)
     asked.rack_id = _string(frame, size, at + 2)[0] if size else ""
+    asked.count = len(wanted) + len(forgotten)
     return asked, session_id, epoch
 
 

@@ -293,7 +293,6 @@ class FetchManager:
             if session.uses_topic_ids != (version >= 13):
                 return SessionErrorContext(ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR)
             session.apply(wanted, forgotten)
-            session.epoch = next_epoch(epoch)
             empty = not session.partitions
             standby = session.standby if privileged else None
             context: IncrementalContext
@@ -303,6 +302,7 @@ class FetchManager:
                 is_new = standby.begin(cache.wall_ms(), replica_epoch)
                 read = dict.fromkeys(session.partitions.values() if is_new else standby.members())
                 context = FollowerContext(session, standby, epoch, read, replica_id)
+            session.epoch = context._next_epoch
             for cached in context.cached:
                 if cached.entry is None and cached.key.topic_id != ZERO_UUID:
                     _resolve_name(cached, resolve)

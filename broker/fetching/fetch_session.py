@@ -211,8 +211,9 @@ class _Shard:
                 return
             session.last_used_ms = now_ms
             self.sessions.move_to_end(session.id)
-            self.num_partitions += len(session.partitions) - session.cached_size
-            session.cached_size = len(session.partitions)
+            if (size := len(session.partitions)) != session.cached_size:
+                self.num_partitions += size - session.cached_size
+                session.cached_size = size
 
     def try_evict(self, privileged: bool, size: int, now_ms: int) -> bool:
         """Make room for a newcomer if the rules allow it. Call under `lock`."""
@@ -253,6 +254,7 @@ class FetchSessionCache:
             for i in range(NUM_SHARDS)
         ]
         self._width = width
+        self._by_range = [*self._shards, self._shards[-1]]  # the last ids lie beyond the shards' equal ranges
         self._next_shard = 0
         group, type_ = "kafka.server", "FetchSessionCache"
         metrics.gauge(group, type_, "NumIncrementalFetchSessions", lambda: float(self.num_sessions))
@@ -275,12 +277,11 @@ class FetchSessionCache:
         return sum(shard.evictions for shard in self._shards)
 
     def _shard_of(self, session_id: int) -> _Shard:
-        number = session_id // self._width
-        return self._shards[number if number < NUM_SHARDS else -1]
+        return self._by_range[session_id // self._width]
 
     def get(self, session_id: int) -> FetchSession | None:
         # Lock-free: a lookup is one step, and `touch` never takes a session out.
-        return None if session_id <= 0 else self._shard_of(session_id).sessions.get(session_id)
+        return None if session_id <= 0 else self._by_range[session_id // self._width].sessions.get(session_id)
 
     def remove(self, session_id: int) -> None:
         session = self.get(session_id)
@@ -288,7 +289,7 @@ class FetchSessionCache:
             self._shard_of(session_id).remove(session)
 
     def touch(self, session: FetchSession) -> None:
-        self._shard_of(session.id).touch(session, self._clock.monotonic_ms())
+        self._by_range[session.id // self._width].touch(session, self._clock.monotonic_ms())
 
     def maybe_create(
         self,

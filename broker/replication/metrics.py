@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import threading
 from collections import Counter, deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from itertools import groupby
+from operator import itemgetter
 from typing import TypeVar
 
 from odradek.log.errors import RecordFault
@@ -15,6 +17,7 @@ from odradek.timer.metrics import NULL_METRICS, Meter, Metrics
 T = TypeVar("T")
 
 _PENDING_BOUND = 1024
+_FIRST = itemgetter(0)
 _SERVER = "kafka.server"
 _TOPIC = "BrokerTopicMetrics"
 # What FailedProduceRequestsPerSec leaves out: the producer, or the cluster, mends it; as in Kafka.
@@ -134,17 +137,13 @@ class ReplicaMetrics:
         if len(reads) >= _PENDING_BOUND:
             self.flush()
 
-    def partitions_read(self, entries: Iterable[tuple[TopicPartition, object]], times: int = 1) -> None:
+    def partitions_read(self, entries: Sequence[tuple[TopicPartition, object]], times: int = 1) -> None:
         """So many reads of each of these partitions."""
-        topic, count = "", 0
-        for tp, _ in entries:
-            if tp[0] != topic:
-                if count:
-                    self.fetch_requested(topic, count)
-                topic, count = tp[0], 0
-            count += times
-        if count:
-            self.fetch_requested(topic, count)
+        if len(entries) == 1:
+            self.fetch_requested(entries[0][0][0], times)
+            return
+        for topic, alike in groupby(map(_FIRST, map(_FIRST, entries))):
+            self.fetch_requested(topic, len(list(alike)) * times)
 
     def sent(self, topic: str, size: int) -> None:
         """Records of one partition to a consumer."""

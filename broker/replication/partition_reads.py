@@ -116,6 +116,11 @@ def _may_hold_file(share_in_flight: float, params: FetchParams, is_first: bool) 
 
 def find_divergence(log: PartitionLog, data: FetchPartitionData) -> EpochEndOffset | None:
     """Where the fetcher's log left ours, or `None` if its last epoch and offset fit (KIP-595 truncation on fetch)."""
+    if (
+        data.last_fetched_epoch == log.leader_epoch_cache.latest_epoch
+        and log.log_start_offset <= data.fetch_offset <= log.local.end.message_offset
+    ):
+        return None
     epoch, end_offset = log.end_offset_for_epoch(data.last_fetched_epoch)
     if epoch < 0 or end_offset < 0:
         raise ApiError(

@@ -9,9 +9,11 @@ from odradek.broker.api._fetch_responses import MAX_COPIES_BYTES as MAX_COPIES_B
 from odradek.broker.api.fetch import _serve
 from odradek.broker.fetching._encoding import MAX_COPIED_BYTES as MAX_COPIED_BYTES
 from odradek.broker.fetching._parsing import Asked, Parsed, of_message, parse, session_position
+from odradek.broker.fetching.fetch_session import FINAL_EPOCH
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests.context import BrokerContext
+from odradek.network.protocol.api import API, ApiKey
 from odradek.network.server.request import Request
 
 _MAX_REQUEST_BYTES: Final = 64 << 10
@@ -20,6 +22,11 @@ MAX_SESSION_PARTITIONS: Final = 1_000
 """Of one request, with those of its session: a request of 40 bytes may ask for very many."""
 _MAX_TURN_PARTITIONS: Final = 4_000
 _SESSION: Final = Struct(">ii").unpack_from
+_SESSION_AT: Final = [
+    session_position(version) if version >= 7 else _MAX_REQUEST_BYTES
+    for version in range(API[ApiKey.FETCH].max_version + 1)
+]
+"""By version; beyond the end of a request that has no session."""
 
 
 class FetchGroups:
@@ -32,7 +39,8 @@ class FetchGroups:
         """Declines requests for very many partitions, and those whose records may need down-conversion."""
         broker = self._broker
         snapshot, size_of = broker.metadata_cache.snapshot, broker.fetch_manager.size_of
-        alike: dict[tuple[int, bytes, bytes], Asked] = {}
+        names = snapshot.topic_names
+        alike: dict[tuple[int, bytes, bytes], Asked] | None = {} if len(requests) > 1 else None
         accepted: list[tuple[Request, Parsed]] = []
         declined = []
         left = _MAX_TURN_PARTITIONS
@@ -43,31 +51,30 @@ class FetchGroups:
                 continue
             if type(frame) is not bytes:
                 frame = bytes(frame)
-            asked = key = None
-            if len(requests) > 1:  # requests that differ only in their sessions are parsed once
-                session_at = at + session_position(version) if version >= 7 else len(frame)
-                key = (version, frame[at:session_at], frame[session_at + 8 :])
+            asked = None
+            if alike is not None:  # requests that differ only in their sessions are parsed once
+                session_at = at + _SESSION_AT[version]
+                key = version, frame[at:session_at], frame[session_at + 8 :]
                 asked = alike.get(key)
-            try:
-                if asked is not None:
-                    parsed = (asked, *_SESSION(frame, session_at)) if version >= 7 else (asked, 0, -1)
-                else:
-                    names = snapshot.topic_names
+            if asked is None:
+                try:
                     parsed = parse(frame, at, version, names) or of_message(request.message, version, names)
-                    asked = parsed[0]
-                    if key is not None:
-                        alike[key] = asked
-            except Exception as error:
-                fail_request(request, broker, error)
-                continue
-            cost = len(asked.wanted) + len(asked.forgotten)
-            if parsed[2] > 0 and (held := size_of(parsed[1])) > cost:
+                except Exception as error:
+                    fail_request(request, broker, error)
+                    continue
+                asked, session_id, epoch = parsed
+                if alike is not None:
+                    alike[key] = asked
+            else:
+                session_id, epoch = _SESSION(frame, session_at) if version >= 7 else (0, FINAL_EPOCH)
+            cost = asked.count
+            if epoch > 0 and (held := size_of(session_id)) > cost:
                 cost = held
             if cost > MAX_SESSION_PARTITIONS:
                 declined.append(request)
-                left -= len(asked.wanted) // 8  # parsing is a small part of the cost
+                left -= asked.count // 8  # parsing is a small part of the cost
             else:
-                accepted.append((request, parsed))
+                accepted.append((request, (asked, session_id, epoch)))
                 left -= cost
         if accepted:
             _serve(broker, snapshot, accepted, broker.quotas.is_active)

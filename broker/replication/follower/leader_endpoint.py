@@ -7,6 +7,7 @@ from typing import Any, Protocol
 
 from odradek.broker.cluster.metadata_cache import Node
 from odradek.broker.config.versions import MetadataVersion
+from odradek.broker.replication.follower._connection import LeaderConnection
 from odradek.broker.replication.follower.fetch_session_client import FetchSessionClient
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
 from odradek.log.topic_partition import TopicPartition
@@ -174,7 +175,7 @@ class RemoteLeader:
         if connection is None or connection.closed:
             if self._closed:
                 raise ConnectionError("the fetcher is stopping")
-            connection = self._connection = Connection(
+            connection = self._connection = LeaderConnection(
                 self.node.host,
                 self.node.port,
                 self._client_id,

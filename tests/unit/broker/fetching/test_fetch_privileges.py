@@ -30,6 +30,7 @@ def test_who_gets_a_session_of_followers(replica_id: int, may_act_as_broker: boo
     broker: Any = SimpleNamespace(
         authorizer=SimpleNamespace(allows_everything=False, authorize=lambda *_, **__: may_act_as_broker),
         fetch_manager=SimpleNamespace(context=context),
+        fetch_max_bytes=1 << 20,
         replica_manager=SimpleNamespace(selects_replicas=False),
         metadata_cache=SimpleNamespace(snapshot=SimpleNamespace(topic_names={})),
     )

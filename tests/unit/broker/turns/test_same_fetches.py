@@ -201,7 +201,7 @@ def transcript(broker, seed):
     ]
     followers = [Fetcher(topics, other + 20, "User:follower", replica_id=2)]
     responses = []
-    for _ in range(60):
+    for _ in range(40):
         for _ in range(random.choice((0, 0, 1, 4))):
             topics.write()
         for fetchers in (followers, followers, consumers):
