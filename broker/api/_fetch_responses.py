@@ -145,7 +145,12 @@ class Responses:
         if requests:
             # A completed fetch stays in the purgatory's lists for a while, and must not keep its records.
             self._requests, self._frames, self._sent, self._encoded = [], [], (), (None, b"")
-            self._count(sent, len(requests))
+            try:
+                self._count(sent, len(requests))
+            except Exception as error:
+                for request in requests:
+                    fail_request(request, self._broker, error)
+                return
             requests[0].responder.respond_group(requests, frames, (0,) * (1 + len(sent)))
 
     def _count(self, sent: Sequence[Outcome], times: int) -> None:

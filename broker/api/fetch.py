@@ -199,16 +199,27 @@ class _Read(Responses):
                 earlier = [cached.earlier for cached in readable] if self.replica_id < 0 else None
                 manager.fetch_messages(self._params, self.entries, self._on_results, None, earlier)
         except Exception as error:
-            if self._is_done:
-                raise
-            for member in members:
-                fail_request(member[0], self._broker, error)
+            if not self._is_done:
+                self._fail(error)
         if not self._is_done:
             self._has_waited = True
             self._end_local_time(members)
 
     def _on_results(self, results: Results) -> None:
         self._is_done = True
+        try:
+            self._complete(results)
+        except Exception as error:
+            self._fail(error)
+            return
+        self.respond(results)
+        self.members = []  # the purgatory may list the completed fetch for a while
+
+    def _fail(self, error: Exception) -> None:
+        for member in self.members:
+            fail_request(member[0], self._broker, error)
+
+    def _complete(self, results: Results) -> None:
         members, manager = self.members, self._broker.replica_manager
         request, call, context, readable, refused = members[0]
         if type(context) is FollowerContext:
@@ -225,8 +236,6 @@ class _Read(Responses):
             manager.metrics.partitions_read(self.entries, (len(members) - 1) * (2 if self._has_waited else 1))
             if call is not None:
                 self._end_local_time(members)
-        self.respond(results)
-        self.members = []  # the purgatory may list the completed fetch for a while
 
     @staticmethod
     def _end_local_time(members: Sequence[tuple[Any, ...]]) -> None:

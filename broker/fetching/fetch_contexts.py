@@ -52,7 +52,10 @@ class FetchContext:
 
     def cached_of(self, key: PartitionKey) -> CachedPartition:
         """The partition that the request names so. Raises KeyError."""
-        return {cached.key: cached for cached in self.cached}[key]
+        return self._by_key()[key]
+
+    def _by_key(self) -> dict[PartitionKey, CachedPartition]:
+        return {cached.key: cached for cached in self.cached}
 
     def news(
         self, read: Sequence[CachedPartition], results: Sequence[tuple[TopicPartition, LogReadResult]]
@@ -70,7 +73,7 @@ class FetchContext:
 
     def finish(self, answers: Sequence[Answer]) -> tuple[ErrorCode, int, Sequence[Answer]]:
         """`settle` for the partitions of a response."""
-        known = {cached.key: cached for cached in self.cached}
+        known = self._by_key()
         given = {result_of(answer): (key, answer) for key, answer in answers if key in known}
         error, session_id, sent = self.settle([(known[key], result) for result, (key, _) in given.items()])
         return error, session_id, [given[result] for _, result in sent]
@@ -123,6 +126,9 @@ class IncrementalContext(FetchContext):
 
     def cached_of(self, key: PartitionKey) -> CachedPartition:
         return self._session.partitions[self._session.identity(key)]
+
+    def _by_key(self) -> dict[PartitionKey, CachedPartition]:
+        return {cached.key: cached for cached in list(self._session.partitions.values())}
 
     def news(
         self, read: Sequence[CachedPartition], results: Sequence[tuple[TopicPartition, LogReadResult]]
