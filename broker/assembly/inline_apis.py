@@ -11,9 +11,9 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from odradek.broker.api.metadata import creates_topics_of
-from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.requests._busy_groups import is_group_busy
 from odradek.broker.requests.context import BrokerContext
+from odradek.broker.turns.fetch import MAX_SESSION_PARTITIONS as MAX_SESSION_PARTITIONS
 from odradek.broker.turns.fetch import FetchGroups
 from odradek.broker.turns.offset_commit import OffsetCommitGroups
 from odradek.broker.turns.produce import ProduceGroups
@@ -25,19 +25,10 @@ from odradek.network.server.request import Request
 MAX_BYTES = 1 << 16
 """Of a request without records, before it is decoded: some milliseconds."""
 MAX_METADATA_TOPICS = 100
-MAX_SESSION_PARTITIONS = 1_000
 
 
 def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None = None) -> InlineRule:
     """With `serve`, the dispatcher's, share fetches and acknowledgements are handled in groups too."""
-
-    def fetch(request: Request) -> bool:
-        """Also what a session has from before: a request of 40 bytes may ask for very many partitions. For clients of
-        old the records have to be read and rewritten."""
-        if request.size > MAX_BYTES or request.header.api_version < FIRST_VERSION_OF_MAGIC_2:
-            return False
-        session_id = request.message.session_id
-        return session_id <= 0 or broker.fetch_manager.size_of(session_id) <= MAX_SESSION_PARTITIONS
 
     def heartbeat(request: Request) -> bool:
         return request.size <= MAX_BYTES and not is_group_busy(broker, request.message.group_id)
@@ -53,7 +44,6 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
 
     rule = InlineRule(
         {
-            ApiKey.FETCH: fetch,
             ApiKey.API_VERSIONS: at_most(MAX_BYTES),
             ApiKey.METADATA: metadata,
             ApiKey.HEARTBEAT: heartbeat,
