@@ -104,18 +104,24 @@ WORKLOADS = (
 )
 
 
+def _started(comparison: Comparison, kinds: Sequence[str], seconds: float, stack: ExitStack) -> list[BrokerTarget]:
+    """Start one broker of each kind, and record its start time and idle memory."""
+    directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="batches-")))
+    targets = [each for each in make_targets(kinds, directory, stack, log) if isinstance(each, BrokerTarget)]
+    for target in targets:
+        with (meter := LoadMeter()).watching():
+            target.start()
+        comparison.record("start to serving", target.name, [{"s": target.start_s}], Conditions.of(meter))
+        with (meter := LoadMeter()).watching():
+            time.sleep(IDLE_WAIT_S * min(seconds, 1))
+        comparison.record("memory, idle", target.name, [{"MB": resident_mb(target.pid)}], Conditions.of(meter))
+    return targets
+
+
 def compare_single(comparison: Comparison, workloads: Sequence[Workload], kinds: Sequence[str], seconds: float) -> None:
     """The workloads on one broker of each kind, with its start time and its memory before and after them."""
     with ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="batches-")))
-        targets = [each for each in make_targets(kinds, directory, stack, log) if isinstance(each, BrokerTarget)]
-        for target in targets:
-            with (meter := LoadMeter()).watching():
-                target.start()
-            comparison.record("start to serving", target.name, [{"s": target.start_s}], Conditions.of(meter))
-            with (meter := LoadMeter()).watching():
-                time.sleep(IDLE_WAIT_S * min(seconds, 1))
-            comparison.record("memory, idle", target.name, [{"MB": resident_mb(target.pid)}], Conditions.of(meter))
+        targets = _started(comparison, kinds, seconds, stack)
         brokers = {each.name: Brokers(each.address, [each.pid], [each.directory / "data"]) for each in targets}
         with (meter := LoadMeter()).watching():
             for workload in workloads:

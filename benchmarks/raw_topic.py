@@ -25,6 +25,7 @@ from odradek.network.protocol.messages.create_topics import (
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
 
 _LATEST = -1
@@ -62,8 +63,10 @@ class RawTopic:
         self._committers: list[Committer] = []
 
         def has_leaders() -> bool:
-            found = client.metadata([name]).topics[name].partitions
-            return sum(each.leader >= 0 for each in found.values()) == partitions
+            # Every broker is asked: a leader rejects Produce requests until its own metadata has the topic.
+            request = MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False)
+            topics = (client.call_broker(broker, request).topics[0] for broker in client.brokers())
+            return all(sum(each.leader_id >= 0 for each in topic.partitions) == partitions for topic in topics)
 
         if not _wait(has_leaders):
             raise RuntimeError(f"{name} has partitions without a leader")
@@ -160,8 +163,9 @@ def raw_topic(
     *,
     configs: Mapping[str, str] | None = None,
     assignment: Sequence[list[int]] = (),
+    keep: bool = False,
 ) -> Iterator[RawTopic]:
-    """A new topic. At the end its clients are closed and it is deleted.
+    """A new topic. At the end its clients are closed and it is deleted, unless `keep` is set.
 
     `assignment` lists the brokers of each partition, in place of `partitions` and `replicas`.
     The end waits for the files to go, so that removing them does not disturb the next measurement.
@@ -183,6 +187,7 @@ def raw_topic(
         if result.error_code:
             raise RuntimeError(f"the topic was not created: {result}")
         deletion = DeleteTopicsRequest(topic_names=[name], timeout_ms=WAIT_S * 1000)
-        stack.callback(_wait, lambda: not any(any(each.glob(f"{name}-*")) for each in brokers.log_dirs))
-        stack.callback(client.call_controller, deletion, max_version=5)
+        if not keep:
+            stack.callback(_wait, lambda: not any(any(each.glob(f"{name}-*")) for each in brokers.log_dirs))
+            stack.callback(client.call_controller, deletion, max_version=5)
         yield RawTopic(brokers, client, name, partitions, stack)

@@ -1,14 +1,15 @@
 """All benchmarks that compare, one after the other, and one page of what they say: `make bench`.
 
     python -m benchmarks.suite [--quick] [--parts NAMES] [--against FILE] [--directory build/bench] [--markdown FILE]
-                               [--docs] [--stored FILE]
+                               [--docs] [--stored FILE] [--again] [--discard-invalid]
 
-The default parts take at most 25 minutes on two quiet cores; `--parts` selects parts, including the slow ones that are
+The default parts take at most 16 minutes on two quiet cores; `--parts` selects parts, including the slow ones that are
 left out by default. `--quick` takes about two minutes and only shows that everything runs. Each part is a module of
 this package with `--json`, and `benchmarks.rounds` describes the method. Results are kept as `result-TIME.json` in the
 directory, the page is `index.html` there: first what falls short of Kafka, then what has changed since the last stored
 run (or that of `--against`), then each part. The tables are also written as Markdown to `results.md` (or `--markdown`).
-`--docs` puts them into docs/performance.md under "Results", unless a figure is invalid because the machine was busy.
+`--docs` puts them into docs/performance.md under "Results", and the headline figures into README.md, unless a figure is
+invalid because the machine was busy. `--stored FILE --again` repeats the parts and cells that were invalid or failed.
 
 Runs are compared by their ratios to Kafka in the same run, because machines and their other work differ between runs.
 A part that fails, or is not done in time, is named on the page, and so is a workload of one; the rest goes on, and the
@@ -30,16 +31,18 @@ from pathlib import Path
 from benchmarks.bounded import run_bounded
 from benchmarks.charts import replace_section
 from benchmarks.machine_load import LoadMeter
+from benchmarks.matrix._cells import FIXED
 from benchmarks.rounds import log, told
-from benchmarks.suite_markdown import markdown
+from benchmarks.suite_markdown import _readme_section, markdown
 from benchmarks.suite_page import page
-from benchmarks.suite_parts import PARTS, Part
+from benchmarks.suite_parts import MATRIX, PARTS, Part
 from benchmarks.suite_results import Results, Row, invalid_parts
 from tests.support.paths import ROOT
 
 DIRECTORY = ROOT / "build" / "bench"
 DOCUMENT = ROOT / "docs" / "performance.md"
 HEADING = "Results"
+_README = ROOT / "README.md"
 
 
 @dataclass(frozen=True)
@@ -77,15 +80,48 @@ def checked(row: Row, was_busy: bool) -> Row:
     return replace(row, flags={target: ["invalid"] for target in row.values}) if was_busy and not row.flags else row
 
 
-def publish(results: Results, directory: Path) -> bool:
+def publish(results: Results, directory: Path, discard_invalid: bool = False) -> bool:
     """Put the tables into the documentation unless a figure is invalid. Returns whether they were written."""
+    note = ""
+    if discard_invalid and invalid_parts(results):
+        names = dict.fromkeys(row.name for rows in results.parts.values() for row in rows if row.has("invalid"))
+        note = f"\nLeft out because the machine was busy: {'; '.join(names)}.\n"
+        kept = {part: [row for row in rows if row.name not in names] for part, rows in results.parts.items()}
+        results = replace(results, parts={part: rows for part, rows in kept.items() if rows})
     if invalid := invalid_parts(results):
         stored = directory / f"result-{results.time}.json"
         log(f"{DOCUMENT.name} is unchanged: the machine was busy, so some figures are invalid. Measure them again:")
         log(f'    python -m benchmarks.suite --docs --stored {stored} --parts "{",".join(invalid)}"')
+        log("`--again` in place of `--parts` repeats only the invalid cells; `--discard-invalid` leaves them out.")
         return False
-    replace_section(DOCUMENT, HEADING, markdown(results))
+    replace_section(DOCUMENT, HEADING, markdown(results) + note)
+    if MATRIX.name in results.parts:
+        replace_section(_README, "Performance", _readme_section(results))
     return True
+
+
+def _spoiled_parts(results: Results) -> set[str]:
+    return {*invalid_parts(results), *(name.partition(": ")[0] for name in results.failures)}
+
+
+def _repeat_cells(results: Results) -> None:
+    """Measure the cells of the matrix that are invalid or failed again, and the latency if that is."""
+    rows = results.parts[MATRIX.name]
+    failures = [name for name in results.failures if name.startswith(f"{MATRIX.name}: ")]
+    spoiled = {row.name for row in rows if row.has("invalid")} | {name.rpartition(": ")[2] for name in failures}
+    names = [cell.name for cell in FIXED]
+    cells = names if "start" in spoiled else [name for name in names if name in spoiled]
+    has_latency = bool(spoiled - set(names))
+    # Latency is measured on single brokers whose fetch path is warm.
+    cells += [next(cell.name for cell in FIXED if cell.kind == "tail")] if has_latency else []
+    extra = ("--only", ",".join(cells), *(["--latency"] if has_latency else []))
+    found, failed = run_part(replace(MATRIX, arguments=extra, quick=(*(MATRIX.quick or ()), *extra)), results.quick)
+    merged = {(row.name, row.unit): row for row in rows}
+    merged |= {(row.name, row.unit): row for row in found if row.name in spoiled or "start" in spoiled}
+    results.parts[MATRIX.name] = list(merged.values())
+    for name in failures:
+        del results.failures[name]
+    results.failures.update({f"{MATRIX.name}: {name}": text for name, text in failed.items()})
 
 
 def run(parts: Sequence[Part], results: Results, output: Output) -> None:
@@ -129,7 +165,11 @@ def main() -> None:
     parser.add_argument("--markdown", type=Path, help="where the tables go as Markdown (results.md beside the page)")
     parser.add_argument("--docs", action="store_true", help="put the tables into docs/performance.md, too")
     parser.add_argument("--stored", type=Path, help="a stored result to show, and to put --parts into")
+    parser.add_argument("--again", action="store_true", help="repeat what is invalid or failed in --stored")
+    parser.add_argument("--discard-invalid", action="store_true", help="let --docs leave out invalid figures")
     options = parser.parse_args()
+    if options.again and (options.parts or not options.stored):
+        parser.error("--again needs --stored, and takes the place of --parts")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that the running part is ended
     # A number in a name has a comma of its own.
     names = options.parts or ("" if options.stored else ",".join(part.name for part in PARTS if part.default))
@@ -141,9 +181,14 @@ def main() -> None:
     before = Results.of_json(options.against.read_text()) if options.against else None
     before = before or last_stored(options.directory, results)
     output = Output(options.directory, options.markdown or options.directory / "results.md", before)
+    if options.again:
+        wanted = [part for part in PARTS if part.name in _spoiled_parts(results)]
+        if MATRIX in wanted and results.parts.get(MATRIX.name):
+            wanted.remove(MATRIX)
+            _repeat_cells(results)
     run([part for part in wanted if not results.quick or part.quick is not None], results, output)
     print(output.write(results))
-    refused = options.docs and not publish(results, options.directory)
+    refused = options.docs and not publish(results, options.directory, options.discard_invalid)
     if results.failures:
         log("\n".join(f"{name} failed: {text}" for name, text in results.failures.items()))
     if results.failures or refused:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from benchmarks.charts import figure
+from benchmarks.matrix import _report
 from benchmarks.rounds import flagged
-from benchmarks.suite_results import FLAGS, TITLES, Results, Row
+from benchmarks.suite_parts import MATRIX
+from benchmarks.suite_results import CLIENT, FLAGS, TITLES, Results, Row
 
 
 def markdown(results: Results) -> str:
@@ -25,8 +27,34 @@ def markdown(results: Results) -> str:
         lines += ["", f"Failed: {name}: {text.splitlines()[-1]}"]
     for name, each in results.parts.items():
         # The document has sections named like some parts, to which it links.
-        lines += ["", f"### Results: {name}", "", *table(each)]
+        lines += ["", f"### Results: {name}", "", *(_matrix(each) if name == MATRIX.name else table(each))]
     return "\n".join(lines) + "\n"
+
+
+def _matrix(rows: Sequence[Row]) -> Iterator[str]:
+    cells = {row.name for row in rows if row.unit == CLIENT}
+    if cells:
+        yield from _report.tables([row for row in rows if row.name in cells])
+    if latency := [row for row in rows if row.name not in cells]:
+        yield from ("", *table(latency))
+
+
+def _readme_section(results: Results) -> str:
+    """The headline figures for the README."""
+    rows = results.parts[MATRIX.name]
+    targets = [each for each in TITLES if each in _report.targets_in(rows)]
+    lines = [
+        f"Beside a warm Apache Kafka 3.9.1 on {results.machine.processor}, with keyed JSON records, every codec,",
+        "TLS and replication (`make bench`; [method and all results](docs/performance.md)).",
+        "Kafka can use more cores than two; one Odradek broker cannot.",
+        "",
+        *_report.summary_table(rows, targets),
+    ]
+    titles = {"memory, idle": "Memory when idle", "start to serving": "Start until serving"}
+    for row in results.parts.get("start-up", ()):
+        figures = (f"{figure(row.values[each])} {row.unit}" if each in row.values else "" for each in targets)
+        lines.append(_report.table_line(titles[row.name], *figures))
+    return "\n".join(lines)
 
 
 def table(rows: Sequence[Row]) -> Iterator[str]:

@@ -7,6 +7,8 @@ from html import escape
 
 from benchmarks import linkedin
 from benchmarks.charts import bar_chart, figure, ratio_chart
+from benchmarks.matrix._report import summary_lines
+from benchmarks.suite_parts import MATRIX
 from benchmarks.suite_results import CHANGED, FLAGS, Results, Row, changes, shortcomings
 
 _STYLE = (
@@ -36,7 +38,8 @@ def page(results: Results, before: Results | None) -> str:
         compared = {f"{row.name}, {row.unit}": row.of_kafka for row in rows if not row.has("invalid")}
         chart = ratio_chart({text: ratio for text, ratio in compared.items() if ratio is not None})
         took = f" <small>{results.seconds[name]} s</small>" if name in results.seconds else ""
-        parts.append(f"<h2>{escape(name)}{took}</h2>{chart}{_linkedin(rows)}{_rates(rows)}{_table(rows)}")
+        summary = "".join(f"<p>{escape(line)}</p>" for line in summary_lines(rows)) if name == MATRIX.name else ""
+        parts.append(f"<h2>{escape(name)}{took}</h2>{summary}{chart}{_linkedin(rows)}{_rates(rows)}{_table(rows)}")
     return "\n".join(parts) + "\n"
 
 

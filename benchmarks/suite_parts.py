@@ -57,6 +57,11 @@ def of_rounds(found: dict[str, Any]) -> Iterator[Row]:
             )
 
 
+def _of_matrix(found: dict[str, Any]) -> Iterator[Row]:
+    yield from (Row(**row) for row in found["rows"])
+    yield from of_rounds(found["latency"])
+
+
 def of_replicas(found: dict[str, Any]) -> Iterator[Row]:
     """With LinkedIn's figures beside its rows."""
     for row in of_rounds(found):
@@ -115,22 +120,26 @@ def of_scaling(found: dict[str, Any]) -> Iterator[Row]:
                 yield Row(name, unit, values, more_is_better=unit in RATES, flags=flags)
 
 
-BUDGET_S = 25 * 60
+BUDGET_S = 16 * 60
 """For the default parts together."""
 
 _QUICK = ("--quick", "--targets", "odradek")
 _THREE = ("--brokers", "3", "--spare", "20")
-_SHORT = ("--spare", "15")
+_SHORT = ("--warm-up", "15", "--spare", "5")
 _ONCE = ("--rounds", "1")
+MATRIX = Part("matrix", "benchmarks.matrix", ("--latency", "--limit", "900"), ("--latency", *_QUICK), _of_matrix, 480)
 PARTS = (
-    Part("small requests", "benchmarks.small_requests", (), _QUICK, of_rounds, 530),
-    Part("data path", "benchmarks.batches", (), ("--quick",), of_rounds, 270),
-    Part("three brokers", "benchmarks.batches", _THREE, (*_THREE, *_QUICK), of_rounds, 150),
-    Part("connections", "benchmarks.connections", _SHORT, _QUICK, of_rounds, 75),
-    Part("groups", "benchmarks.group_load", _SHORT, _QUICK, of_rounds, 80),
+    MATRIX,
+    Part("bystanders", "benchmarks.bystander", (), _QUICK, of_rounds, 85),
+    Part("start-up", "benchmarks.start_up", (), ("--quick",), of_rounds, 20),
+    Part("connections", "benchmarks.connections", _SHORT, _QUICK, of_rounds, 35),
+    Part("groups", "benchmarks.group_load", _SHORT, _QUICK, of_rounds, 40),
     Part("1,000 partitions", "benchmarks.failover", _ONCE, None, of_failover, 215),
-    Part("idle partitions", "benchmarks.idle_partitions", ("--partitions", "5000"), None, of_idle_partitions, 90),
+    Part("idle partitions", "benchmarks.idle_partitions", ("--partitions", "2000"), None, of_idle_partitions, 50),
     Part("one request", "benchmarks.request_path", (), ("--quick",), of_request_path, 20),
+    Part("small requests", "benchmarks.small_requests", (), _QUICK, of_rounds, 530, False),
+    Part("data path", "benchmarks.batches", (), ("--quick",), of_rounds, 270, False),
+    Part("three brokers", "benchmarks.batches", _THREE, (*_THREE, *_QUICK), of_rounds, 150, False),
     Part("clients", "benchmarks.client_load", (), ("--quick", "--targets", "sink,odradek"), of_rounds, 550, False),
     Part("LinkedIn", "benchmarks.replicas", (), ("--quick",), of_replicas, 700, False),
     Part("5,000 partitions", "benchmarks.failover", (*_ONCE, "--partitions", "5000"), None, of_failover, 700, False),

@@ -22,6 +22,9 @@ FLAGS = {
 }
 """What a figure can be flagged with, and what that means."""
 
+CLIENT = "client CPU, %"
+"""The unit of rows that describe the load generator, and so have no ratio."""
+
 TITLES = {"odradek": "Odradek", "pure": "Odradek without C", "kafka": "Kafka"}
 
 
@@ -47,7 +50,9 @@ class Row:
     def of_kafka(self) -> float | None:
         """How many times Kafka's this is; None if one of them is missing or nothing."""
         ours, theirs = self.values.get("odradek"), self.values.get("kafka")
-        return self.ratios.get("odradek", ours / theirs) if ours is not None and theirs else None
+        if ours is None or not theirs or self.unit == CLIENT:
+            return None
+        return self.ratios.get("odradek", ours / theirs)
 
     @property
     def is_short(self) -> bool:

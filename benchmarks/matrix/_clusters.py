@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import os
 import shutil
 import ssl
 import tempfile
@@ -125,13 +126,24 @@ class Target:
 
     def compiler_seconds(self) -> float:
         """The CPU time of the JVMs' compiler threads."""
-        ticks = 0
+        return sum(self._compilers().values())
+
+    def set_compiler_niceness(self, niceness: int) -> None:
+        """A lower value shortens the warm-up on few cores. Without the privilege for that, nothing changes."""
+        for thread in self._compilers():
+            with contextlib.suppress(OSError):
+                os.setpriority(os.PRIO_PROCESS, thread, niceness)
+
+    def _compilers(self) -> dict[int, float]:
+        """CPU seconds by thread id."""
+        found = {}
         for pid in self.brokers.pids if self.is_jvm else ():
             for path in Path(f"/proc/{pid}/task").glob("*/stat"):
                 with contextlib.suppress(OSError):  # the thread has exited
                     name, rest = path.read_text().rsplit(") ", 1)
-                    ticks += sum(map(int, rest.split()[11:13])) if "CompilerThre" in name else 0
-        return ticks / TICKS
+                    if "CompilerThre" in name:
+                        found[int(path.parent.name)] = sum(map(int, rest.split()[11:13])) / TICKS
+        return found
 
     def has_extension(self) -> bool:
         """Whether the first broker has loaded a compiled module from its source tree."""

@@ -167,7 +167,10 @@ def _run(cells: Sequence[Cell], variants: Sequence[Variant], plan: Plan, options
                 }
                 result.write(options.output)
             if options.latency and count == 1:
-                result.latency = _latency(targets, plan)
+                try:
+                    result.latency = _latency(targets, plan)
+                except RuntimeError as error:
+                    matrix.fail("latency", error)
                 result.failures.update(result.latency.failures)
     result.write(options.output)
     print(*summary_lines(result.rows), sep="\n", file=out)

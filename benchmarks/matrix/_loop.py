@@ -41,7 +41,7 @@ class Loop:
         """Call `send` after the backoff."""
         self._retries.append((time.perf_counter() + BACKOFF_S, send))
 
-    def run(self, seconds: float, is_behind: Callable[[], bool] = bool) -> None:
+    def run(self, seconds: float, is_behind: Callable[[], bool] = bool, patience_s: float = WAIT_S) -> None:
         """Send for `seconds`, then wait for the last responses and until `is_behind` is false."""
         steps, retries = self._steps, self._retries
         with select.epoll() as poll:
@@ -55,8 +55,8 @@ class Loop:
                 ready = poll.poll(0.001 if retries else 1)
                 now = time.perf_counter()
                 self.continues = now < until
-                if now > until + WAIT_S:
-                    raise RuntimeError(f"responses or records are missing {WAIT_S} s after the window")
+                if now > until + patience_s:
+                    raise RuntimeError(f"responses or records are missing {patience_s:g} s after the window")
                 for descriptor, _ in ready:
                     steps[descriptor](self)
                 while retries and retries[0][0] <= now:

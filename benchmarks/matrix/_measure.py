@@ -15,9 +15,9 @@ from benchmarks.machine_load import LoadMeter
 from benchmarks.matrix._cells import Cell
 from benchmarks.matrix._clusters import PURE, Target
 from benchmarks.matrix._loads import Load, Sample, loaded
-from benchmarks.matrix._report import CLIENT, CPU, MEMORY
+from benchmarks.matrix._report import CPU, MEMORY
 from benchmarks.rounds import log, told
-from benchmarks.suite_results import Row
+from benchmarks.suite_results import CLIENT, Row
 
 STORED_BYTES = 400_000_000
 """A topic that has grown beyond this is replaced after the window, before the kernel writes it to the disk."""
@@ -67,7 +67,6 @@ class Round:
     sample: Sample
     memory_mb: float
     compiler_share: float
-    other_load: float
     is_busy: bool
 
 
@@ -90,7 +89,7 @@ class Run:
             with (meter := LoadMeter()).watching():
                 sample = self._load.window(seconds)
             share = (self.target.compiler_seconds() - compiled) / sample.seconds
-            found = Round(sample, self.target.memory_mb(), share, meter.share, meter.is_busy)
+            found = Round(sample, self.target.memory_mb(), share, meter.is_busy)
         if self._load.stored_bytes > STORED_BYTES:
             self.close()
         return found
@@ -102,7 +101,7 @@ class Run:
 
     @property
     def counted(self) -> dict[int, Round]:
-        """The rounds on a quiet machine by their number; all rounds if those are not the majority."""
+        """The rounds on a quiet machine by their number; all rounds if fewer than half were quiet."""
         quiet = {number: each for number, each in enumerate(self.rounds) if not each.is_busy}
         return quiet if 2 * len(quiet) >= len(self.rounds) else dict(enumerate(self.rounds))
 
@@ -163,6 +162,7 @@ class Matrix:
             return
         total = max(plan.jvm_s * (7 + len(target.brokers.pids)) / 8, plan.jvm_each_s * len(cells))
         log(f"warming {target.name} for {total:.0f} s")
+        target.set_compiler_niceness(-5)
         began, visits = time.monotonic(), [*cells, *cells]
         for number, cell in enumerate(visits, 1):
             run, until = Run(cell, target), began + total * number / len(visits)
@@ -173,6 +173,8 @@ class Matrix:
                 while (left := until - time.monotonic()) > plan.seconds / 2:
                     run.window(min(left, plan.seconds))
                 run.close()
+        target.set_compiler_niceness(0)
+        log(f"{target.name} has compiled for {target.compiler_seconds():.0f} s of CPU")
 
     def measure(self, cell: Cell, targets: Sequence[Target]) -> list[Row]:
         """The rows of the targets that did not fail."""

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 from benchmarks.charts import figure
 from benchmarks.rounds import flagged
-from benchmarks.suite_results import TITLES, Row
+from benchmarks.suite_results import CLIENT, TITLES, Row
 
-CPU, CLIENT, MEMORY = "CPU us/request", "client CPU, %", "MB"
-"""The units of a cell's rows after the first, which is its rate."""
+CPU, MEMORY = "CPU us/request", "MB"
+"""A cell has four rows: its rate, `CPU`, `CLIENT` and `MEMORY`."""
 
 
 @dataclass(frozen=True)

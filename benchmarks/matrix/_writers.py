@@ -20,6 +20,7 @@ from benchmarks.matrix._groups import Member
 from benchmarks.matrix._loop import Loop
 from benchmarks.raw_clients import CLIENT_ID, MODERN, WAIT_S, records_in
 from odradek.log.records.batch import ATTRIBUTES_OFFSET, CRC_OFFSET, HEADER_SIZE
+from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, decode_response, encode_request, encode_response
 from odradek.network.protocol.message import Request, Response
@@ -43,8 +44,11 @@ class ErrorResponse(RuntimeError):
     """A response with an error code or a throttle time."""
 
     def __init__(self, response: Any) -> None:
-        super().__init__(f"an error or a throttled response: {response}")
-        self.response = response
+        self.codes = {ErrorCode.of(code) for code in API[response.API_KEY].error_codes(response)} - {ErrorCode.NONE}
+        names = ", ".join(sorted(code.name for code in self.codes)) or "no error"
+        super().__init__(
+            f"{type(response).__name__} with {names} and a throttle time of {response.throttle_time_ms} ms"
+        )
 
 
 class Channel:
@@ -212,9 +216,9 @@ class TransactionalProducer(Producer):
         try:
             awaited.receive()
         except ErrorResponse as error:
-            if awaited is not self._adding or not _is_concurrent(error.response):
+            if awaited is not self._adding or error.codes != {ErrorCode.CONCURRENT_TRANSACTIONS}:
                 raise
-            loop.retry(self.send)
+            loop.retry(self.send)  # the coordinator is still completing the previous transaction
             return
         if awaited is self._ending:
             self._committed += 1
@@ -235,12 +239,6 @@ class TransactionalProducer(Producer):
     def offsets(self) -> Counter[int]:
         """Includes the commit markers."""
         return super().offsets() + Counter(dict.fromkeys(self._sequences, self._committed))
-
-
-def _is_concurrent(response: Any) -> bool:
-    """Whether the coordinator is still completing the previous transaction, which clients wait for."""
-    results = response.results_by_topic_v3_and_below[0].results_by_partition
-    return all(each.partition_error_code == ErrorCode.CONCURRENT_TRANSACTIONS for each in results)
 
 
 class Committer:

@@ -219,7 +219,7 @@ def test_slow_parts_run_only_when_named(tmp_path: Path, monkeypatch: pytest.Monk
     monkeypatch.setattr(suite, "run", lambda parts, *_: ran.extend(part.name for part in parts))
     monkeypatch.setattr(sys, "argv", ["suite", "--directory", str(tmp_path)])
     suite.main()
-    assert ran[0] == "small requests"
+    assert ran[0] == "matrix"
     assert "5,000 partitions" not in ran
     ran.clear()
     monkeypatch.setattr(sys, "argv", [*sys.argv, "--parts", "5,000 partitions"])
