@@ -33,12 +33,12 @@ CLIENT_BOUND = 0.85
 class Plan:
     """How long everything runs, in seconds."""
 
-    seconds: float = 0.8
+    seconds: float = 0.6
     rounds: int = 3
     pure_rounds: int = 2
     jvm_s: float = 40.0
     """The minimum warm-up of a cluster of JVMs, on all its cells in rotation."""
-    jvm_each_s: float = 3.0
+    jvm_each_s: float = 2.5
     """The JVMs' warm-up just before each cell. The shared warm-up is at least as long for each cell."""
     spare_s: float = 1.0
     """For each cell, pooled: for longer warm-ups and for rounds that a busy machine has spoiled."""

@@ -38,13 +38,19 @@ def event(draw: random.Random) -> Event:
 
 @lru_cache(maxsize=64)
 def batches(codec: str, records: int, transactional: bool = False) -> tuple[bytes, ...]:
-    """Different batches of `records` records each, without a producer id. Every target gets the same ones."""
+    """Different batches of `records` records each. Every target gets the same ones."""
     draw = random.Random(records)
     now_ms = time.time_ns() // 1_000_000
-    identity = {"producer_id": 0, "producer_epoch": 0, "base_sequence": 0} if transactional else {}
+    unset = 0 if transactional else -1  # producers overwrite id, epoch and sequence
     found = []
     for _ in range(max(2, min(_MAX_BATCHES, _MAX_RECORDS // records))):
-        builder = BatchBuilder(codec=codec_named(codec), transactional=transactional, **identity)
+        builder = BatchBuilder(
+            codec=codec_named(codec),
+            transactional=transactional,
+            producer_id=unset,
+            producer_epoch=unset,
+            base_sequence=unset,
+        )
         for delay in sorted(draw.choices(range(10), k=records)):
             builder.append(now_ms + delay, *event(draw))
         found.append(bytes(builder.build()))
