@@ -31,6 +31,8 @@ class ScheduledTask(Protocol):
 class Scheduler(Protocol):
     """Runs tasks in the background. What a task raises is logged; a periodic task goes on."""
 
+    clock: Clock
+
     def startup(self) -> None: ...
 
     def shutdown(self) -> None:

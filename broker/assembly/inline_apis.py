@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from odradek.broker.api.metadata import creates_topics_of
+from odradek.broker.assembly._inline_transactions import transaction_predicates
 from odradek.broker.requests._busy_groups import is_group_busy
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.turns.fetch import MAX_SESSION_PARTITIONS as MAX_SESSION_PARTITIONS
@@ -47,6 +48,7 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
             ApiKey.API_VERSIONS: at_most(MAX_BYTES),
             ApiKey.METADATA: metadata,
             ApiKey.HEARTBEAT: heartbeat,
+            **transaction_predicates(broker),
         }
     )
     rule.groups[ApiKey.PRODUCE] = ProduceGroups(broker).handle

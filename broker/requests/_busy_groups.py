@@ -10,7 +10,8 @@ def is_group_busy(broker: BrokerContext, group_id: str) -> bool:
 
     The result is a hint: the lock may be taken right afterwards.
     """
-    group = broker.group_coordinator.owned.find(group_id)
+    owned = broker.group_coordinator.owned
+    group = owned.served(owned.partition_of(group_id), group_id)
     if group is None:
         return False
     if not group.lock.acquire(blocking=False):

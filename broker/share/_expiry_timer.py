@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, cast
 
 from odradek.timer.scheduler import ScheduledTask, Scheduler
 
@@ -12,7 +11,7 @@ class ExpiryTimer:
     """Runs `expire` no later than the earliest deadline, which must then call `set`. Needs the partition's lock."""
 
     def __init__(self, scheduler: Scheduler, expire: Callable[[], None]) -> None:
-        self.now_ms: Callable[[], int] = cast(Any, scheduler).clock.monotonic_ms
+        self.now_ms: Callable[[], int] = scheduler.clock.monotonic_ms
         """The time by which the scheduler runs its tasks."""
         self._scheduler = scheduler
         self._expire = expire

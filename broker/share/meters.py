@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from odradek.broker.share.acknowledgements import AcknowledgeType
-from odradek.timer.metrics import Metrics
+from odradek.timer.metrics import Meter, Metrics
 
 _GROUP = "kafka.server"
 
@@ -12,7 +12,7 @@ class ShareMeters:
     """Each counts records."""
 
     def __init__(self, metrics: Metrics) -> None:
-        self.acknowledged = {
+        self.acknowledged: dict[AcknowledgeType, Meter] = {
             kind: metrics.meter(_GROUP, "ShareGroupMetrics", "RecordAcknowledgementsPerSec", ackType=kind.name.title())
             for kind in AcknowledgeType
             if kind is not AcknowledgeType.GAP

@@ -1,7 +1,7 @@
 """A turn's OffsetCommit requests, on the event loop. The rules are in `broker.requests._commits`.
 
-A request is left to the handler pool only for its cost: it is large, it waits for ZooKeeper (version 0), or its append
-may wait for the disk.
+A request is left to the handler pool only for its cost: it is large, it waits for ZooKeeper (version 0) or for its
+group's lock, or its append may wait for the disk.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, partition_for
+from odradek.broker.requests._busy_groups import is_group_busy
 from odradek.broker.requests._commit_frames import parse_commit
 from odradek.broker.requests._commits import Commits
 from odradek.broker.requests._failures import fail_request
@@ -48,7 +49,11 @@ class OffsetCommitGroups:
                 group_id = parsed[0][0]
                 partition = partition_for(group_id, partitions)
                 log = log_of(OFFSETS_TOPIC, partition)
-                if request.size * len(group_id) > _MAX_WEIGHT or (log is not None and may_wait(log.local.config)):
+                if (
+                    request.size * len(group_id) > _MAX_WEIGHT
+                    or (log is not None and may_wait(log.local.config))
+                    or is_group_busy(broker, group_id)
+                ):
                     declined.append(request)
                     continue
                 request.connection.api_key = header.api_key

@@ -85,8 +85,8 @@ def finish(broker: BrokerContext, produces: Sequence[Produce], waits: Waits) -> 
         else:
             done.append(produce)
     on_replicated = partial(_on_replicated, broker, threading.Lock())
-    for (target, timeout_ms), entries in by_timeout.items():
-        broker.replica_manager.appender.await_replication(target.tp, entries, timeout_ms, on_replicated)
+    for (target, timeout_ms), appends in by_timeout.items():
+        broker.replica_manager.appender.await_replication(target.tp, appends, timeout_ms, on_replicated)
     respond_to_all(broker, done)
 
 
