@@ -4,7 +4,8 @@
 
 Three bystanders each send a request every 5 ms: a Produce and a Fetch on another topic, and a Fetch on a partition that
 receives the expensive requests. The figure is the longest wait of each, and the target is under 100 ms. Every expensive
-request must succeed. Odradek is measured from its first such request; Kafka first runs each case unmeasured.
+request must succeed, except that Kafka 3.9.1 fails the batch with equal offset deltas. Odradek is measured from its
+first such request; Kafka first runs each case unmeasured.
 """
 
 from __future__ import annotations
@@ -28,9 +29,9 @@ from benchmarks.matrix._command import add_target_options, variants_of
 from benchmarks.matrix._loop import Loop
 from benchmarks.matrix._measure import limited
 from benchmarks.matrix._records import batches, event
-from benchmarks.matrix._writers import Producer
+from benchmarks.matrix._writers import ErrorResponse, Producer
 from benchmarks.raw_clients import CLIENT_ID, MODERN
-from benchmarks.raw_topic import Brokers, RawTopic, raw_topic
+from benchmarks.raw_topic import RawTopic, raw_topic
 from benchmarks.rounds import Comparison, Conditions, Found, log, report
 from benchmarks.targets import CLOCK
 from benchmarks.warm_up import QUICK
@@ -39,6 +40,7 @@ from odradek.log.records.compression import Codec
 from odradek.log.records.record import BatchBuilder, encode_record
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.api import API
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Request
 from tests.support import wire
 
@@ -78,6 +80,7 @@ class _Case:
     partitions: int = 1
     connections: int = 1
     configs: Mapping[str, str] = field(default_factory=dict)
+    kafka_fails: bool = False
 
     def scaled(self, scale: float) -> _Case:
         records, partitions, connections = (
@@ -87,7 +90,13 @@ class _Case:
 
 
 _CASES = (
-    _Case("2,000,000 empty zstd records with equal offset deltas", cache(_empty_records), 2_000_000, configs=_LARGE),
+    _Case(
+        "2,000,000 empty zstd records with equal offset deltas",
+        cache(_empty_records),
+        2_000_000,
+        configs=_LARGE,
+        kafka_fails=True,
+    ),
     _Case(
         "20 MB of zstd records for a gzip topic",
         cache(_repeated_events),
@@ -98,6 +107,21 @@ _CASES = (
     # Last, because its topic is not deleted: that would take longer than the measurement.
     _Case("2,000 partitions in a request", lambda records: batches("lz4", records)[0], 3, partitions=2000),
 )
+
+
+class _FailedProducer(Producer):
+    """Continues after UNKNOWN_SERVER_ERROR, and does not count that request as acknowledged."""
+
+    def step(self, loop: Loop) -> None:
+        try:
+            super().step(loop)
+        except ErrorResponse as error:
+            if error.codes != {ErrorCode.UNKNOWN_SERVER_ERROR}:
+                raise
+            if loop.continues:
+                self.send()
+            else:
+                loop.active -= 1
 
 
 def _longest_ms(topic: RawTopic, request: Request, version: int, done: threading.Event) -> float:
@@ -135,19 +159,21 @@ def _window(loop: Loop, heavy: RawTopic, other: RawTopic, seconds: float) -> Fou
     return {unit: each.result() for unit, each in waits.items()}
 
 
-def _prepare(case: _Case, brokers: Brokers, stack: ExitStack) -> Callable[[float], Found]:
+def _prepare(case: _Case, target: Target, stack: ExitStack) -> Callable[[float], Found]:
     """Returns a function that runs and verifies one window. `stack` deletes the topics."""
+    brokers = target.brokers
     other = stack.enter_context(raw_topic(brokers))
     heavy = stack.enter_context(raw_topic(brokers, case.partitions, configs=case.configs, keep=case.partitions > 1))
 
-    def producer(topic: RawTopic, request: Mapping[int, bytes]) -> Producer:
-        return Producer(topic.connect(topic.metadata.partitions[0].leader), topic.name, [request])
+    def producer(topic: RawTopic, request: Mapping[int, bytes], kind: type[Producer] = Producer) -> Producer:
+        return kind(topic.connect(topic.metadata.partitions[0].leader), topic.name, [request])
 
     first, unrelated = (producer(each, {0: batches("none", 1)[0]}) for each in (heavy, other))
     Loop([first, unrelated]).run(0)
     _window(Loop([]), heavy, other, 0)
     request = dict.fromkeys(range(case.partitions), case.batch(case.records))
-    producers = [producer(heavy, request) for _ in range(case.connections)]
+    kind = _FailedProducer if case.kafka_fails and target.is_jvm else Producer
+    producers = [producer(heavy, request, kind) for _ in range(case.connections)]
 
     def window(seconds: float) -> Found:
         found = _window(Loop(producers), heavy, other, seconds)
@@ -159,7 +185,7 @@ def _prepare(case: _Case, brokers: Brokers, stack: ExitStack) -> Callable[[float
 
 def _measure(comparison: Comparison, case: _Case, target: Target, seconds: float) -> None:
     with limited(_LIMIT_S + 2 * seconds), ExitStack() as stack:
-        window = partial(_prepare(case, target.brokers, stack), seconds)
+        window = partial(_prepare(case, target, stack), seconds)
         if target.is_jvm:
             window()
         with (meter := LoadMeter()).watching():
