@@ -38,13 +38,19 @@ def summarize(data: bytes | bytearray | memoryview, count: int, start: int, end:
         data = data.cast("B") if data.nbytes else b""
     if not 0 <= start <= end <= len(data):
         raise InvalidRecordError(f"the records lie outside the {len(data)} bytes of data")
+    if isinstance(data, memoryview):
+        # Views lack the methods that the columns use, and are slower to index.
+        data, start, end = data[start:end].tobytes(), 0, end - start
+    # Many records that may have one size are checked faster as a run.
+    if 0 < count <= _ONE_BYTE_OFFSETS and (count < 2 * _MIN_RUN or (end - start) % count):
+        try:
+            if count == 1 and end - start < _LONE_BYTES and (lone := _walk_lone(bytes(data[start:end]))):
+                return lone
+            if (found := _walk_plain(data, count, start, end)) is not None:
+                return found
+        except (IndexError, InvalidRecordError):
+            pass  # `_walk` names the fault
     try:
-        if count == 1 and end - start < _LONE_BYTES:
-            record = bytes(data[start:end])
-            return _walk_lone(record) or _walk(record, 1, 0, end - start)
-        if isinstance(data, memoryview):
-            # Views lack the methods that the columns use, and are slower to index.
-            return _walk(data[start:end].tobytes(), count, 0, end - start)
         return _walk(data, count, start, end)
     except IndexError:
         raise InvalidRecordError("the data ends inside a record") from None
@@ -215,19 +221,80 @@ def _walk(data: bytes | bytearray, count: int, position: int, end: int) -> Summa
 
 
 def _skip_headers(data: bytes | bytearray, position: int, end: int) -> int:
-    count, position = decode_varint(data, position)
+    # Nearly all counts and lengths here are one byte and not negative, which the mask 0x81 tests at once.
+    count = data[position]
+    if count & 0x81:
+        count, position = decode_varint(data, position)
+    else:
+        count >>= 1
+        position += 1
     if not 0 <= count <= end - position:
         raise InvalidRecordError(f"invalid header count {count} in a record")
-    for _ in range(count):
-        length, position = decode_varint(data, position)
-        if length < 0:
-            raise InvalidRecordError("a header has no key")
-        length, position = decode_varint(data, position + length)
-        if length > 0:
+    while count:
+        count -= 1
+        length = data[position]
+        if length & 0x81:
+            length, position = decode_varint(data, position)
+            if length < 0:
+                raise InvalidRecordError("a header has no key")
             position += length
+        else:
+            position += 1 + (length >> 1)
+        length = data[position]
+        if length & 0x81:
+            length, position = decode_varint(data, position)
+            if length > 0:
+                position += length
+        else:
+            position += 1 + (length >> 1)
         if position > end:
             raise InvalidRecordError("a header does not fit its record")
     return position
+
+
+def _walk_plain(data: bytes | bytearray, count: int, position: int, end: int) -> Summary | None:
+    """A few records as producers write them: below 8 KB, in sequence, with timestamp deltas from 0 to 8191.
+
+    None when they are anything else, for `_walk` to look at. All numbers stay in zig-zag form, twice their value.
+    """
+    largest, smallest, null_keys = 0, 0x4000, False
+    for offset_delta in range(0, 2 * count, 2):
+        length = data[position]
+        if length > 0x7F:
+            position += 1
+            length += (data[position] << 7) - 0x80
+        record_end = position + 1 + (length >> 1)
+        delta = data[position + 2]
+        if delta > 0x7F:
+            position += 1
+            delta += (data[position + 2] << 7) - 0x80
+        if delta > largest:
+            largest = delta
+        if delta < smallest:
+            smallest = delta
+        if data[position + 3] != offset_delta:
+            return None
+        key = data[position + 4]
+        if key > 0x7F:
+            position += 1
+            key += (data[position + 4] << 7) - 0x80
+        elif key == 1:
+            key, null_keys = 0, True
+        position += 5 + (key >> 1)
+        value = data[position]
+        if value > 0x7F:
+            position += 1
+            value += (data[position] << 7) - 0x80
+        elif value == 1:
+            value = 0
+        # The lowest bit marks a negative number, and the highest a third byte.
+        if (length | delta | key | value) & 0x4001:
+            return None
+        position += 1 + (value >> 1)
+        if (_skip_headers(data, position, record_end) if data[position] else position + 1) != record_end:
+            return None
+        position = record_end
+    return (largest >> 1, smallest >> 1, True, null_keys) if position == end else None
 
 
 def _run(data: bytes | bytearray, start: int, size: int, index: int, limit: int) -> tuple[int, int, int, bool] | None:
