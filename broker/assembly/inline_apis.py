@@ -8,6 +8,7 @@ very many partitions, would stop every connection of the listener.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from odradek.broker.api.metadata import creates_topics_of
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
@@ -38,6 +39,10 @@ MAX_SESSION_PARTITIONS = 1_000
 _CODEC_AT = ATTRIBUTES_OFFSET + 1
 _NOT_INLINE = 0x07 | 0x10  # compressed or transactional
 _AS_IT_IS = ("producer", "uncompressed")
+
+
+def _is_quick_heartbeat(broker: BrokerContext, request: Request) -> bool:
+    return request.size <= MAX_BYTES and not is_group_busy(broker, request.message.group_id)
 
 
 def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None = None) -> InlineRule:
@@ -84,9 +89,6 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
             return False
         return log.config.compression_type in _AS_IT_IS
 
-    def heartbeat(request: Request) -> bool:
-        return request.size <= MAX_BYTES and not is_group_busy(broker, request.message.group_id)
-
     def metadata(request: Request) -> bool:
         if request.size > MAX_BYTES:
             return False
@@ -103,7 +105,7 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
             ApiKey.API_VERSIONS: at_most(MAX_BYTES),
             ApiKey.METADATA: metadata,
             ApiKey.OFFSET_COMMIT: offset_commit,
-            ApiKey.HEARTBEAT: heartbeat,
+            ApiKey.HEARTBEAT: partial(_is_quick_heartbeat, broker),
         }
     )
     rule.groups[ApiKey.PRODUCE] = ProduceGroups(broker, rule).handle
