@@ -28,11 +28,12 @@ MAX_BYTES = 1 << 16
 MAX_METADATA_TOPICS = 100
 
 
+def _is_quick_heartbeat(broker: BrokerContext, request: Request) -> bool:
+    return request.size <= MAX_BYTES and not is_group_busy(broker, request.message.group_id)
+
+
 def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None = None) -> InlineRule:
     """With `serve`, the dispatcher's, share fetches and acknowledgements are handled in groups too."""
-
-    def heartbeat(request: Request) -> bool:
-        return request.size <= MAX_BYTES and not is_group_busy(broker, request.message.group_id)
 
     def metadata(request: Request) -> bool:
         if request.size > MAX_BYTES:
@@ -47,7 +48,7 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
         {
             ApiKey.API_VERSIONS: at_most(MAX_BYTES),
             ApiKey.METADATA: metadata,
-            ApiKey.HEARTBEAT: heartbeat,
+            ApiKey.HEARTBEAT: partial(_is_quick_heartbeat, broker),
             **transaction_predicates(broker),
         }
     )
