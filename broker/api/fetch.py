@@ -5,9 +5,7 @@ to `max_wait_ms`. Sessions (version 7 and later) leave out what has not changed.
 version 13 on. Followers read to the log end and may only ask the leader; consumers read to the high watermark or, with
 read_committed, to the last stable offset, and from version 11 on may ask any replica.
 
-`_serve` handles a group of requests: those of a turn of the event loop (`broker/turns/fetch.py`), or one in the handler
-pool (`handle`). Each request has its own session, authorization and quota. Consumers that then ask for the same share
-the read, the wait and the encoding; they arrived together, so they have one deadline.
+The steps are in `_fetch_groups`, which the event loop calls with many requests and `handle` with one.
 
 Versions: 1 throttle time; 2 record format 1; 3 max_bytes of the whole answer, in the order of the request (KIP-74);
 4 record format 2, isolation level, last stable offset and aborted transactions; 5 log start offsets;
@@ -20,37 +18,19 @@ directory id; 18 the replica's high watermark, which only KRaft's metadata log u
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from operator import attrgetter
-from typing import TYPE_CHECKING, Any, Final
-
-from odradek.broker.api._fetch_responses import Responses, Results, plain_call
+from odradek.broker.api._fetch_groups import ANY_CLIENT, params_of, serve
+from odradek.broker.api._fetch_groups import CONSUMER_METRICS as CONSUMER_METRICS
+from odradek.broker.api._fetch_responses import Responses
 from odradek.broker.api._fetch_responses import partition_answer as partition_answer
-from odradek.broker.fetching._parsing import Asked, Parsed, of_message
-from odradek.broker.fetching.fetch_contexts import FetchContext, FollowerContext
-from odradek.broker.fetching.fetch_session import CachedPartition, Outcome, PartitionKey
-from odradek.broker.replication.results import ClientMetadata, FetchEntry, FetchParams, LogReadResult
-from odradek.broker.requests._failures import fail_request
-from odradek.broker.requests.quota_call import QuotaCall
+from odradek.broker.fetching._parsing import of_message
+from odradek.broker.fetching.fetch_contexts import FetchContext
+from odradek.broker.fetching.fetch_session import PartitionKey
+from odradek.broker.replication.results import ClientMetadata, FetchParams, LogReadResult
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
-from odradek.log.fetch_data import FetchIsolation
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import FetchableTopicResponse, FetchRequest, FetchResponse
-from odradek.network.server.request import Request
-
-if TYPE_CHECKING:
-    from odradek.broker.cluster.metadata_cache import MetadataSnapshot
-    from odradek.broker.requests.context import BrokerContext
-
-CONSUMER_METRICS = ("FetchConsumer", "Fetch")
-_FOLLOWER_METRICS = ("FetchFollower", "Fetch")
-_ANY_CLIENT = ClientMetadata("", "", "", "", "")
-_FETCH: Final = int(ApiKey.FETCH)
-_ENTRY: Final = attrgetter("entry")
-_LOG_END, _HIGH_WATERMARK, _TXN_COMMITTED = FetchIsolation
 
 
 def _error_form(call: Call[FetchRequest], code: ErrorCode, message: str | None) -> FetchResponse:
@@ -69,212 +49,17 @@ def _error_form(call: Call[FetchRequest], code: ErrorCode, message: str | None) 
 def handle(call: Call[FetchRequest]) -> FetchResponse | None:
     snapshot = call.broker.metadata_cache.snapshot
     parsed = of_message(call.request, call.header.api_version, snapshot.topic_names)
-    _serve(call.broker, snapshot, [(call.raw, parsed)], call.has_quotas)
+    serve(call.broker, snapshot, [(call.raw, parsed)], call.has_quotas)
     return None
 
 
-def _serve(
-    broker: BrokerContext, snapshot: MetadataSnapshot, requests: Sequence[tuple[Request, Parsed]], has_quotas: bool
-) -> None:
-    """Respond to each request, now or after its wait. An exception fails only the requests that it concerns."""
-    sessions, resolve, checks = broker.fetch_manager, snapshot.topic_names.get, not broker.authorizer.allows_everything
-    selects, max_bytes, shares = broker.replica_manager.selects_replicas, broker.fetch_max_bytes, len(requests) > 1
-    began_ns = requests[0][0].responder.now_ns() if has_quotas else 0
-    reads: list[_Read] = []
-    latest: dict[tuple[Any, ...], _Read] = {}
-    for request, (asked, session_id, epoch) in requests:
-        try:
-            is_follower, connection = asked.replica_id >= 0, request.connection
-            request.metric_names = _FOLLOWER_METRICS if is_follower else CONSUMER_METRICS
-            connection.api_key = _FETCH
-            call = QuotaCall(request, None, broker) if has_quotas else None
-            is_broker = is_follower and (
-                not checks
-                or broker.authorizer.authorize(connection, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
-            )
-            context = sessions.context(
-                asked.version, session_id, epoch, is_broker, asked.wanted, asked.forgotten, resolve, asked.replica_id,
-                asked.replica_epoch,
-            )  # fmt: skip
-            if context.error:
-                request.dequeued_ns = request.dequeued_ns or began_ns
-                (call or plain_call(request, broker)).respond(FetchResponse(error_code=context.error))
-                continue
-            limit = max_bytes if call is None else min(max_bytes, call.most_bytes())
-            client = _client_of(request, asked) if selects else None
-            readable, read, key = context.cached, None, None
-            if shares and readable and not is_follower:
-                key = asked, limit, client, readable[0].entry
-                read = latest.get(key)
-                # Without an authorizer, what one consumer may read every consumer may.
-                if read is not None and not checks and read.entries == [*map(_ENTRY, readable)]:
-                    read.members.append((request, call, context, readable, ()))
-                    continue
-            readable, entries, refused = _admit(
-                broker, snapshot, request, context, is_follower, checks and not is_broker
-            )
-            if read is None or read.entries != entries:
-                read = _Read(broker, _params(asked, limit, client or _ANY_CLIENT), entries, is_broker)
-                reads.append(read)
-                if key is not None:
-                    latest[key] = read
-            read.members.append((request, call, context, readable, refused))
-        except Exception as error:
-            fail_request(request, broker, error)
-    share_ns = (requests[0][0].responder.now_ns() - began_ns) // len(requests) if has_quotas else None
-    for read in reads:
-        read.start(share_ns)
-
-
-def _admit(
-    broker: BrokerContext,
-    snapshot: MetadataSnapshot,
-    request: Request,
-    context: FetchContext,
-    is_follower: bool,
-    checks: bool,
-) -> tuple[list[CachedPartition], list[FetchEntry], list[Outcome]]:
-    """The partitions that may be read, as the session and as the log has them, and the errors of the others.
-
-    `checks` says that the client needs a permission for each topic, which one that claims to be a follower never has.
-    """
-    readable: list[CachedPartition] = []
-    entries: list[FetchEntry] = []
-    refused: list[Outcome] = []
-    allowed: dict[str, bool] = {}
-    topic = None
-    known: Any = None
-    for cached in context.cached:
-        entry = cached.entry
-        if entry is None:
-            refused.append((cached, LogReadResult(ErrorCode.UNKNOWN_TOPIC_ID)))
-            continue
-        name, number = entry[0]
-        if name != topic:
-            topic, known = name, snapshot.topics.get(name, ())
-            if checks:
-                if name not in allowed:
-                    allowed[name] = not is_follower and broker.authorizer.authorize(
-                        request.connection, Operation.READ, ResourceType.TOPIC, name
-                    )
-                if not allowed[name]:
-                    known = None
-        if known is None:
-            refused.append((cached, LogReadResult(ErrorCode.TOPIC_AUTHORIZATION_FAILED)))
-        elif number in known:
-            readable.append(cached)
-            entries.append(entry)
-        else:
-            refused.append((cached, LogReadResult(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)))
-    return readable, entries, refused
-
-
-class _Read(Responses):
-    """One read of some partitions, with its wait, and the requests that share it."""
-
-    __slots__ = ("_has_waited", "_is_done", "_params", "entries")
-
-    def __init__(self, broker: BrokerContext, params: FetchParams, entries: list[FetchEntry], exempt: bool) -> None:
-        Responses.__init__(self, broker, params.version, params.replica_id, exempt)
-        self._params = params
-        self._has_waited = self._is_done = False
-        self.entries = entries
-
-    def start(self, share_ns: int | None) -> None:
-        """With quotas, `share_ns` is the time that each request has taken so far."""
-        members, manager = self.members, self._broker.replica_manager
-        first, _, context, readable, _ = members[0]
-        if share_ns is not None:
-            began_ns = first.responder.now_ns() - share_ns
-            for member in members:
-                member[0].dequeued_ns = member[0].dequeued_ns or began_ns
-        try:
-            if type(context) is FollowerContext:
-                context.sweep(manager.partitions.slots, manager.metrics.fetch_requested)
-                if self.entries or context.has_resting:
-                    manager.fetch_messages(self._params, self.entries, self._on_results, context)
-                else:
-                    self._on_results([])
-            else:
-                earlier = [cached.earlier for cached in readable] if self.replica_id < 0 else None
-                manager.fetch_messages(self._params, self.entries, self._on_results, None, earlier)
-        except Exception as error:
-            if not self._is_done:
-                self._fail(error)
-        if not self._is_done:
-            self._has_waited = True
-            self._end_local_time(members)
-
-    def _on_results(self, results: Results) -> None:
-        self._is_done = True
-        try:
-            self._complete(results)
-        except Exception as error:
-            self._fail(error)
-            return
-        self.respond(results)
-        self.members = []  # the purgatory may list the completed fetch for a while
-
-    def _fail(self, error: Exception) -> None:
-        for member in self.members:
-            fail_request(member[0], self._broker, error)
-
-    def _complete(self, results: Results) -> None:
-        members, manager = self.members, self._broker.replica_manager
-        request, call, context, readable, refused = members[0]
-        if type(context) is FollowerContext:
-            # What has woken while the fetch waited comes last, with what the others left of the response's bytes.
-            woken = context.woken_partitions()
-            if woken:
-                members[0] = (request, call, context, [*readable, *woken], refused)
-                more = [cached.entry for cached in woken if cached.entry]
-                size = sum([result.size for _, result in results])
-                results += manager.read_from_log(self._params, more, update_followers=False, read_before=size)
-            context.slots = manager.partitions.slots
-        elif len(members) > 1:
-            # The reads that the others were spared count as in Kafka.
-            manager.metrics.partitions_read(self.entries, (len(members) - 1) * (2 if self._has_waited else 1))
-            if call is not None:
-                self._end_local_time(members)
-
-    @staticmethod
-    def _end_local_time(members: Sequence[tuple[Any, ...]]) -> None:
-        now = members[0][0].responder.now_ns()
-        for member in members:
-            member[0].local_done_ns = member[0].local_done_ns or now
-
-
-def _client_of(request: Request, asked: Asked) -> ClientMetadata:
-    connection, client_id = request.connection, request.header.client_id or ""
-    return ClientMetadata(
-        asked.rack_id, client_id, connection.client_host, connection.principal, connection.listener_name
-    )
-
-
-def _params(asked: Asked, limit: int, client: ClientMetadata) -> FetchParams:
-    """`limit` bounds the bytes of a consumer's response. Only a replica selector looks at `client`."""
-    version, max_bytes, min_bytes = asked.version, asked.max_bytes, asked.min_bytes
-    is_follower = asked.replica_id >= 0
-    if is_follower:
-        isolation = _LOG_END
-    else:
-        isolation = _TXN_COMMITTED if asked.isolation_level == 1 else _HIGH_WATERMARK
-        if limit < max_bytes:
-            max_bytes = limit
-    return FetchParams(
-        version, asked.replica_id, asked.replica_epoch, asked.max_wait_ms,
-        min_bytes if min_bytes < max_bytes else max_bytes, max_bytes, isolation,
-        None if is_follower or version < 11 else client,
-    )  # fmt: skip
-
-
 def consumer_params(
-    request: FetchRequest, version: int, limit: int, client: ClientMetadata = _ANY_CLIENT, replica_id: int = -1
+    request: FetchRequest, version: int, limit: int, client: ClientMetadata = ANY_CLIENT, replica_id: int = -1
 ) -> FetchParams:
     """`limit` bounds the bytes of the response. Only a replica selector looks at `client`."""
     asked, _, _ = of_message(request, version, {})
     asked.replica_id = replica_id
-    return _params(asked, limit, client)
+    return params_of(asked, limit, client)
 
 
 def respond_to_consumer(

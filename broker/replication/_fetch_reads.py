@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable, Sequence
 from itertools import repeat
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.broker.replication import partition_reads
 from odradek.broker.replication.partition import Partition
@@ -16,8 +16,12 @@ from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.network.protocol.uuids import ZERO_UUID
 
 if TYPE_CHECKING:
-    from odradek.broker.replication.replica_manager import ReplicaManager
+    from odradek.broker.replication.metrics import ReplicaMetrics
+    from odradek.broker.replication.partitions import Partitions
     from odradek.broker.replication.replica_selector import ReplicaSelector
+    from odradek.broker.replication.replica_traffic import ReplicaTraffic
+    from odradek.broker.replication.waiting.purgatories import DelayedOperations
+    from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.replication.replica_manager")
 
@@ -25,8 +29,18 @@ _NO_RESULTS: Final = repeat(None)
 _LOG_END: Final = FetchIsolation.LOG_END
 
 
+class Replicas(Protocol):
+    """What a read needs of the replica manager."""
+
+    clock: Clock
+    partitions: Partitions
+    traffic: ReplicaTraffic
+    metrics: ReplicaMetrics
+    delayed: DelayedOperations
+
+
 def read_entries(
-    manager: ReplicaManager,
+    manager: Replicas,
     selector: ReplicaSelector | None,
     params: FetchParams,
     entries: Sequence[FetchEntry],
@@ -95,7 +109,7 @@ def read_entries(
     return results
 
 
-def _failure(manager: ReplicaManager, tp: TopicPartition, error: Exception) -> LogReadResult:
+def _failure(manager: Replicas, tp: TopicPartition, error: Exception) -> LogReadResult:
     code, _ = error_of(error)
     if code is ErrorCode.UNKNOWN_SERVER_ERROR and not isinstance(error, ApiError):  # not a client's mistake
         logger.error("reading %s failed", tp, exc_info=error)

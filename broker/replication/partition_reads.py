@@ -5,7 +5,7 @@ Where the request brings a leader epoch, one that is not current is refused befo
 
 from __future__ import annotations
 
-from odradek.broker.replication.isr.changes import _note_fetch
+from odradek.broker.replication.isr.changes import update_follower
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.results import (
     CONSUMER_REPLICA_ID,
@@ -50,8 +50,8 @@ def read_records(
 ) -> LogReadResult:
     """Read up to `max_bytes` for a fetch; a follower's progress is noted unless the answer diverges.
 
-    The high watermark in the result is that from before the read. If the progress moves a watermark, the purgatories
-    are checked, or the partition is added to `moved` for the caller to do so. Raises `ApiError` or a log error.
+    The high watermark in the result is that from before the read. `moved` is `to_check` of `update_follower`.
+    Raises `ApiError` or a log error.
     """
     _, offset, follower_start, _, leader_epoch, last_fetched_epoch = data
     isolation = params.isolation
@@ -93,17 +93,10 @@ def read_records(
                     )
             result.aborted_transactions = info.aborted_transactions
         result.fetch_offset_metadata = place
-    if (
-        is_progress
-        and follower is not None
-        and _note_fetch(
-            partition, follower, place, follower_start, fetch_time_ms, leader_end, params.replica_epoch, log
+    if is_progress and follower is not None:
+        update_follower(
+            partition, follower, place, follower_start, fetch_time_ms, leader_end, params.replica_epoch, log, moved
         )
-    ):
-        if moved is None:
-            partition.environment.delayed.check_all(partition.topic_partition)
-        else:
-            moved.append(partition.topic_partition)
     return result
 
 

@@ -1,12 +1,12 @@
-"""A turn's Fetch requests: which of them the event loop can afford. `broker.api.fetch` handles those as one group."""
+"""A turn's Fetch requests: which of them the event loop can afford. `serve` handles those as one group."""
 
 from __future__ import annotations
 
 from struct import Struct
 from typing import Final
 
+from odradek.broker.api._fetch_groups import serve
 from odradek.broker.api._fetch_responses import MAX_COPIES_BYTES as MAX_COPIES_BYTES
-from odradek.broker.api.fetch import _serve
 from odradek.broker.fetching._encoding import MAX_COPIED_BYTES as MAX_COPIED_BYTES
 from odradek.broker.fetching._parsing import Asked, Parsed, of_message, parse, session_position
 from odradek.broker.fetching.fetch_session import FINAL_EPOCH
@@ -77,7 +77,7 @@ class FetchGroups:
                 accepted.append((request, (asked, session_id, epoch)))
                 left -= cost
         if accepted:
-            _serve(broker, snapshot, accepted, broker.quotas.is_active)
+            serve(broker, snapshot, accepted, broker.quotas.is_active)
             if broker.action_queue.actions:  # a follower's progress may have completed a coordinator's append
                 broker.action_queue.run()
         return declined

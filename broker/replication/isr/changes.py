@@ -15,6 +15,7 @@ from odradek.broker.replication.isr.state import IsrState, LeaderAndIsr, LeaderR
 from odradek.broker.replication.partition import Partition
 from odradek.log.offset_metadata import LogOffsetMetadata
 from odradek.log.partition_log import PartitionLog
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
 logger = logging.getLogger("broker.replication.isr.changes")
@@ -29,31 +30,16 @@ def update_follower(
     leader_end_offset: int,
     broker_epoch: int,
     read_from: PartitionLog | None = None,
+    to_check: list[TopicPartition] | None = None,
 ) -> None:
     """Note a follower's fetch and draw every conclusion from it: low watermark, ISR expansion, high watermark.
 
-    `read_from` is the log that `fetch_offset` has its place in.
+    `read_from` is the log that `fetch_offset` has its place in. If a watermark moves, the purgatories are checked, or
+    the partition is added to `to_check` for the caller to do so.
     """
-    if _note_fetch(
-        partition, replica, fetch_offset, log_start_offset, fetch_time_ms, leader_end_offset, broker_epoch, read_from
-    ):
-        partition.environment.delayed.check_all(partition.topic_partition)
-
-
-def _note_fetch(
-    partition: Partition,
-    replica: RemoteReplica,
-    fetch_offset: LogOffsetMetadata,
-    log_start_offset: int,
-    fetch_time_ms: int,
-    leader_end_offset: int,
-    broker_epoch: int,
-    read_from: PartitionLog | None,
-) -> bool:
-    """`update_follower` without the check of the purgatories; returns whether that is due."""
     with partition.lock:
         if partition.remote_replicas.get(replica.broker_id) is not replica:
-            return False  # the role changed since the read
+            return  # the role changed since the read
         if read_from is not partition.log:
             fetch_offset = LogOffsetMetadata(fetch_offset.message_offset)
         # The low watermark depends on a follower's log start offset only.
@@ -72,7 +58,10 @@ def _note_fetch(
             moved = True
     if expand is not None:
         _submit(partition, expand)
-    return moved
+    if moved and to_check is not None:
+        to_check.append(partition.topic_partition)
+    elif moved:
+        partition.environment.delayed.check_all(partition.topic_partition)
 
 
 def _may_join(partition: Partition, replica: RemoteReplica) -> bool:

@@ -68,7 +68,7 @@ class Fetched:
             run_conversion=run,
             quotas=SimpleNamespace(
                 fetch=SimpleNamespace(record=lambda *_: 0, largest=lambda *_: 1 << 20),
-                request=SimpleNamespace(record=lambda *_: 0),
+                request=SimpleNamespace(record=lambda *_: 0, is_active=True),
             ),
         )
 

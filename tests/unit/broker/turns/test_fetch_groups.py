@@ -189,7 +189,7 @@ def test_the_handler_pool_responds_to_the_consumer_of_one_partition(broker, topi
 
 def test_the_functions_for_a_consumer_of_one_partition_still_serve_it(broker, topic, monkeypatch):
     requests, clients = [], [broker.client() for _ in range(3)]
-    monkeypatch.setattr(fetch_groups, "_serve", lambda _, __, group, ___: requests.extend(each for each, _ in group))
+    monkeypatch.setattr(fetch_groups, "serve", lambda _, __, group, ___: requests.extend(each for each, _ in group))
     for client, offsets in zip(clients, ({0: 0}, {0: 5}, {1: 0}), strict=True):
         fetch(client, topic, offsets, (7, 0))
     broker.turn(*clients)
