@@ -101,8 +101,7 @@ class Ownership(Generic[T]):
 
     def get(self, partition: int) -> Owned[T] | None:
         """The partition if it is owned; the lock must be held while what is loaded is looked at."""
-        with self.lock:
-            return self._owned.get(partition)
+        return self._owned.get(partition)
 
     def error(self, partition: int) -> ErrorCode:
         """COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR or NONE."""
@@ -115,6 +114,11 @@ class Ownership(Generic[T]):
         """Every owned partition; the lock must be held while what is loaded is looked at."""
         with self.lock:
             return list(self._owned.values())
+
+    def any_partition(self) -> int | None:
+        """One of the owned partitions, if there is any."""
+        with self.lock:
+            return next(iter(self._owned), None)
 
     @property
     def is_loading(self) -> bool:
