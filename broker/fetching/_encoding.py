@@ -101,7 +101,8 @@ def encode_topics(version: int, outcomes: Sequence[Outcome], copy_bytes: int) ->
         pieces.append(b"\0\0" if starts else b"\0")
     if not ranges:
         return [b"".join(pieces)]
-    parts, begin = [], 0
+    parts: list[Any] = []
+    begin = 0
     for at in ranges:
         parts += (b"".join(pieces[begin:at]), pieces[at])
         begin = at + 1
