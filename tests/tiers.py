@@ -74,6 +74,7 @@ SYSTEM_OR_LONG = {
     "site/": LONG,
     "spark/": LONG,
     "spark/test_stream.py": SYSTEM,
+    "spark/test_stream.py::test_a_kill_in_the_first_batches": LONG,
     "zookeeper/": LONG,
 }
 """For tests outside the default tier, by the start of `file::test`. The longest match decides; without one, system."""

@@ -6,10 +6,11 @@ import contextlib
 from collections.abc import Iterator
 from typing import Literal
 
-from playwright.sync_api import Browser, ConsoleMessage, Page
+from playwright.sync_api import Browser, ConsoleMessage, Page, expect
 
 LAPTOP, PHONE = (1280, 800), (390, 844)
 TIMEOUT_MS = 30_000
+expect.set_options(timeout=TIMEOUT_MS)
 _GO = """address => new Promise((done) => {
     const before = location.href;
     addEventListener("hashchange", () => done(), { once: true });
