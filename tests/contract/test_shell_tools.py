@@ -93,7 +93,8 @@ def test_configs(cluster: Cluster) -> None:
     assert "Invalid value 1 for configuration segment.bytes: Value must be at least 14" in small
 
 
-def test_what_the_brokers_say_of_themselves(cluster: Cluster) -> None:
+def test_what_the_brokers_say_of_themselves(cluster_without_kafka4: Cluster) -> None:
+    cluster = cluster_without_kafka4
     (broker,) = cluster.brokers
     name = wire.create_topic(cluster)
     wire.produce(broker, name, wire.batch([b"v"]))

@@ -1,0 +1,90 @@
+"""Every documented command of `tests` and `benchmarks` runs in a short form. No figure is judged."""
+
+import re
+import shlex
+import shutil
+import sys
+
+import pytest
+
+from odradek.broker.dev.processes import ManagedProcess
+from tests.reference.kafka import cache_folder
+from tests.support.paths import ROOT
+from tests.support.polling import eventually
+from tests.support.prerequisites import require
+
+TIMEOUT_S = 1200
+ONE_ROUND = "--quick --warm-up 0 --spare 0"
+SHORT_FORMS = {
+    "benchmarks.cold_start": ["--quick --rounds 1"],
+    "benchmarks.command_line": [ONE_ROUND],
+    "benchmarks.interpreters": [ONE_ROUND],
+    "benchmarks.share_groups": [ONE_ROUND],
+    "benchmarks.spark_source": ["--quick --only ^short"],
+    "benchmarks.suite": [
+        "--quick",
+        "--quick --parts clients",
+        "--quick --parts LinkedIn",
+        "--quick --parts '5,000 partitions'",
+    ],
+    "benchmarks.timer": ["--quick --plot"],
+    "tests.campaign": ["--minutes 0.1 --run-seconds 10"],  # test_production.py runs the other profile
+    "tests.fuzz": ["--frames 200 --files 20 --alone 20"],
+    "tests.fuzz.connections": ["--count 50"],
+    "tests.fuzz.parsers": ["--cases 5"],
+    "tests.installation.interface": [""],
+    "tests.peers.franz_go": [""],
+    "tests.peers.kazoo": ["-k test_create_ephemeral"],
+    "tests.peers.kgo": ["--brokers 1 -run ^TestClient_Produce$"],
+    "tests.simulation": ["1 1"],
+    "tests.simulation.real.mutations": ["--seeds 40 an_abort_commits"],
+    "tests.site.generated": [""],
+    "tests.soak": ["--hours 0.01 --every 2"],
+    "tests.spark.differential": ["--count 1 --parallel 1"],
+    "tests.spark.kills": ["--rounds 1"],
+    "tests.spark.table_kills": ["--rounds 1 --format delta --store local --mode append"],
+    "tests.support.release_data": ["b436027"],
+}
+"""Arguments by module. A benchmark that is not listed runs with `--quick`."""
+NEED_GO = ("tests.peers.franz_go", "tests.peers.kgo")
+
+
+def documented():
+    """The modules that pages run, and the one behind `make bench`."""
+    text = "\n".join(page.read_text(encoding="utf-8") for page in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
+    named = re.findall(r"python -m ((?:tests|benchmarks)(?:\.[a-z_]+)+)", text)
+    listed = re.search(r"`python -m benchmarks\.NAME` runs ([^.]*)", text)[1]
+    return {"benchmarks.suite", *named, *(f"benchmarks.{name}" for name in re.findall(r"`(\w+)`", listed))}
+
+
+def test_every_documented_command_has_a_short_form():
+    assert {module for module in documented() if module.startswith("tests.")} <= SHORT_FORMS.keys()
+    assert SHORT_FORMS.keys() <= documented()
+
+
+@pytest.fixture(scope="module")
+def tree(tmp_path_factory):
+    """A copy of the repository, because some commands write into it."""
+    copy = tmp_path_factory.mktemp("commands") / "tree"
+    shutil.copytree(ROOT, copy, symlinks=True, ignore=shutil.ignore_patterns(".*", "build", "dist", "__pycache__"))
+    (copy / ".git").symlink_to(ROOT / ".git")
+    return copy
+
+
+@pytest.mark.long
+@pytest.mark.timeout(TIMEOUT_S + 120)
+@pytest.mark.parametrize(
+    "command",
+    [f"{module} {form}".strip() for module in sorted(documented()) for form in SHORT_FORMS.get(module, ["--quick"])],
+)
+def test_the_command_succeeds(tree, tmp_path, command):
+    if command.startswith(NEED_GO):
+        require("go", "golang")
+    environment = {"PYTHONPATH": str(tree), "ODRADEK_CACHE": str(cache_folder().absolute())}
+    words = [sys.executable, "-m", *shlex.split(command)]
+    process = ManagedProcess(command, words, tmp_path / "output", environment=environment, directory=tree)
+    try:
+        eventually(lambda: not process.is_running, process.log_tail, TIMEOUT_S)
+    finally:
+        code = process.stop(60)
+    assert code == 0, process.log_tail(60)
