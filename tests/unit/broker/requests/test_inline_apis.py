@@ -1,108 +1,76 @@
 """What a processor runs itself is short, whatever a client asks for."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
-from typing import Any, cast
 
 import pytest
 
 from odradek.broker.assembly import inline_apis
-from odradek.broker.requests.context import BrokerContext
 from odradek.log.config import LogConfig
 from odradek.network.protocol.api import ApiKey
-from odradek.network.server.request import Request
+from odradek.network.protocol.messages.add_partitions_to_txn import (
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnTransaction,
+)
+from odradek.network.protocol.messages.end_txn import EndTxnRequest
+from odradek.network.protocol.messages.write_txn_markers import (
+    WritableTxnMarker,
+    WritableTxnMarkerTopic,
+    WriteTxnMarkersRequest,
+)
 
-SESSIONS = {1: inline_apis.MAX_SESSION_PARTITIONS, 2: inline_apis.MAX_SESSION_PARTITIONS + 1}
-
-
-PLAIN = LogConfig()
+MARKERS = WriteTxnMarkersRequest(
+    markers=[WritableTxnMarker(topics=[WritableTxnMarkerTopic(name=name, partition_indexes=[0]) for name in "ab"])]
+)
 
 
 class Undecoded:
     """A request that may not be looked into."""
 
-    def __init__(self, api_key: int, size: int) -> None:
+    def __init__(self, api_key, size):
         self.header = SimpleNamespace(api_key=api_key, api_version=9)
         self.size = size
 
     @property
-    def message(self) -> Any:
+    def message(self):
         raise AssertionError("decoded on the loop")
 
 
-def allows(request: object, config: LogConfig | None = PLAIN, offsets_codec: int = 0) -> bool:
-    log = None if config is None else SimpleNamespace(config=config)
-    partitions = SimpleNamespace(log_of=lambda topic, number: log)
+def rule(flushed_topic=None):
+    def log_of(topic, number):
+        return SimpleNamespace(config=LogConfig(flush_messages=1) if topic == flushed_topic else LogConfig())
+
     broker = SimpleNamespace(
-        config=SimpleNamespace(get_int={"offsets.topic.compression.codec": offsets_codec}.__getitem__),
-        group_coordinator=SimpleNamespace(partition_for=lambda group: 7),
-        fetch_manager=SimpleNamespace(size_of=lambda number: SESSIONS.get(number, 0)),
-        replica_manager=SimpleNamespace(partitions=partitions),
+        txn_coordinator=SimpleNamespace(store=SimpleNamespace(partition_of=lambda transactional_id: 7)),
+        replica_manager=SimpleNamespace(partitions=SimpleNamespace(log_of=log_of)),
     )
-    rule = inline_apis.inline_rule(cast(BrokerContext, broker))
-    key = request.header.api_key  # type: ignore[attr-defined]
-    predicate = rule.apis[key]
-    assert predicate is not None, "any request of it is run on the loop"
-    return predicate(cast(Request, request))
+    return inline_apis.inline_rule(broker)
+
+
+@pytest.mark.parametrize("key", rule().apis, ids=lambda key: ApiKey(key).name)
+def test_a_large_request_is_not_even_decoded(key):
+    assert not rule().apis[key](Undecoded(key, inline_apis.MAX_BYTES + 1))
+
+
+def test_a_request_that_its_group_handler_declines_goes_to_the_pool():
+    assert set(rule().groups) == {ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.OFFSET_COMMIT}
+    assert not set(rule().groups) & set(rule().apis)
 
 
 @pytest.mark.parametrize(
-    "key",
+    ("message", "version", "written"),
     [
-        ApiKey.FETCH,
-        ApiKey.METADATA,
-        ApiKey.HEARTBEAT,
-        ApiKey.API_VERSIONS,
-        ApiKey.OFFSET_COMMIT,
+        (AddPartitionsToTxnRequest(v3_and_below_transactional_id="t"), 3, "__transaction_state"),
+        (
+            AddPartitionsToTxnRequest(transactions=[AddPartitionsToTxnTransaction(transactional_id="t")]),
+            4,
+            "__transaction_state",
+        ),
+        (EndTxnRequest(transactional_id="t"), 5, "__transaction_state"),
+        (MARKERS, 1, "b"),
     ],
-    ids=lambda key: key.name,
 )
-def test_a_large_request_is_not_even_decoded(key: ApiKey) -> None:
-    limits = {ApiKey.OFFSET_COMMIT: inline_apis.MAX_COMMIT_BYTES}
-    limit = limits.get(key, inline_apis.MAX_BYTES)
-    assert not allows(Undecoded(key, limit + 1))
-
-
-@pytest.mark.parametrize(("session", "allowed"), [(0, True), (-1, True), (1, True), (2, False), (3, True)])
-def test_a_small_fetch_of_a_large_session_is_not_run_on_the_loop(session: int, allowed: bool) -> None:
-    request = SimpleNamespace(
-        header=SimpleNamespace(api_key=ApiKey.FETCH, api_version=17),
-        size=60,
-        message=SimpleNamespace(session_id=session),
-    )
-    assert allows(request) is allowed
-
-
-@pytest.mark.parametrize(("version", "allowed"), [(0, False), (3, False), (4, True)])
-def test_what_has_to_be_rewritten_for_an_old_client_is_not_read_on_the_loop(version: int, allowed: bool) -> None:
-    request = SimpleNamespace(
-        header=SimpleNamespace(api_key=ApiKey.FETCH, api_version=version),
-        size=60,
-        message=SimpleNamespace(session_id=0),
-    )
-    assert allows(request) is allowed
-
-
-@pytest.mark.parametrize(
-    ("version", "codec", "config", "allowed"),
-    [
-        (1, 0, PLAIN, True),
-        (9, 0, LogConfig.from_mapping({"cleanup.policy": "compact"}), True),
-        (0, 0, PLAIN, False),
-        (9, 1, PLAIN, False),
-        (9, 0, LogConfig.from_mapping({"compression.type": "zstd"}), False),
-        (9, 0, LogConfig.from_mapping({"flush.messages": "1"}), False),
-        (9, 0, None, False),
-    ],
-    ids=["kept by Kafka", "compacted", "ZooKeeper", "compressed", "compressed by topic", "flushed", "not here"],
-)
-def test_a_commit_that_may_wait_is_not_run_on_the_loop(
-    version: int, codec: int, config: LogConfig | None, allowed: bool
-) -> None:
-    request = SimpleNamespace(
-        header=SimpleNamespace(api_key=ApiKey.OFFSET_COMMIT, api_version=version),
-        size=100,
-        message=SimpleNamespace(group_id="g"),
-    )
-    assert allows(request, config, codec) is allowed
+def test_a_request_of_a_transaction_runs_on_the_loop_unless_it_may_flush(message, version, written):
+    header = SimpleNamespace(api_key=message.API_KEY, api_version=version)
+    request = SimpleNamespace(header=header, size=100, message=message)
+    assert rule("other").allows(request)
+    assert not rule(written).allows(request)
