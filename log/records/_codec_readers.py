@@ -58,7 +58,7 @@ def read_gzip(data: Buffer, limit: int) -> Iterator[Buffer]:
         rest = rest[len(taken) - len(member.unused_data) :]
         if member.eof:
             # Anything but another member is ignored after a member, as in Java's reader.
-            if rest[:2] != b"\x1f\x8b":
+            if bytes(rest[:2]) != b"\x1f\x8b":
                 return
             member = zlib.decompressobj(31)
     raise DecompressionError("gzip: the stream ends early")
