@@ -180,6 +180,8 @@ class _ZstdContext(threading.local):
         # Imported at the first use: it takes memory, and Spark's executors do not need it.
         import zstandard
 
+        if zstd.zstd_version_info > zstandard.ZSTD_VERSION:
+            raise ImportError("an older libzstd may accept damaged frames that the reader rejects")
         self.content_size, self.error = zstandard.frame_content_size, zstandard.ZstdError
         self.decompress = zstandard.ZstdDecompressor(max_window_size=_ZSTD_MAX_WINDOW).decompress
         return self.decompress

@@ -132,3 +132,10 @@ def test_zstd_is_read_without_zstandard(monkeypatch):
     monkeypatch.setitem(sys.modules, "zstandard", None)
     with ThreadPoolExecutor(1) as pool:
         assert pool.submit(decompress, 4, compress(4, b"abc")).result() == b"abc"
+
+
+def test_zstandard_is_not_used_if_its_library_is_older_than_the_readers(monkeypatch):
+    monkeypatch.setattr(zstandard, "ZSTD_VERSION", (1, 0, 0))
+    monkeypatch.delattr(zstandard, "ZstdDecompressor")
+    with ThreadPoolExecutor(1) as pool:
+        assert pool.submit(decompress, 4, compress(4, b"abc")).result() == b"abc"
