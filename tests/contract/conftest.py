@@ -57,7 +57,7 @@ def clusters_without_kafka4(zookeeper, tmp_path_factory):
 
 @pytest.fixture(params=["odradek", "kafka"])
 def cluster_without_kafka4(request, clusters_without_kafka4):
-    """One broker of each kind in turn that serves only Kafka 3.9's APIs. All files share it, so change nothing."""
+    """One broker of each kind in turn that serves only Kafka 3.9's APIs. Files share it; change no setting."""
     return clusters_without_kafka4(request.param)
 
 

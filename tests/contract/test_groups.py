@@ -43,8 +43,10 @@ from odradek.network.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
+from tests.support import wire
 from tests.support.cluster import CLOCK, HOST, Cluster
 from tests.support.groups import subscription
+from tests.support.polling import eventually
 
 SUBSCRIPTION = subscription("subscribed")
 
@@ -427,7 +429,7 @@ def test_commits_that_are_refused(client: Client, group: str) -> None:
     member = alone(client, group)
 
     def error(**options: Any) -> E:
-        (code,) = codes(client.call(commit(options.pop("to", group), {("one", 0): 1}, **options), 9)).values()
+        (code,) = codes(client.call(commit(group, {("one", 0): 1}, **options), 9)).values()
         return code
 
     known = {"generation_id_or_member_epoch": 1, "member_id": member.member_id}
@@ -437,9 +439,22 @@ def test_commits_that_are_refused(client: Client, group: str) -> None:
     assert error(**{**known, "member_id": "x"}) is E.UNKNOWN_MEMBER_ID
     assert error(**{**known, "group_instance_id": "x"}) is E.UNKNOWN_MEMBER_ID
     assert error() is E.UNKNOWN_MEMBER_ID
-    assert error(to="none-such", generation_id_or_member_epoch=1) is E.ILLEGAL_GENERATION
     assert error(metadata="x" * 4_097, **known) is E.OFFSET_METADATA_TOO_LARGE
     assert error(metadata="x" * 4_096, **known) is E.NONE
+
+
+def test_a_generation_of_a_group_that_is_not_there(cluster_without_kafka4: Cluster) -> None:
+    """With the feature, the error is Kafka 4's: see test_consumer_protocol_offsets.py."""
+    topic = wire.create_topic(cluster_without_kafka4)
+    request = commit("none-such", {(topic, 0): 1}, generation_id_or_member_epoch=1)
+    with cluster_without_kafka4.client() as client:
+        client.coordinator("none-such")
+
+    def errors_once_loaded() -> set[E]:
+        errors = set(codes(wire.call(cluster_without_kafka4.brokers[0], request, 9)).values())
+        return errors - {E.NOT_COORDINATOR, E.COORDINATOR_LOAD_IN_PROGRESS}
+
+    assert eventually(errors_once_loaded) == {E.ILLEGAL_GENERATION}
 
 
 def test_offsets_in_zookeeper(client: Client, group: str) -> None:

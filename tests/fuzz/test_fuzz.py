@@ -76,9 +76,9 @@ def test_the_clean_up_does_not_wait_for_absent_brokers(target: UnderFire) -> Non
     move = ReassignableTopic(name="stuck", partitions=[ReassignablePartition(partition_index=0, replicas=[0])])
     with target.guarded.cluster.client() as client:
         client.call_controller(CreateTopicsRequest(topics=[stuck], timeout_ms=0))
-        eventually(lambda: "stuck" in client.metadata().topics)
-        (moved,) = client.call_controller(AlterPartitionReassignmentsRequest(topics=[move])).responses
-        assert moved.partitions[0].error_code == 0
+        request = AlterPartitionReassignmentsRequest(topics=[move])
+        eventually(lambda: not client.call_controller(request).responses[0].partitions[0].error_code, "the topic")
+        assert client.call_controller(ListPartitionReassignmentsRequest(topics=None)).topics
         target.forget_made()
         assert not list(target.broker.data.glob("deletable-*"))
         assert not client.call_controller(ListPartitionReassignmentsRequest(topics=None)).topics

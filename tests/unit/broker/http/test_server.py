@@ -189,6 +189,7 @@ def test_a_taken_port_is_an_error(server: HttpServer) -> None:
 
 
 def test_shutdown_closes_connections(server: HttpServer) -> None:
+    port = server.port
     with raw(server) as sock:
         sock.sendall(b"GET /hello HTTP/1.1\r\nhost: a\r\n\r\n")
         assert sock.recv(1000).startswith(b"HTTP/1.1 200 ")
@@ -196,4 +197,4 @@ def test_shutdown_closes_connections(server: HttpServer) -> None:
         assert sock.recv(1000) == b""
     server.shutdown()
     with pytest.raises(ConnectionRefusedError):
-        raw(server)
+        socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT_S)
