@@ -1,5 +1,5 @@
 # make run           a three-broker cluster, used once by a real client, and stopped again
-# make bench         figures beside Apache Kafka's, up to 25 minutes on a quiet machine: build/bench/index.html; FORM=--quick in two
+# make bench         figures beside Apache Kafka's, about 16 minutes on a quiet machine: build/bench/index.html; FORM=--quick in two
 # make up            the same cluster in the foreground until Ctrl-C
 # make test          lint, types and the tests that need only Python, in three processes (WORKERS=3)
 # make test-system   the rest of CI: a mixed cluster, upgrades, the browser, a campaign; .ci/install has what they need
@@ -58,7 +58,9 @@ $(VENV)/bin/python:
 	@$(PYTHON) -c 'import venv, ensurepip' 2>/dev/null || { echo "odradek: $(PYTHON) has no venv module; on Debian: apt-get install python3-venv"; exit 1; }
 	$(PYTHON) -m venv $(VENV)
 
-$(VENV)/.dev: $(VENV)/bin/python pyproject.toml
+BUILT_FROM := pyproject.toml hatch_build.py log/records/_walk.c
+
+$(VENV)/.dev: $(VENV)/bin/python $(BUILT_FROM)
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[dev]'
 	@touch $@
 
@@ -66,7 +68,7 @@ $(VENV)/.dev: $(VENV)/bin/python pyproject.toml
 LOCK := tests/constraints.txt
 LOCKED := PIP_CONSTRAINT=$(LOCK) PIP_BUILD_CONSTRAINT=$(LOCK) $(BIN)/python -m pip install --quiet --disable-pip-version-check
 
-$(VENV)/.test: $(VENV)/bin/python pyproject.toml $(LOCK)
+$(VENV)/.test: $(VENV)/bin/python $(BUILT_FROM) $(LOCK)
 	$(LOCKED) --no-compile --editable ".[test$$(command -v krb5-config >/dev/null && echo ,kerberos)]"
 	@touch $@
 
@@ -187,4 +189,4 @@ cluster-migration-test: $(VENV)/.test
 	$(BIN)/python -m pytest tests/docker/migration.py
 
 clean:
-	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist *.egg-info
+	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist *.egg-info log/records/_walk.abi3.so

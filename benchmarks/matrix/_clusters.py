@@ -34,14 +34,12 @@ SETTINGS = {
     "log.initial.task.delay.ms": "100",
     "log.segment.delete.delay.ms": "100",
     "max.incremental.fetch.session.cache.slots": "10000",
-}
-"""Deleted topics leave the disk at once, and the sessions of earlier cells displace no new ones."""
-KAFKA_SETTINGS = {
     "socket.send.buffer.bytes": "-1",
     "socket.receive.buffer.bytes": "-1",
     "replica.socket.receive.buffer.bytes": "-1",
 }
-"""Kafka lets the kernel size its socket buffers."""
+"""Deleted topics leave the disk at once, the sessions of earlier cells displace no new ones, and the kernel sizes the
+socket buffers."""
 SECURITY = {
     "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer",
     "super.users": "User:ANONYMOUS",
@@ -71,7 +69,7 @@ class Variant:
 
 ODRADEK = Variant("odradek")
 PURE = Variant("pure", environment={"ODRADEK_NO_EXTENSIONS": "1"})
-KAFKA = Variant("kafka", "kafka", settings=KAFKA_SETTINGS)
+KAFKA = Variant("kafka", "kafka")
 
 
 class Target:

@@ -284,13 +284,13 @@ class Partition:
         Returns the bytes written (-1 unless every batch was stored as sent), the log start offset, and whether the high
         watermark moved. The batches are checked before the lock is taken, and flushed after it is released.
         """
-        log = self.log
-        if log is not None:
-            check_appends(log, group, origin)
+        # Also before the lock, which a follower holds while it truncates.
+        log = self._led_log()
+        check_appends(log, group, origin)
+        if log.metadata_dirty:
+            log.maybe_flush_metadata_file()
         with self.lock:
-            if log is None or self.log is None or self.leader_id != self.environment.broker_id:
-                raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-            log, epoch, in_sync = self.log, self.leader_epoch, len(self.isr_state.isr)
+            log, epoch, in_sync = self._led_log(), self.leader_epoch, len(self.isr_state.isr)
             if in_sync >= log.local.config.min_insync_replicas or in_sync >= self.effective_min_isr:
                 size = write_appends(log, group, epoch, origin)
             else:
@@ -312,6 +312,12 @@ class Partition:
                 return size, log.log_start_offset, self.maybe_advance_high_watermark()
             # A later append is not flushed yet.
             return size, log.log_start_offset, self._advance_alone(log, written)
+
+    def _led_log(self) -> PartitionLog:
+        log = self.log
+        if log is None or self.leader_id != self.environment.broker_id:
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        return log
 
     def _refuse_acks_all(self, group: Sequence[Append]) -> list[Append]:
         """Fail the appends that need more in-sync replicas than there are; returns the others."""

@@ -55,6 +55,9 @@ def read_records(
     """
     _, offset, follower_start, _, leader_epoch, last_fetched_epoch = data
     isolation = params.isolation
+    if partition.leader_id != partition.environment.broker_id:
+        # A stale client is refused without the lock, which a follower holds while it truncates.
+        partition.local_log(leader_epoch, require_leader=params.only_leader)
     with partition.lock:
         log = partition.local_log(leader_epoch, require_leader=params.only_leader)
         follower = partition.follower(params.replica_id, leader_epoch) if params.replica_id >= 0 else None

@@ -17,7 +17,9 @@ from odradek.broker.requests.produce_outline import has_more_than
 from odradek.broker.turns._cost import may_wait
 from odradek.broker.turns.calls import has_quotas, share_time
 from odradek.log.config import LogConfig
+from odradek.log.partition_log import PartitionLog
 from odradek.log.records._budget import Budget, TooCostlyError
+from odradek.log.records._expansion import QUICK_LIMIT
 from odradek.log.records._summary import IS_NATIVE
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.inline import InlineRule
@@ -26,8 +28,8 @@ from odradek.network.server.request import Request
 _REQUEST_BYTES: Final = 2 << 20 if IS_NATIVE else 1 << 20
 _REQUEST_ENTRIES: Final = 256
 """Topics and partitions of one request."""
-_BATCH_BYTES: Final = 2 << 20 if IS_NATIVE else 256 << 10
-"""Of one batch after decompression."""
+_BATCH_BYTES: Final = QUICK_LIMIT if IS_NATIVE else 256 << 10
+"""Of one batch after decompression. Up to 1 MiB, an expander also gives up on very many tiny frames."""
 _TURN_BYTES: Final = 8 << 20
 """Of all batches of a turn after decompression: about 30 ms of gzip."""
 _TURN_LOOP_BYTES: Final = 16 << 10
@@ -49,7 +51,7 @@ class ProduceGroups:
         broker = self._broker
         clock = broker.clock
         began_ns = requests[0].responder.now_ns() if has_quotas(broker) else 0
-        admission = Admission(broker, may_wait)
+        admission = Admission(broker, _may_sync)
         budget = Budget(clock.wall_ms(), clock.monotonic_ns, _TURN_LOOP_BYTES, _TURN_BYTES, _BATCH_BYTES)
         ready: list[Produce] = []
         declined = []
@@ -72,6 +74,11 @@ class ProduceGroups:
         if broker.action_queue.actions:
             broker.action_queue.run()
         return declined
+
+
+def _may_sync(log: PartitionLog) -> bool:
+    """The first append to a new log may have to write its topic id."""
+    return log.metadata_dirty or may_wait(log.local.config)
 
 
 def _parse(request: Request) -> wire.Parsed:

@@ -54,12 +54,13 @@ class Budget:
         left, limit = self.bytes_left, self.batch_bytes
         if left < limit:
             limit = max(left, _SMALL_EXPANSION * min(len(payload), _SMALL_BYTES))
+        is_final = limit >= self.decompression_limit
         self.bytes_left = left - limit  # an attempt that fails may have done all of that
-        plain = EXPANDERS[codec](payload, limit)
+        plain = EXPANDERS[codec](payload, limit, is_final)
         if plain is not None:
             self.bytes_left = left - len(plain)
             return plain
-        if limit < self.decompression_limit:
+        if not is_final:
             raise TooCostlyError
         raise RecordTooLargeError(f"the compressed records expand to more than {limit} bytes")
 

@@ -16,6 +16,7 @@ from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log._leader_appends import Append, as_outcome
 from odradek.log.config import LogConfig
+from odradek.log.partition_log import PartitionLog
 from odradek.log.records._batch_checks import check_batch
 from odradek.log.records._budget import Budget, TooCostlyError
 from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_OVERHEAD, TRANSACTIONAL_MASK
@@ -96,12 +97,12 @@ class Produce:
 class Admission:
     """Admits the requests of one turn, or a single one, against one view of the metadata.
 
-    A partition for which `is_costly` holds makes `admit` raise TooCostlyError.
+    A log for which `is_costly` holds makes `admit` raise TooCostlyError.
     """
 
     __slots__ = ("_broker", "_is_costly", "_snapshot", "_topics")
 
-    def __init__(self, broker: BrokerContext, is_costly: Callable[[LogConfig], bool] | None = None) -> None:
+    def __init__(self, broker: BrokerContext, is_costly: Callable[[PartitionLog], bool] | None = None) -> None:
         self._broker = broker
         self._is_costly = is_costly
         self._snapshot = broker.metadata_cache.snapshot
@@ -162,10 +163,9 @@ class Admission:
         if partition is None or log is None:
             target = Target(TopicPartition(name or "", index), None, None, error)
         else:
-            config = log.local.config
-            if self._is_costly is not None and self._is_costly(config):
+            if self._is_costly is not None and self._is_costly(log):
                 raise TooCostlyError
-            target = Target(partition.topic_partition, partition, config, error)
+            target = Target(partition.topic_partition, partition, log.local.config, error)
         targets[index] = target
         return target
 

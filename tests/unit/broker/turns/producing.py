@@ -34,6 +34,8 @@ def create_topic(broker, name, partitions=1, configs=None):
     eventually(lambda: broker.context.metadata_cache.contains(name, partitions - 1), "the topic in the metadata")
     slots = [(name, number) for number in range(partitions)]
     eventually(lambda: all(getattr(broker.partition(*slot), "is_leader", False) for slot in slots), "its leaders")
+    for slot in slots:
+        broker.partition(*slot).log.maybe_flush_metadata_file()
 
 
 def allow_writes(broker, user, topic):

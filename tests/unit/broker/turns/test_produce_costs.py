@@ -10,7 +10,8 @@ from odradek.broker.turns import produce as produce_groups
 from odradek.log.files.file_records import FileRecords
 from odradek.log.records import _batch_checks
 from odradek.log.records._record_checks import MAX_RECORD_ERRORS
-from odradek.log.records.compression import Codec
+from odradek.log.records.batch import RecordBatch
+from odradek.log.records.compression import Codec, compress
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest
@@ -81,6 +82,15 @@ def held(monkeypatch, owner, name):
         proceed.set()
 
 
+def in_tiny_frames(size):
+    """A valid batch with a gzip member for each byte."""
+    plain = batch([bytes(size)])
+    data = plain[:61] + b"".join(compress(Codec.GZIP, plain[at : at + 1]) for at in range(61, len(plain)))
+    data[8:12], data[22] = (len(data) - 12).to_bytes(4), Codec.GZIP
+    data[17:21] = RecordBatch(data).compute_crc().to_bytes(4)
+    return data
+
+
 def are_unlocked(partition):
     def is_free(lock):
         if is_acquired := lock.acquire(timeout=5):
@@ -120,10 +130,11 @@ def test_small_batches_stay_on_the_loop_and_share_a_write(broker, pooled, monkey
     [
         ({}, lambda: batch([bytes(3 << 20)], codec=Codec.ZSTD)),
         ({}, lambda: empty_records(5_000)),
+        ({}, lambda: in_tiny_frames(2_000)),
         ({"compression.type": "zstd", "compression.zstd.level": "19"}, lambda: batch([bytes(20_000)])),
         ({"flush.messages": "1"}, lambda: batch([b"v"])),
     ],
-    ids=["expands", "rebuilt", "compressed slowly", "flushed"],
+    ids=["expands", "rebuilt", "many frames", "compressed slowly", "flushed"],
 )
 def test_a_costly_batch_goes_to_the_pool_and_its_neighbour_does_not(broker, pooled, configs, records):
     costly = produce_request(new_topic(broker, configs), records())
@@ -169,6 +180,27 @@ def test_a_partition_serves_others_while_a_batch_for_it_is_rebuilt(broker, monke
     assert broker.context.up_conversions.pid is not None
     fetched = records_of(broker.call(fetch_request(topic, 1), 12).responses[0].partitions[0])
     assert [record.offset for record in fetched] == list(range(1, 50_001))
+
+
+def test_the_first_append_to_a_log_without_its_topic_id_goes_to_the_pool(broker, pooled):
+    topic = new_topic(broker)
+    broker.partition(topic).log.metadata_dirty = True
+    assert [results(*send(broker, batch_of(topic))) for _ in range(2)] == [[(NONE, 0)], [(NONE, 1)]]
+    assert len(pooled) == 1
+
+
+def test_a_follower_refuses_clients_while_it_truncates(broker, monkeypatch):
+    topic = new_topic(broker)
+    broker.set_leader(topic, 0, 2, [2])
+    truncation = threading.Thread(target=broker.partition(topic).truncate_to, args=(0,))
+    with held(monkeypatch, broker.context.replica_manager.log_manager, "truncate_to") as arrived:
+        truncation.start()
+        assert arrived.wait(30)
+        assert results(*send(broker, batch_of(topic))) == [(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)]
+        fetched = broker.call(fetch_request(topic, 0), 10).responses[0].partitions[0]
+        assert fetched.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+        assert not broker.partition(topic).lock.acquire(blocking=False)
+    truncation.join()
 
 
 def test_a_flush_holds_no_lock_and_hides_its_records_until_it_is_done(broker, monkeypatch):
