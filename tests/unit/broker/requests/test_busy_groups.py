@@ -12,7 +12,7 @@ from odradek.network.protocol.api import ApiKey
 def test_only_the_heartbeat_of_a_busy_group_goes_to_the_pool():
     groups = {name: SimpleNamespace(lock=threading.RLock()) for name in ("busy", "idle")}
     broker = MagicMock()
-    broker.group_coordinator.owned.find = groups.get
+    broker.group_coordinator.owned.served = lambda partition, group_id: groups.get(group_id)
     allows = inline_rule(broker).apis[ApiKey.HEARTBEAT]
     names = ("busy", "idle", "unknown")
     requests = [SimpleNamespace(size=50, message=SimpleNamespace(group_id=name)) for name in names]
