@@ -23,8 +23,7 @@ def groups_tool(cluster: Cluster) -> Callable[..., list[list[str]]]:
     """Run kafka-consumer-groups; the words of its lines."""
 
     def run(*arguments: str) -> list[list[str]]:
-        command = kafka.java_command(kafka.require(), GROUP_TOOL, "--bootstrap-server", cluster.bootstrap, *arguments)
-        done = subprocess.run(command, capture_output=True, text=True, timeout=90, check=False)
+        done = kafka.run_tool(GROUP_TOOL, "--bootstrap-server", cluster.bootstrap, *arguments)
         assert done.returncode == 0, done.stderr
         return [line.split() for line in done.stdout.splitlines() if line.strip()]
 
@@ -41,7 +40,6 @@ def test_the_group_tool_sees_and_changes_groups(
     assert [group] in groups_tool("--list")
     rows = [line for line in groups_tool("--describe", "--group", group) if line[0] == group]
     assert sorted(row[:6] for row in rows) == [[group, topic, str(n), "10", "10", "0"] for n in (0, 1)]
-    # The tool ends its tables without a line break, so a line of its log may follow.
     assert all(row[7] == "/127.0.0.1" and row[8].startswith("rdkafka") for row in rows)
     (row,) = [line for line in groups_tool("--describe", "--group", group, "--state") if line[0] == group]
     assert row[1:5] == [cluster.brokers[0].address, "(0)", "range", "Stable"]

@@ -39,7 +39,7 @@ SHORT_FORMS = {
     "tests.simulation": ["1 1"],
     "tests.simulation.real.mutations": ["--seeds 40 an_abort_commits"],
     "tests.site.generated": [""],
-    "tests.soak": ["--hours 0.01 --every 2"],
+    "tests.soak": ["--hours 0.001 --every 5"],  # one sample, because a broker that has just started grows
     "tests.spark.differential": ["--count 1 --parallel 1"],
     "tests.spark.kills": ["--rounds 1"],
     "tests.spark.table_kills": ["--rounds 1 --format delta --store local --mode append"],

@@ -41,9 +41,9 @@ def test_topics(cluster: Cluster) -> None:
     head, *lines = [line.rstrip() for line in described.splitlines()]
     assert head.startswith(f"Topic: {name}\tTopicId: {topic_id}\tPartitionCount: 2\tReplicationFactor: 1\tConfigs: ")
     assert "retention.ms=3600000" in head
-    assert lines == [
-        f"\tTopic: {name}\tPartition: {n}\tLeader: 0\tReplicas: 0\tIsr: 0\tElr: N/A\tLastKnownElr: N/A" for n in (0, 1)
-    ]
+    # With kafka4 the tool uses DescribeTopicPartitions, which has both lists.
+    elr = "Elr: \tLastKnownElr:" if cluster.brokers[0].kind == "odradek" else "Elr: N/A\tLastKnownElr: N/A"
+    assert lines == [f"\tTopic: {name}\tPartition: {n}\tLeader: 0\tReplicas: 0\tIsr: 0\t{elr}" for n in (0, 1)]
     assert tool(cluster, TOPICS, "--alter", "--topic", name, "--partitions", "3") == ""
     wire.wait_for_leaders(cluster, name, 3)
     listed = tool(cluster, TOPICS, "--list").splitlines()
