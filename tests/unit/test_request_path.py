@@ -14,11 +14,12 @@ from tests.support.prerequisites import unavailable
 BOUND = {"produce": {"a.py f": 900.0, "b.py g": 100.0}}
 ONE_CONNECTION = {"produce 1 record", "produce 100 records", "fetch 1 record", "commit 1 offset"}
 TURNS = {
-    "turn of 100 produces",
-    "turn of 100 idempotent produces, 20 partitions",
-    "turn of 100 commits",
-    "turn of 100 fetches woken by a produce",
+    "turn of 100 produces": "produce 1 record",
+    "turn of 100 idempotent produces, 20 partitions": "produce 1 record",
+    "turn of 100 commits": "commit 1 offset",
+    "turn of 100 fetches woken by a produce": "fetch 1 record",
 }
+"""Each with the lone request whose work its requests share."""
 
 
 def test_no_path_has_grown() -> None:
@@ -34,9 +35,10 @@ def test_no_path_has_grown() -> None:
 
 def test_the_stored_paths_are_whole() -> None:
     for workloads in load().values():
-        assert set(workloads) == ONE_CONNECTION | TURNS
+        assert set(workloads) == ONE_CONNECTION | set(TURNS)
         assert all(sum(workloads[name].values()) > 1000 for name in ONE_CONNECTION)
-        assert all(500 < sum(workloads[name].values()) < 1500 for name in TURNS)
+        for name, lone in TURNS.items():
+            assert 500 < sum(workloads[name].values()) < 0.6 * sum(workloads[lone].values())
 
 
 def test_what_grew_is_named_and_by_how_much() -> None:
