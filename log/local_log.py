@@ -10,6 +10,7 @@ import logging
 import os
 import shutil
 from collections.abc import Callable, Sequence
+from threading import RLock
 from typing import TYPE_CHECKING
 
 from odradek.log.background import BackgroundWrites
@@ -88,6 +89,7 @@ class LocalLog:
     """Segments, log end offset and recovery point of one partition directory."""
 
     __slots__ = (
+        "_flush_lock",
         "config",
         "directory",
         "end",
@@ -116,6 +118,8 @@ class LocalLog:
         self.end = next_offset
         self.env = env
         self.last_flushed_ms = env.clock.wall_ms()
+        # A file counts as clean from the start of its sync, so a second flush has to wait for the first.
+        self._flush_lock = RLock()
 
     # ---- facts
 
@@ -275,17 +279,18 @@ class LocalLog:
 
     def flush(self, offset: int) -> None:
         """fsync every segment with data between the recovery point and `offset`. Raises `OSError`."""
-        flushed = self.segments.between(self.recovery_point, offset)
-        new_name = False
-        for segment in flushed:
-            try:
-                new_name |= self._timed_flush(segment) and segment.base_offset >= self.recovery_point
-            except FileNotFoundError:
-                # Retention or a truncation may have removed it meanwhile; then there is nothing to keep.
-                if self.segments.get(segment.base_offset) is segment:
-                    raise
-        if new_name:
-            fsync_directory(self.directory)
+        with self._flush_lock:
+            flushed = self.segments.between(self.recovery_point, offset)
+            new_name = False
+            for segment in flushed:
+                try:
+                    new_name |= self._timed_flush(segment) and segment.base_offset >= self.recovery_point
+                except FileNotFoundError:
+                    # Retention or a truncation may have removed it meanwhile; then there is nothing to keep.
+                    if self.segments.get(segment.base_offset) is segment:
+                        raise
+            if new_name:
+                fsync_directory(self.directory)
 
     def _timed_flush(self, segment: LogSegment) -> bool:
         clock = self.env.clock

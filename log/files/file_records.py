@@ -98,6 +98,7 @@ class FileRecords(MovableFile):
                 "bytes"
             )
         pwrite_fully(file.fd, records, position)
+        self.dirty = True  # again: a sync may have begun before the write
         self.size = position + size
         return position
 
