@@ -98,6 +98,7 @@ class LocalLog:
         "recovery_point",
         "segments",
         "topic_partition",
+        "truncations",
     )
 
     def __init__(
@@ -120,6 +121,8 @@ class LocalLog:
         self.last_flushed_ms = env.clock.wall_ms()
         # A file counts as clean from the start of its sync, so a second flush has to wait for the first.
         self._flush_lock = RLock()
+        self.truncations = 0
+        """Tells a flush, which holds no lock, that offsets may have other records than when it began."""
 
     # ---- facts
 
@@ -313,6 +316,7 @@ class LocalLog:
 
     def truncate_to(self, offset: int) -> list[LogSegment]:
         """Drop everything from `offset` on; returns the segments that left the map (deleted in the background)."""
+        self.truncations += 1
         doomed = [segment for segment in self.segments if segment.base_offset > offset]
         self.remove_and_delete(doomed, asynchronously=True, reason=f"truncation to {offset}")
         active = self.segments.active
@@ -323,6 +327,7 @@ class LocalLog:
 
     def truncate_fully_and_start_at(self, offset: int) -> list[LogSegment]:
         """Drop everything and go on with one empty segment at `offset`; returns the segments that left the map."""
+        self.truncations += 1
         doomed = list(self.segments)
         self.remove_and_delete(doomed, asynchronously=True, reason=f"full truncation to {offset}")
         delete_segment_files(self.directory, offset)

@@ -302,10 +302,12 @@ class Partition:
                 self.end_rests()
             if not is_flush_due(log):
                 return size, log.log_start_offset, self.maybe_advance_high_watermark()
-            written = log.log_end_offset_metadata
+            written, truncations = log.log_end_offset_metadata, log.local.truncations
         if not flush_appends(log, group):
             return -1, log.log_start_offset, False
         with self.lock:
+            if log.local.truncations != truncations:  # as a follower meanwhile; the offsets may be those of others
+                raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             if self.log is not log or self.leader_epoch != epoch:
                 return size, log.log_start_offset, False
             if self.remote_replicas or not is_flush_due(log):

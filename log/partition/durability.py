@@ -95,6 +95,8 @@ class LogDurability(LogBase):
     def _flush(self, offset: int, recovery_point: int) -> None:
         if offset <= self.local.recovery_point or self.offline or self.active_segment.is_blank:
             return
+        with self.lock:
+            truncations, recovery_point = self.local.truncations, min(recovery_point, self.log_end_offset)
         if self.local.unflushed_messages:
             self.flush_leader_epochs()
         with self.io(f"flushing {self.topic_partition}"):
@@ -111,6 +113,8 @@ class LogDurability(LogBase):
                     self.local.flush(offset)
                     fsync_directory(self.directory)
             with self.lock:
+                if self.local.truncations != truncations:
+                    return
                 gap = self.gap_offset  # the next start has to find it again, until it is dealt with
                 self.local.mark_flushed(recovery_point if gap is None else min(recovery_point, gap))
 

@@ -7,6 +7,8 @@ import pytest
 
 from odradek.log import _leader_appends
 from odradek.log.files import file_records
+from odradek.log.local_log import LocalLog
+from odradek.log.partition_log import PartitionLog
 from odradek.log.records.validation import AppendOrigin
 from odradek.network.protocol.errors import ErrorCode
 from tests.support.wire import batch
@@ -57,3 +59,28 @@ def test_a_sync_that_began_before_a_write_does_not_count_for_it(broker, topic, m
     monkeypatch.setattr(file_records, "pwrite_fully", lambda *arguments: (records.flush(), pwrite(*arguments)))
     write(log)
     assert records.flush()
+
+
+def test_records_that_replace_truncated_ones_are_flushed(broker, topic, monkeypatch):
+    partition = broker.partition(topic)
+    write(partition.log)
+    flush = threading.Thread(target=partition.log.flush)
+    with held(monkeypatch, LocalLog, "_timed_flush") as arrived:
+        flush.start()
+        assert arrived.wait(30)
+        partition.truncate_to(1)
+    flush.join()
+    assert partition.log.local.recovery_point == 1
+
+
+def test_an_append_that_is_truncated_before_its_flush_is_not_acknowledged(broker, topic, monkeypatch):
+    request = batch_of(topic)
+    request.acks = -1
+    with held(monkeypatch, PartitionLog, "flush") as arrived:
+        (lost,) = send(broker, request)
+        assert arrived.wait(30)
+        broker.set_leader(topic, 0, 2, [2])
+        broker.partition(topic).truncate_to(1)
+        broker.set_leader(topic, 0, 1, [1])
+        assert results(*send(broker, request)) == [(NONE, 1)]
+    assert results(lost) == [(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)]
