@@ -308,6 +308,8 @@ class Partition:
         with self.lock:
             if log.local.truncations != truncations:  # as a follower meanwhile; the offsets may be those of others
                 raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+            if log.offline and self.log in (log, None):  # so not flushed; after a move, the new log has the records
+                raise log.offline_error()
             if self.log is not log or self.leader_epoch != epoch:
                 return size, log.log_start_offset, False
             if self.remote_replicas or not is_flush_due(log):

@@ -84,3 +84,13 @@ def test_an_append_that_is_truncated_before_its_flush_is_not_acknowledged(broker
         broker.set_leader(topic, 0, 1, [1])
         assert results(*send(broker, request)) == [(NONE, 1)]
     assert results(lost) == [(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)]
+
+
+def test_an_append_whose_log_goes_offline_before_its_flush_is_not_acknowledged(broker, topic, monkeypatch):
+    request = batch_of(topic)
+    request.acks = 1
+    with held(monkeypatch, PartitionLog, "flush") as arrived:
+        (client,) = send(broker, request)
+        assert arrived.wait(30)
+        broker.partition(topic).log.close_handles()
+    assert results(client) == [(ErrorCode.KAFKA_STORAGE_ERROR, -1)]
