@@ -310,9 +310,8 @@ class Partition:
                 raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             if log.offline and self.log in (log, None):  # so not flushed; after a move, the new log has the records
                 raise log.offline_error()
-            if self.log is not log or self.leader_epoch != epoch:
-                return size, log.log_start_offset, False
-            if self.remote_replicas or not is_flush_due(log):
+            # The log of a move to another directory has taken over the high watermark from before this append.
+            if self.remote_replicas or not is_flush_due(log) or self.log is not log or self.leader_epoch != epoch:
                 return size, log.log_start_offset, self.maybe_advance_high_watermark()
             # A later append is not flushed yet.
             return size, log.log_start_offset, self._advance_alone(log, written)

@@ -5,6 +5,7 @@ import threading
 
 import pytest
 
+from odradek.broker.replication.log_dirs import future_log
 from odradek.log import _leader_appends
 from odradek.log.files import file_records
 from odradek.log.local_log import LocalLog
@@ -94,3 +95,22 @@ def test_an_append_whose_log_goes_offline_before_its_flush_is_not_acknowledged(b
         assert arrived.wait(30)
         broker.partition(topic).log.close_handles()
     assert results(client) == [(ErrorCode.KAFKA_STORAGE_ERROR, -1)]
+
+
+def test_an_append_whose_log_moves_before_its_flush_is_committed(tmp_path, monkeypatch):
+    directories = [str(tmp_path / name) for name in "ab"]
+    with driven_broker(tmp_path / "broker", {"log.dirs": ",".join(directories)}) as broker:
+        topic = new_topic(broker, {"flush.messages": "1"})
+        partition, logs = broker.partition(topic), broker.context.replica_manager.log_manager
+        (other,) = set(directories) - {partition.log.parent_dir}
+        request = batch_of(topic)
+        request.acks, request.timeout_ms = -1, 1_000
+        with held(monkeypatch, PartitionLog, "flush") as arrived:
+            (client,) = send(broker, request)
+            assert arrived.wait(30)
+            logs.moves.prefer(partition.topic_partition, other)
+            assert future_log.begin(partition, logs, other)
+            assert future_log.exchange(partition, logs, 1 << 20)
+        assert results(client) == [(NONE, 0)]
+        assert partition.log.high_watermark == 1
+        monkeypatch.undo()
