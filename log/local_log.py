@@ -10,6 +10,7 @@ import logging
 import os
 import shutil
 from collections.abc import Callable, Sequence
+from threading import RLock
 from typing import TYPE_CHECKING
 
 from odradek.log.background import BackgroundWrites
@@ -88,6 +89,7 @@ class LocalLog:
     """Segments, log end offset and recovery point of one partition directory."""
 
     __slots__ = (
+        "_flush_lock",
         "config",
         "directory",
         "end",
@@ -96,6 +98,7 @@ class LocalLog:
         "recovery_point",
         "segments",
         "topic_partition",
+        "truncations",
     )
 
     def __init__(
@@ -116,6 +119,10 @@ class LocalLog:
         self.end = next_offset
         self.env = env
         self.last_flushed_ms = env.clock.wall_ms()
+        # A file counts as clean from the start of its sync, so a second flush has to wait for the first.
+        self._flush_lock = RLock()
+        self.truncations = 0
+        """Tells a flush, which holds no lock, that offsets may have other records than when it began."""
 
     # ---- facts
 
@@ -275,17 +282,18 @@ class LocalLog:
 
     def flush(self, offset: int) -> None:
         """fsync every segment with data between the recovery point and `offset`. Raises `OSError`."""
-        flushed = self.segments.between(self.recovery_point, offset)
-        new_name = False
-        for segment in flushed:
-            try:
-                new_name |= self._timed_flush(segment) and segment.base_offset >= self.recovery_point
-            except FileNotFoundError:
-                # Retention or a truncation may have removed it meanwhile; then there is nothing to keep.
-                if self.segments.get(segment.base_offset) is segment:
-                    raise
-        if new_name:
-            fsync_directory(self.directory)
+        with self._flush_lock:
+            flushed = self.segments.between(self.recovery_point, offset)
+            new_name = False
+            for segment in flushed:
+                try:
+                    new_name |= self._timed_flush(segment) and segment.base_offset >= self.recovery_point
+                except FileNotFoundError:
+                    # Retention or a truncation may have removed it meanwhile; then there is nothing to keep.
+                    if self.segments.get(segment.base_offset) is segment:
+                        raise
+            if new_name:
+                fsync_directory(self.directory)
 
     def _timed_flush(self, segment: LogSegment) -> bool:
         clock = self.env.clock
@@ -308,6 +316,7 @@ class LocalLog:
 
     def truncate_to(self, offset: int) -> list[LogSegment]:
         """Drop everything from `offset` on; returns the segments that left the map (deleted in the background)."""
+        self.truncations += 1
         doomed = [segment for segment in self.segments if segment.base_offset > offset]
         self.remove_and_delete(doomed, asynchronously=True, reason=f"truncation to {offset}")
         active = self.segments.active
@@ -318,6 +327,7 @@ class LocalLog:
 
     def truncate_fully_and_start_at(self, offset: int) -> list[LogSegment]:
         """Drop everything and go on with one empty segment at `offset`; returns the segments that left the map."""
+        self.truncations += 1
         doomed = list(self.segments)
         self.remove_and_delete(doomed, asynchronously=True, reason=f"full truncation to {offset}")
         delete_segment_files(self.directory, offset)

@@ -302,13 +302,16 @@ class Partition:
                 self.end_rests()
             if not is_flush_due(log):
                 return size, log.log_start_offset, self.maybe_advance_high_watermark()
-            written = log.log_end_offset_metadata
+            written, truncations = log.log_end_offset_metadata, log.local.truncations
         if not flush_appends(log, group):
             return -1, log.log_start_offset, False
         with self.lock:
-            if self.log is not log or self.leader_epoch != epoch:
-                return size, log.log_start_offset, False
-            if self.remote_replicas or not is_flush_due(log):
+            if log.local.truncations != truncations:  # as a follower meanwhile; the offsets may be those of others
+                raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+            if log.offline and self.log in (log, None):  # so not flushed; after a move, the new log has the records
+                raise log.offline_error()
+            # The log of a move to another directory has taken over the high watermark from before this append.
+            if self.remote_replicas or not is_flush_due(log) or self.log is not log or self.leader_epoch != epoch:
                 return size, log.log_start_offset, self.maybe_advance_high_watermark()
             # A later append is not flushed yet.
             return size, log.log_start_offset, self._advance_alone(log, written)

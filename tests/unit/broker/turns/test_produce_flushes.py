@@ -1,0 +1,116 @@
+"""`flush.messages` holds whatever happens to the partition while a flush runs without its lock."""
+
+import os
+import threading
+
+import pytest
+
+from odradek.broker.replication.log_dirs import future_log
+from odradek.log import _leader_appends
+from odradek.log.files import file_records
+from odradek.log.local_log import LocalLog
+from odradek.log.partition_log import PartitionLog
+from odradek.log.records.validation import AppendOrigin
+from odradek.network.protocol.errors import ErrorCode
+from tests.support.wire import batch
+from tests.unit.broker.turns.driven import driven_broker
+from tests.unit.broker.turns.test_produce_costs import batch_of, held, new_topic, results, send
+
+NONE = ErrorCode.NONE
+
+
+@pytest.fixture(scope="module")
+def broker(tmp_path_factory):
+    with driven_broker(tmp_path_factory.mktemp("flushes")) as running:
+        yield running
+
+
+@pytest.fixture
+def topic(broker):
+    """With one flushed record."""
+    name = new_topic(broker, {"flush.messages": "1"})
+    assert results(*send(broker, batch_of(name))) == [(NONE, 0)]
+    return name
+
+
+def write(log):
+    append = _leader_appends.Append(batch([b"v"]), False)
+    _leader_appends.check_appends(log, [append], AppendOrigin.CLIENT)
+    assert _leader_appends.write_appends(log, [append], log.latest_epoch, AppendOrigin.CLIENT) > 0
+
+
+def test_a_flush_does_not_return_before_the_sync_that_covers_its_records(broker, topic, monkeypatch):
+    log = broker.partition(topic).log
+    write(log)
+    first, second = threading.Thread(target=log.flush), threading.Thread(target=log.flush)
+    with held(monkeypatch, os, "fsync") as arrived:
+        first.start()
+        assert arrived.wait(30)
+        second.start()
+        second.join(0.2)
+        assert (second.is_alive(), log.local.recovery_point) == (True, 1)
+    first.join()
+    second.join()
+    assert log.local.recovery_point == 2
+
+
+def test_a_sync_that_began_before_a_write_does_not_count_for_it(broker, topic, monkeypatch):
+    log, pwrite = broker.partition(topic).log, file_records.pwrite_fully
+    records = log.active_segment.records
+    monkeypatch.setattr(file_records, "pwrite_fully", lambda *arguments: (records.flush(), pwrite(*arguments)))
+    write(log)
+    assert records.flush()
+
+
+def test_records_that_replace_truncated_ones_are_flushed(broker, topic, monkeypatch):
+    partition = broker.partition(topic)
+    write(partition.log)
+    flush = threading.Thread(target=partition.log.flush)
+    with held(monkeypatch, LocalLog, "_timed_flush") as arrived:
+        flush.start()
+        assert arrived.wait(30)
+        partition.truncate_to(1)
+    flush.join()
+    assert partition.log.local.recovery_point == 1
+
+
+def test_an_append_that_is_truncated_before_its_flush_is_not_acknowledged(broker, topic, monkeypatch):
+    request = batch_of(topic)
+    request.acks = -1
+    with held(monkeypatch, PartitionLog, "flush") as arrived:
+        (lost,) = send(broker, request)
+        assert arrived.wait(30)
+        broker.set_leader(topic, 0, 2, [2])
+        broker.partition(topic).truncate_to(1)
+        broker.set_leader(topic, 0, 1, [1])
+        assert results(*send(broker, request)) == [(NONE, 1)]
+    assert results(lost) == [(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)]
+
+
+def test_an_append_whose_log_goes_offline_before_its_flush_is_not_acknowledged(broker, topic, monkeypatch):
+    request = batch_of(topic)
+    request.acks = 1
+    with held(monkeypatch, PartitionLog, "flush") as arrived:
+        (client,) = send(broker, request)
+        assert arrived.wait(30)
+        broker.partition(topic).log.close_handles()
+    assert results(client) == [(ErrorCode.KAFKA_STORAGE_ERROR, -1)]
+
+
+def test_an_append_whose_log_moves_before_its_flush_is_committed(tmp_path, monkeypatch):
+    directories = [str(tmp_path / name) for name in "ab"]
+    with driven_broker(tmp_path / "broker", {"log.dirs": ",".join(directories)}) as broker:
+        topic = new_topic(broker, {"flush.messages": "1"})
+        partition, logs = broker.partition(topic), broker.context.replica_manager.log_manager
+        (other,) = set(directories) - {partition.log.parent_dir}
+        request = batch_of(topic)
+        request.acks, request.timeout_ms = -1, 1_000
+        with held(monkeypatch, PartitionLog, "flush") as arrived:
+            (client,) = send(broker, request)
+            assert arrived.wait(30)
+            logs.moves.prefer(partition.topic_partition, other)
+            assert future_log.begin(partition, logs, other)
+            assert future_log.exchange(partition, logs, 1 << 20)
+        assert results(client) == [(NONE, 0)]
+        assert partition.log.high_watermark == 1
+        monkeypatch.undo()
