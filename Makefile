@@ -4,7 +4,7 @@
 # make test          lint, types and the tests that need only Python, in three processes (WORKERS=3)
 # make test-system   the rest of CI: a mixed cluster, upgrades, the browser, a campaign; .ci/install has what they need
 # make test WITH=system     both in one run, as in CI
-# make test-fallback the unit tests of records and appends without the C extension
+# make test-fallback the unit tests of records and appends without the C module
 # make test-long     all other tests, suite by suite; SUITE='mixed spark' selects some
 # make contract      the tests that run on both Odradek and Apache Kafka, with Kafka's half and bulk volumes
 # make check         lint, types and unit tests
@@ -124,7 +124,7 @@ test: $(VENV)/.test lint types
 test-system: $(VENV)/.test
 	$(PYTEST) -m 'system and not long' tests
 
-# Without the C extension, the Python fallback reads and appends records.
+# Without the C module, the Python fallback reads and appends records.
 test-fallback: $(VENV)/.test
 	ODRADEK_NO_EXTENSIONS=1 $(BIN)/python -m pytest -m 'not system' $(FALLBACK_TESTS)
 
