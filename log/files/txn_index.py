@@ -37,7 +37,7 @@ class TransactionIndex(MovableFile):
     """The index of one segment, open only during a call. Appends and truncation happen under the log's lock; reads from
     any thread. Raises OSError from file operations."""
 
-    __slots__ = ("_bound", "_dirty", "_last_offset", "_loaded", "_seen", "base_offset")
+    __slots__ = ("_bound", "_dirty", "_is_ordered", "_last_offset", "_loaded", "_seen", "base_offset")
 
     def __init__(
         self,
@@ -55,6 +55,7 @@ class TransactionIndex(MovableFile):
         self._seen = False  # whether the file is known to exist
         self._last_offset: int | None = None
         self._loaded = False
+        self._is_ordered: bool | None = None  # see `_can_search`
 
     def append(self, txn: AbortedTxn) -> None:
         """Adds an entry. Raises ValueError when its last offset does not increase."""
@@ -75,6 +76,10 @@ class TransactionIndex(MovableFile):
                 os.ftruncate(file.fd, end)
                 raise OSError(f"{self.path}: only {written} of {ENTRY_SIZE} bytes could be written")
             self._last_offset = txn.last_offset
+            if txn.last_stable_offset > txn.last_offset + 1:
+                self._is_ordered = False
+            elif last is None:
+                self._is_ordered = True
 
     def entries(self) -> list[AbortedTxn]:
         """All entries; a trailing partial one is ignored. Raises CorruptIndexError on a version of the future."""
@@ -88,8 +93,8 @@ class TransactionIndex(MovableFile):
         """The transactions that overlap [fetch_offset, upper_bound), and whether later segments cannot have more."""
         found = []
         with self._lock:
-            for _, txn in self._iterate(fetch_offset):
-                if txn.first_offset < upper_bound:
+            for _, txn in self._iterate(fetch_offset if fetch_offset < upper_bound else None):
+                if txn.last_offset >= fetch_offset and txn.first_offset < upper_bound:
                     found.append(txn)
                 if txn.last_stable_offset >= upper_bound:
                     return found, True
@@ -98,11 +103,12 @@ class TransactionIndex(MovableFile):
     def truncate_to(self, offset: int) -> None:
         """Cuts at the first entry whose last offset is >= `offset`."""
         with self._lock:
-            for position, _ in self._iterate(offset):
-                self._cut(position)
-                self._last_offset = None
-                self._loaded = False
-                return
+            for position, txn in self._iterate(offset):
+                if txn.last_offset >= offset:
+                    self._cut(position)
+                    self._last_offset = None
+                    self._loaded = False
+                    return
 
     def reset(self) -> None:
         """Drops all entries; the file stays if it is there."""
@@ -124,6 +130,7 @@ class TransactionIndex(MovableFile):
                         )
             except _FutureVersion as error:
                 raise InconsistentMetadataError(str(error)) from None
+            self._can_search()  # now, so that the first fetch does not read the whole file
 
     def flush(self) -> None:
         """Makes the entries durable. The fsync runs without the lock that readers and appends need."""
@@ -145,18 +152,27 @@ class TransactionIndex(MovableFile):
             unlink_if_exists(self.path)
 
     def _iterate(self, offset: int | None = None) -> Iterator[tuple[int, AbortedTxn]]:
-        """Positions and entries, from the first whose last offset is >= `offset`. The file is read as they are used."""
+        """Positions and entries, read as they are used. Those that end before `offset` may be skipped."""
         if not self._exists():
             return
         file = self._open(os.O_RDONLY)
         positions = _positions(file)
         first = 0
-        if offset is not None:
+        if offset is not None and self._can_search():
             first = bisect_left(positions, offset, key=lambda at: self._entry_at(file, at).last_offset) * ENTRY_SIZE
         for start in range(first, positions.stop, _READ_BYTES):
             data = os.pread(file.fd, _READ_BYTES, start)
             for at in range(0, len(data) - ENTRY_SIZE + 1, ENTRY_SIZE):
                 yield start + at, self._parse(data, at, start + at)
+
+    def _can_search(self) -> bool:
+        """Whether the entries are in order, which is checked once. A search in a damaged file could miss an abort."""
+        if self._is_ordered is None:
+            try:
+                self._is_ordered = _are_ordered(txn for _, txn in self._iterate())
+            except _FutureVersion:
+                self._is_ordered = False
+        return self._is_ordered
 
     def _entry_at(self, file: OpenFile, position: int) -> AbortedTxn:
         return self._parse(os.pread(file.fd, ENTRY_SIZE, position), 0, position)
@@ -187,6 +203,15 @@ class TransactionIndex(MovableFile):
     def _cut(self, size: int) -> None:
         self._dirty = True
         os.truncate(self.path, size)
+
+
+def _are_ordered(entries: Iterator[AbortedTxn]) -> bool:
+    previous = -1
+    for txn in entries:
+        if txn.last_offset <= previous or txn.last_stable_offset > txn.last_offset + 1:
+            return False
+        previous = txn.last_offset
+    return True
 
 
 def _positions(file: OpenFile) -> range:

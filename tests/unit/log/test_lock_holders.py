@@ -209,6 +209,7 @@ def aborted_index(path, entries):
 def test_a_large_transaction_index_is_searched_and_not_read_whole(tmp_path, monkeypatch):
     entries = [AbortedTxn(n, 2 * n, 2 * n + 1, 2 * n + 2) for n in range(50_000)]
     index, read, pread = aborted_index(tmp_path / "0.txnindex", entries), [], os.pread
+    index.check()  # as when its log is loaded
     monkeypatch.setattr(os, "pread", lambda fd, size, at: (read.append(size), pread(fd, size, at))[1])
     assert index.collect(60_000, 60_004) == (entries[30_000:30_002], True)
     index.append(AbortedTxn(1, 100_000, 100_001, 100_002))
