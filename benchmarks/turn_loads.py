@@ -66,8 +66,9 @@ def _writing(reader: DrivenReader, writers: Sequence[Writer], ends: list[ServerC
     ready = ends[: len(writers)]
 
     def send() -> None:
+        now_ms = reader.broker.clock.wall_ms()  # one for all: the work of a shared write depends on the timestamps
         for writer in writers:
-            writer.send(reader.broker.clock.wall_ms())
+            writer.send(now_ms)
 
     def receive() -> None:
         for writer in writers:
