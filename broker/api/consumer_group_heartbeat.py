@@ -51,6 +51,8 @@ def handle(call: Call[ConsumerGroupHeartbeatRequest]) -> None:
         client_host=java_address(call.connection.client_host),
         has_own_id=call.version >= 1,
         may_describe=lambda topic: may(call, Operation.DESCRIBE, ResourceType.TOPIC, topic, explicit=False),
+        # Other authorizers report no changes; `group.consumer.regex.refresh.interval.ms` covers them.
+        acl_version=getattr(call.broker.authorizer, "acl_version", 0),
     )
     coordinator.consumer_group_heartbeat(heartbeat, lambda result: call.respond(_response(result)))
 

@@ -112,6 +112,7 @@ _KEYS = (
     ConfigKey("group.consumer.min.assignment.interval.ms", INT, "0", MEDIUM, rule=at_least(0), kafka4=True),
     ConfigKey("group.consumer.min.heartbeat.interval.ms", INT, "5000", MEDIUM, rule=at_least(1)),
     ConfigKey("group.consumer.min.session.timeout.ms", INT, "45000", MEDIUM, rule=at_least(1)),
+    ConfigKey("group.consumer.regex.refresh.interval.ms", INT, "600000", MEDIUM, rule=at_least(10000), internal=True),
     ConfigKey("group.consumer.session.timeout.ms", INT, "45000", MEDIUM, rule=at_least(1)),
     ConfigKey("group.coordinator.append.linger.ms", INT, "10", MEDIUM, rule=at_least(-1)),
     ConfigKey("group.coordinator.background.threads", INT, "2", HIGH, rule=at_least(1), kafka4=True),

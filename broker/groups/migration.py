@@ -59,15 +59,20 @@ class Migration:
 
     # --- up ---
 
+    def allows_upgrade(self, classic: ClassicGroup) -> bool:
+        """Whether the policy, and the group's protocol type and size, allow an upgrade."""
+        config = self._consumer_config
+        if not config.current_migration_policy.allows_upgrade or classic.is_dead:
+            return False
+        return classic.protocol_type == CONSUMER_PROTOCOL_TYPE and classic.size <= config.max_size
+
     def upgrade(self, classic: ClassicGroup) -> Update | None:
         """Make a consumer group of a classic one with members; None if that may not or can not be.
 
         Members keep what they have, and go on with the classic protocol. Whoever waits for an answer is told to join
         again. The caller writes the update; if the log refuses it, the group is again as a load would find it.
         """
-        if not self._consumer_config.current_migration_policy.allows_upgrade or classic.is_dead:
-            return None
-        if classic.protocol_type != CONSUMER_PROTOCOL_TYPE or classic.size > self._consumer_config.max_size:
+        if not self.allows_upgrade(classic):
             return None
         try:
             members = {member.member_id: self._converted(classic, member) for member in classic}

@@ -81,6 +81,11 @@ class AclAuthorizer:
         """Follow no more."""
         self._store.close()
 
+    @property
+    def acl_version(self) -> int:
+        """Grows with every change of the ACLs, so that decisions which were kept can be made again."""
+        return self._index.version
+
     # ------------------------------------------------------------------ decisions
 
     def authorize(

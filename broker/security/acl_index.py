@@ -94,6 +94,8 @@ class AclIndex:
         self._subjects: dict[tuple[int, str, str], _Patterns] = {}
         self._names: dict[int, _Patterns] = {}
         self._kept: dict[tuple[int, int, str, str, str], bool] = {}
+        self.version = 0
+        """Grows after each change has taken effect."""
 
     def put(self, pattern: Pattern, entries: frozenset[Entry]) -> None:
         """Replace what is said of a pattern."""
@@ -109,6 +111,7 @@ class AclIndex:
             self._reindex(pattern, old, entries)
             # After the index: whoever computed with the old one keeps its result in the old dictionary.
             self._kept = {}
+            self.version += 1
 
     def _reindex(self, pattern: Pattern, old: frozenset[Entry], new: frozenset[Entry]) -> None:
         bits: dict[tuple[str, str], Bits] = {}

@@ -18,6 +18,8 @@ KEYS: dict[str, str] = {
     "group.consumer.migration.policy": "Direction in which a non-empty group can migrate between protocols: upgrade "
     "(classic to consumer), downgrade, bidirectional or disabled. With the kafka4 feature the default is "
     "bidirectional.",
+    "group.consumer.regex.refresh.interval.ms": "Interval at which regex subscriptions are matched again, in ms. They "
+    "are also matched after each change of the topics or the ACLs, so this matters only with a custom authorizer.",
     "group.consumer.session.timeout.ms": "Default session timeout for groups that use the consumer protocol, in ms. A "
     "member that sends no heartbeat for this long is removed.",
     "group.consumer.min.session.timeout.ms": "Minimum value of the group config consumer.session.timeout.ms.",

@@ -54,7 +54,10 @@ def refresh_epoch(
     group = update.group
     if not is_subscription_changed and group.seen_layout == cluster.layout_version:
         return
+    matched = dict(group.regexes)
     resolve_regexes(update, cluster, now_ms, may_describe)
+    # The group's topics may be the same although a member's are not.
+    is_subscription_changed |= matched != group.regexes
     topics = metadata_of(cluster, group.subscribed_topics())
     is_metadata_changed = topics != group.topics
     if is_metadata_changed:

@@ -64,9 +64,7 @@ class ClassicMembers:
 
     def _join(self, group: ConsumerGroup, request: JoinRequest, callback: JoinCallback) -> None:
         groups = self._groups
-        is_full = len(group.members) >= groups.config.max_size
-        if is_full and request.member_id not in group.members:
-            raise ApiError(ErrorCode.GROUP_MAX_SIZE_REACHED)
+        groups.require_room(group, request.member_id, request.group_instance_id)
         self._require_supported(group, request)
         if request.require_known_member_id and not request.member_id and request.group_instance_id is None:
             # Nothing is remembered of the id: whoever comes with it is taken in.
@@ -185,13 +183,14 @@ class ClassicMembers:
     # --- LeaveGroup ---
 
     def leave_group(self, group: ConsumerGroup, members: list[LeavingMember]) -> LeaveResult:
-        """Take members out; one new epoch for all."""
+        """Take members of either protocol out, as administrators do too; one new epoch for all."""
         errors, leaving = [], []
+        written: list[ErrorCode] = []
         with group.lock:
             for member in members:
                 member_id = member.member_id or group.static_members.get(member.group_instance_id or "", "")
                 try:
-                    self._require(group, member_id, member.group_instance_id)
+                    self._require_member(group, member_id, member.group_instance_id)
                 except ApiError as error:
                     errors.append(error.code)
                     continue
@@ -199,22 +198,28 @@ class ClassicMembers:
                 if member_id not in leaving:
                     leaving.append(member_id)
             if leaving:
-                self._groups.remove(group, leaving, "leaves", lambda _: None)
+                self._groups.remove(group, leaving, "leaves", written.append)
+            if any(written):
+                return LeaveResult(written[0])
         return LeaveResult(ErrorCode.NONE, list(zip(members, errors, strict=True)))
 
-    def _require(
-        self, group: ConsumerGroup, member_id: str, instance_id: str | None, generation_id: int | None = None
-    ) -> ClassicProtocols:
-        """The member must be there, speak the classic protocol, and be at the generation if one is given."""
+    @staticmethod
+    def _require_member(group: ConsumerGroup, member_id: str, instance_id: str | None) -> None:
         if group.is_dead:
             raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
         if instance_id is not None:
             membership.require_static(group, member_id, instance_id)
         membership.require_member(group, member_id)
+
+    def _require(
+        self, group: ConsumerGroup, member_id: str, instance_id: str | None, generation_id: int
+    ) -> ClassicProtocols:
+        """The member must be there, speak the classic protocol, and be at the generation."""
+        self._require_member(group, member_id, instance_id)
         classic = group.members[member_id].classic
         if classic is None:
             raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
-        if generation_id is not None and generation_id != group.current(member_id).epoch:
+        if generation_id != group.current(member_id).epoch:
             raise ApiError(ErrorCode.ILLEGAL_GENERATION)
         return classic
 

@@ -47,6 +47,7 @@ class ConsumerGroupConfig:
     is_enabled_with_kafka4: bool = True
     migration_policy_with_kafka4: MigrationPolicy = MigrationPolicy.BIDIRECTIONAL
     has_kafka4: Callable[[], bool] = never
+    regex_refresh_interval_ms: int = 600_000
 
     @property
     def is_served(self) -> bool:
@@ -75,6 +76,7 @@ class ConsumerGroupConfig:
             is_enabled_with_kafka4="consumer" in value_of(config, PROTOCOLS, has_kafka4=True),
             migration_policy_with_kafka4=MigrationPolicy(value_of(config, MIGRATION_POLICY, has_kafka4=True).lower()),
             has_kafka4=has_kafka4,
+            regex_refresh_interval_ms=config.get_int("group.consumer.regex.refresh.interval.ms"),
         )
 
 

@@ -110,6 +110,8 @@ class ConsumerGroupCoordinator:
         classic = self._owned.find_as(request.group_id, ClassicGroup) if request.epoch == 0 else None
         if classic is not None:
             with classic.lock:
+                if self._migration.allows_upgrade(classic):
+                    self.require_room(classic, request.member_id, request.instance_id)
                 update = self._migration.upgrade(classic)
                 if update is not None:
                     self._heartbeat(update, request, callback)
@@ -121,13 +123,10 @@ class ConsumerGroupCoordinator:
         group = update.group
         member_id = request.member_id or self._new_id()
         try:
-            if member_id not in group.members and len(group.members) >= self.config.max_size:
-                raise ApiError(
-                    ErrorCode.GROUP_MAX_SIZE_REACHED,
-                    f"the group has reached its maximum size of {self.config.max_size} members",
-                )
+            self.require_room(group, member_id, request.instance_id)
             before = self._identify(group, update, request, member_id)
             subscription = request.updated(group.members.get(member_id))
+            self._expire_regexes(group, request.acl_version)
             self.subscribe(update, member_id, subscription, request.may_describe)
             assigning.assign(update, self.config.assignors)
             after = self.reconcile(update, member_id, request.owned)
@@ -144,6 +143,23 @@ class ConsumerGroupCoordinator:
             after.assigned if is_told else None,
         )
         self.write(update, _answer(callback, result))
+
+    def require_room(self, group: ConsumerGroup | ClassicGroup, member_id: str, instance_id: str | None) -> None:
+        """Raises GROUP_MAX_SIZE_REACHED, except for a member or an instance that already has a place."""
+        limit = self.config.max_size
+        if len(group.members) >= limit and member_id not in group.members and instance_id not in group.static_members:
+            raise ApiError(
+                ErrorCode.GROUP_MAX_SIZE_REACHED, f"the group has reached its maximum size of {limit} members"
+            )
+
+    def _expire_regexes(self, group: ConsumerGroup, acl_version: int) -> None:
+        """Have the regular expressions matched again after a change of the ACLs, and at the refresh interval."""
+        now_ms = self._clock.monotonic_ms()
+        if acl_version != group.seen_acls or now_ms >= group.regex_refresh_ms:
+            if group.regexes_in_use:
+                group.seen_layout = None
+            group.seen_acls = acl_version
+            group.regex_refresh_ms = now_ms + self.config.regex_refresh_interval_ms
 
     def _identify(
         self, group: ConsumerGroup, update: Update, request: HeartbeatRequest, member_id: str

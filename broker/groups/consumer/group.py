@@ -45,6 +45,9 @@ class ConsumerGroup(GroupBase, EpochGroup):
         self.owners: dict[TopicIdPartition, str] = {}
         # Not stored: whether a record of the classic group that it was is still to be deleted.
         self.classic_record_stands = successor_of is not None and bool(successor_of.record_keys())
+        # Not stored: the version of the ACLs that the regexes were matched under, and when they are due again.
+        self.seen_acls = 0
+        self.regex_refresh_ms = 0
         self._current: dict[str, CurrentAssignment] = {}
         self._subscribers: Counter[str] = Counter()
         self._regex_users: Counter[str] = Counter()

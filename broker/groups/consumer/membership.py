@@ -5,6 +5,8 @@ Checks are in Kafka's order; each raises ApiError, which answers the request.
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from odradek.broker.groups.consumer.assignors.spec import Partitions
 from odradek.broker.groups.consumer.changes import SetCurrent, SetMember, SetTarget
 from odradek.broker.groups.consumer.group import ConsumerGroup
@@ -53,15 +55,15 @@ def enter(
 ) -> str | None:
     """Somebody joins with epoch 0: as a new member, once more, or in the place of a static member that went.
 
-    Returns the member id that was replaced. Raises UNRELEASED_INSTANCE_ID while the instance's member has not left.
-    `owned` does not matter: whoever joins owns nothing.
+    Returns the member id that was replaced. Raises UNRELEASED_INSTANCE_ID while the instance's member has not left,
+    unless that is a classic member: those close without leaving. `owned` does not matter: whoever joins owns nothing.
     """
     if instance_id is None:
         return None
     known = group.static_members.get(instance_id)
     if known is None:
         return None
-    if group.current(known).epoch != STATIC_LEAVE_EPOCH:
+    if group.members[known].classic is None and group.current(known).epoch != STATIC_LEAVE_EPOCH:
         raise ApiError(
             ErrorCode.UNRELEASED_INSTANCE_ID,
             f"instance {instance_id} of group {group.group_id} has not left, so another member cannot use its "
@@ -79,7 +81,8 @@ def replace_static(update: Update, old_id: str, new_id: str, epoch: int) -> None
         forget(update, old_id)
     update.make(SetMember(new_id, subscription))
     update.make(SetTarget(new_id, target))
-    update.make(SetCurrent(new_id, CurrentAssignment(epoch, epoch, current.state, current.assigned, current.revoking)))
+    since = {partition: max(current.assigned_at(partition), 0) for partition in current.held}
+    update.make(SetCurrent(new_id, replace(current, epoch=epoch, previous_epoch=epoch, assignment_epochs=since)))
 
 
 def forget(update: Update, member_id: str) -> None:

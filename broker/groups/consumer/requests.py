@@ -35,6 +35,8 @@ class HeartbeatRequest:
     has_own_id: bool = True
     may_describe: Callable[[str], bool] = lambda topic: True
     """Which topics the member's regular expression may find."""
+    acl_version: int = 0
+    """Differs after a change of the ACLs behind `may_describe`."""
 
     @property
     def is_full(self) -> bool:

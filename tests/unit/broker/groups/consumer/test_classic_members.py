@@ -60,7 +60,7 @@ def test_leaving_members_make_one_epoch(coordinator: Coordinator) -> None:
     newcomer.join()
     second = coordinator.join().value
     before = group_of(coordinator).epoch
-    left = coordinator.leave(LeavingMember(first.member_id), LeavingMember(second.member_id), LeavingMember("new"))
+    left = coordinator.leave(LeavingMember(first.member_id), LeavingMember(second.member_id), LeavingMember("nil"))
     assert left == [E.NONE, E.NONE, E.UNKNOWN_MEMBER_ID]
     assert group_of(coordinator).epoch == before + 1
 
