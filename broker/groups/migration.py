@@ -7,15 +7,15 @@ the last one goes or a classic static member takes its place.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from odradek.broker.groups.classic.group import CONSUMER_PROTOCOL_TYPE, ClassicGroup
 from odradek.broker.groups.classic.member import Member
 from odradek.broker.groups.classic.rebalance import Rebalancer
-from odradek.broker.groups.classic.states import Event
+from odradek.broker.groups.classic.states import Event, GroupState
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.consumer.assignors.spec import Partitions
-from odradek.broker.groups.consumer.changes import SetCurrent, SetEpoch, SetMember, SetTarget, SetTargetEpoch
+from odradek.broker.groups.consumer.changes import SetCurrent, SetEpoch, SetMember, SetTarget, SetTargetEpoch, SetTopics
 from odradek.broker.groups.consumer.config import ConsumerGroupConfig
 from odradek.broker.groups.consumer.embedded import (
     CustomAssignorError,
@@ -24,8 +24,14 @@ from odradek.broker.groups.consumer.embedded import (
     encode_assignment,
 )
 from odradek.broker.groups.consumer.group import ConsumerGroup
-from odradek.broker.groups.consumer.metadata import TopicsView
-from odradek.broker.groups.consumer.model import ClassicProtocols, CurrentAssignment, MemberState, Subscription
+from odradek.broker.groups.consumer.metadata import TopicsView, metadata_of
+from odradek.broker.groups.consumer.model import (
+    ClassicProtocols,
+    CurrentAssignment,
+    MemberState,
+    Subscription,
+    TopicMetadata,
+)
 from odradek.broker.groups.consumer.update import Update
 from odradek.broker.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.groups.records import values
@@ -91,6 +97,7 @@ class Migration:
         restored = values.decode_group_value(
             classic.group_id, values.group_value(classic, assignment), self._clock, classic
         )
+        is_stable = classic.is_in(GroupState.STABLE)
         self._dismiss(classic)
         group = ConsumerGroup(classic.group_id, successor_of=classic)
         self._owned.replace(classic, group)
@@ -100,6 +107,10 @@ class Migration:
             update.make(SetMember(member_id, subscription))
             update.make(SetTarget(member_id, assigned))
             update.make(SetCurrent(member_id, CurrentAssignment(generation, generation, MemberState.STABLE, assigned)))
+        # Without its topics, the group begins a new epoch at once: an unfinished assignment must not stay.
+        topics = metadata_of(self._topics(), group.subscribed_topics())
+        if is_stable and _is_complete(group, topics):
+            update.make(SetTopics(topics))
         update.make(SetEpoch(generation))
         update.make(SetTargetEpoch(generation))
         logger.info("group %s: migrating %d members to the consumer protocol", group.group_id, len(members))
@@ -135,24 +146,37 @@ class Migration:
 
     # --- down ---
 
+    def allows_downgrade(self, group: ConsumerGroup) -> bool:
+        """Whether the policy allows a downgrade, and the group has only classic members and not too many."""
+        members = group.members
+        if not self._consumer_config.current_migration_policy.allows_downgrade or group.is_dead or not members:
+            return False
+        return all(member.classic is not None for member in members.values()) and len(members) <= self._config.max_size
+
     def downgrade(
-        self, group: ConsumerGroup, end_timers: Callable[[ConsumerGroup, str], None], *, is_replaced: bool = False
+        self,
+        group: ConsumerGroup,
+        end_timers: Callable[[ConsumerGroup, str], None],
+        *,
+        is_replaced: bool = False,
+        generation_id: int | None = None,
     ) -> None:
         """Make a classic group of one whose members all speak the classic protocol, if that may be.
 
         The records of both are one batch; if the log refuses it, the group stays what it is, which serves such members
         too. The members rebalance at once, unless one was replaced and all have what they should (KIP-345: a static
-        member that comes back disturbs nobody).
+        member that comes back disturbs nobody). The generation is the group's epoch unless one is given.
         """
+        if not self.allows_downgrade(group):
+            return
         members = group.members
-        if not self._consumer_config.current_migration_policy.allows_downgrade or group.is_dead or not members:
-            return
-        if any(member.classic is None for member in members.values()) or len(members) > self._config.max_size:
-            return
-        disturbs_nobody = is_replaced and all(
-            group.current(member_id).assigned == group.target(member_id) for member_id in members
+        disturbs_nobody = (
+            is_replaced
+            and group.epoch == group.target_epoch
+            and all(group.current(member_id).assigned == group.target(member_id) for member_id in members)
         )
         classic = self._classic(group)
+        classic.generation_id = group.epoch if generation_id is None else generation_id
         assignment = classic.current_assignment()
         entries: list[Entry] = [(key, None) for key in group.record_keys()]
         entries.append(self._writer.group_entry(classic, assignment))
@@ -180,8 +204,6 @@ class Migration:
         cluster = self._topics()
         classic = ClassicGroup(group.group_id, self._clock, successor_of=group)
         classic.take(Event.RESTORED)
-        # Members that have their targets are at this epoch, so their heartbeats are not of a wrong generation.
-        classic.generation_id = group.target_epoch
         for member_id, member in group.members.items():
             assert member.classic is not None
             protocols = member.classic.protocols
@@ -205,3 +227,9 @@ class Migration:
     def _watch(self, classic: ClassicGroup) -> None:
         for member in classic:
             self._rebalancer.restart_session(classic, member)
+
+
+def _is_complete(group: ConsumerGroup, topics: Mapping[str, TopicMetadata]) -> bool:
+    """Whether the members' targets are exactly the partitions of the topics, each of them once."""
+    wanted = [(topic.topic_id, number) for topic in topics.values() for number in range(topic.partitions)]
+    return sorted(wanted) == sorted(partition for target in group.targets.values() for partition in target)

@@ -78,9 +78,9 @@ def new_member(connection: Connection, group: str) -> Callable[..., RawMember]:
 
 
 @pytest.fixture
-def first_epoch(consumer_cluster: Cluster) -> int:
-    """Clients only compare epochs. Odradek's begin at 1, as Kafka's did in version 4.1."""
-    return 1 if consumer_cluster.brokers[0].kind == "odradek" else 2
+def first_epoch() -> int:
+    """A group begins at epoch 1, and its first subscription starts the next."""
+    return 2
 
 
 def owned(topic: Topic, *partitions: int) -> set[tuple[bytes, int]]:

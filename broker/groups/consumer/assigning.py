@@ -15,6 +15,9 @@ from odradek.broker.groups.consumer.update import Update
 
 logger = logging.getLogger("broker.groups.consumer.assigning")
 
+_FIRST_EPOCH = 1
+"""The epoch of a new group in which nobody subscribes to anything. A member's epoch 0 means that it joins."""
+
 MayDescribe = Callable[[str], bool]
 """Whether who sends a heartbeat may know of the topic."""
 
@@ -52,7 +55,7 @@ def refresh_epoch(
 ) -> None:
     """Begin a new epoch if subscriptions have changed, or the subscribed topics have; `may_describe` as above."""
     group = update.group
-    if not is_subscription_changed and group.seen_layout == cluster.layout_version:
+    if not is_subscription_changed and group.epoch and group.seen_layout == cluster.layout_version:
         return
     matched = dict(group.regexes)
     resolve_regexes(update, cluster, now_ms, may_describe)
@@ -64,8 +67,9 @@ def refresh_epoch(
         update.make(SetTopics(topics))
     if may_describe is not None or not group.regexes_in_use:
         group.seen_layout = cluster.layout_version
-    if is_subscription_changed or is_metadata_changed:
-        update.make(SetEpoch(group.epoch + 1))
+    epoch = max(group.epoch, _FIRST_EPOCH) + (is_subscription_changed or is_metadata_changed)
+    if epoch != group.epoch:
+        update.make(SetEpoch(epoch))
         logger.info("group %s: epoch increased to %d", group.group_id, group.epoch)
 
 

@@ -6,7 +6,7 @@ owns is told to join again. A generation is the member's own epoch.
 | request | does | answers REBALANCE_IN_PROGRESS |
 |---|---|---|
 | JoinGroup | what a heartbeat of the consumer protocol does | never: there is nobody to wait for |
-| SyncGroup | gives the assignment | when the group's epoch is ahead, unless the member is still to give partitions up |
+| SyncGroup | gives the assignment | when the target's epoch is ahead, unless the member still has to revoke |
 | Heartbeat | keeps the session | when joining again would change something |
 
 A member that was told so must join within its rebalance timeout, and sync as soon after, or it is removed.
@@ -29,6 +29,7 @@ from odradek.broker.groups.classic.requests import (
     SyncResult,
 )
 from odradek.broker.groups.consumer import assigning, membership
+from odradek.broker.groups.consumer.config import MigrationPolicy
 from odradek.broker.groups.consumer.coordinator import ConsumerGroupCoordinator
 from odradek.broker.groups.consumer.embedded import EmbeddedSubscription, decode_subscription, encode_assignment
 from odradek.broker.groups.consumer.group import ConsumerGroup
@@ -64,6 +65,8 @@ class ClassicMembers:
 
     def _join(self, group: ConsumerGroup, request: JoinRequest, callback: JoinCallback) -> None:
         groups = self._groups
+        if groups.config.has_kafka4() and groups.config.current_migration_policy is MigrationPolicy.DISABLED:
+            raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
         groups.require_room(group, request.member_id, request.group_instance_id)
         self._require_supported(group, request)
         if request.require_known_member_id and not request.member_id and request.group_instance_id is None:
@@ -80,8 +83,10 @@ class ClassicMembers:
         try:
             self._identify(group, update, request, member_id)
             groups.subscribe(update, member_id, _subscription(group.members.get(member_id), request, subscription))
-            assigning.assign(update, groups.config.assignors)
-            after = groups.reconcile(update, member_id, subscription.owned)
+            # A group that turns classic leaves an assignment that is due to the members' own rebalance.
+            if not (replaces_consumer and groups.will_downgrade(group) and group.epoch > group.target_epoch):
+                assigning.assign(update, groups.config.assignors)
+                groups.reconcile(update, member_id, subscription.owned)
         except Exception:
             groups.undo(update)
             raise
@@ -89,7 +94,7 @@ class ClassicMembers:
         groups.timers.end_deadline(group, member_id)
         groups.start_deadline(group, member_id, "did not sync in time")
         protocol = request.protocols[0][0]
-        result = JoinResult(ErrorCode.NONE, member_id, after.epoch, CONSUMER_PROTOCOL_TYPE, protocol)
+        result = JoinResult(ErrorCode.NONE, member_id, group.current(member_id).epoch, CONSUMER_PROTOCOL_TYPE, protocol)
         groups.write(
             update, lambda error: callback(result if error is ErrorCode.NONE else JoinResult(error, request.member_id))
         )
@@ -106,8 +111,8 @@ class ClassicMembers:
         """All classic members must have a protocol in common with the newcomer."""
         names = {name for name, _ in request.protocols}
         if request.protocol_type == CONSUMER_PROTOCOL_TYPE and names:
-            for member_id, member in group.members.items():
-                if member.classic is not None and member_id != request.member_id:
+            for member in group.members.values():
+                if member.classic is not None:
                     names &= {name for name, _ in member.classic.protocols}
             if names:
                 return
@@ -122,8 +127,7 @@ class ClassicMembers:
             return
         known = group.static_members.get(instance_id)
         if known is not None:
-            epoch = max(group.current(known).epoch, 0)
-            membership.replace_static(update, known, member_id, epoch)
+            membership.replace_static(update, known, member_id, 0)
             self._groups.timers.end(group, known)
 
     # --- SyncGroup ---
@@ -143,7 +147,7 @@ class ClassicMembers:
         if request.protocol_type not in (None, CONSUMER_PROTOCOL_TYPE) or request.protocol_name not in (None, name):
             raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
         current = group.current(member_id)
-        if group.epoch > current.epoch and current.state is not MemberState.UNREVOKED_PARTITIONS:
+        if _is_behind(group, member_id) and current.state is not MemberState.UNREVOKED_PARTITIONS:
             self._must_join(group, member_id)
             raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
         self._groups.timers.end_deadline(group, member_id)
@@ -168,7 +172,7 @@ class ClassicMembers:
         current = group.current(member_id)
         missing = group.target(member_id) - current.assigned
         if (
-            group.epoch > current.epoch
+            _is_behind(group, member_id)
             or current.state is MemberState.UNREVOKED_PARTITIONS
             or (current.state is MemberState.UNRELEASED_PARTITIONS and all(map(group.is_free, missing)))
         ):
@@ -224,6 +228,14 @@ class ClassicMembers:
         return classic
 
 
+def _is_behind(group: ConsumerGroup, member_id: str) -> bool:
+    """Whether there is a newer target assignment than the member's, or only its JoinGroup can bring about the one that
+    is due."""
+    if group.target_epoch > group.current(member_id).epoch:
+        return True
+    return group.epoch > group.target_epoch and all(each.classic is not None for each in group.members.values())
+
+
 def _subscription(before: Subscription | None, request: JoinRequest, embedded: EmbeddedSubscription) -> Subscription:
     return Subscription(
         instance_id=request.group_instance_id,
@@ -232,5 +244,6 @@ def _subscription(before: Subscription | None, request: JoinRequest, embedded: E
         client_host=request.client_host,
         topics=embedded.topics,
         rebalance_timeout_ms=request.rebalance_timeout_ms,
+        assignor=before.assignor if before is not None else None,
         classic=ClassicProtocols(request.session_timeout_ms, request.protocols),
     )

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.consumer import assigning, membership
 from odradek.broker.groups.consumer.assigning import MayDescribe
-from odradek.broker.groups.consumer.assignors.spec import Partitions
-from odradek.broker.groups.consumer.changes import SetCurrent, SetMember
+from odradek.broker.groups.consumer.assignors.spec import NO_PARTITIONS, Partitions
+from odradek.broker.groups.consumer.changes import SetCurrent, SetMember, SetTargetEpoch
 from odradek.broker.groups.consumer.config import ConsumerGroupConfig
 from odradek.broker.groups.consumer.describe import ConsumerGroupDescription, describe
 from odradek.broker.groups.consumer.group import ConsumerGroup, Done
@@ -180,7 +181,8 @@ class ConsumerGroupCoordinator:
     def subscribe(
         self, update: Update, member_id: str, after: Subscription, may_describe: MayDescribe | None = None
     ) -> None:
-        """Take a member in, or its new subscription, and begin a new epoch where that or the topics call for one."""
+        """Take a member in, or its new subscription, and begin a new epoch where that, the topics or the choice of
+        the assignor call for one."""
         group = update.group
         before = group.members.get(member_id)
         if before is None:
@@ -189,14 +191,34 @@ class ConsumerGroupCoordinator:
         else:
             is_changed = (before.topics, before.regex) != (after.topics, after.regex)
         if before != after:
+            default = next(iter(self.config.assignors))
+            assignor = group.preferred_assignor(default)
             update.make(SetMember(member_id, after))
+            is_changed |= assignor != group.preferred_assignor(default)
         assigning.refresh_epoch(
             update,
             self.topics(),
             self._clock.wall_ms(),
-            is_subscription_changed=is_changed or group.epoch == 0,
+            is_subscription_changed=is_changed,
             may_describe=may_describe,
         )
+        if before is not None and (before.topics, before.regex) != (after.topics, after.regex):
+            self._revoke_unsubscribed(update, member_id)
+
+    @staticmethod
+    def _revoke_unsubscribed(update: Update, member_id: str) -> None:
+        """A member that is still giving partitions up also gives up those of topics that it no longer wants."""
+        group = update.group
+        current = group.current(member_id)
+        if current.state is not MemberState.UNREVOKED_PARTITIONS:
+            return
+        wanted = {group.topics[name].topic_id for name in group.topics_of(member_id) if name in group.topics}
+        if gone := frozenset(each for each in current.assigned if each.topic_id not in wanted):
+            update.make(
+                SetCurrent(
+                    member_id, replace(current, assigned=current.assigned - gone, revoking=current.revoking | gone)
+                )
+            )
 
     def reconcile(self, update: Update, member_id: str, owned: Partitions | None) -> CurrentAssignment:
         """Bring a member one step nearer to its target; returns what it has then."""
@@ -247,23 +269,29 @@ class ConsumerGroupCoordinator:
         """The partitions stay reserved until the session ends."""
         update = Update(group)
         current = group.current(member_id)
-        update.make(
-            SetCurrent(member_id, CurrentAssignment(STATIC_LEAVE_EPOCH, current.epoch, current.state, current.assigned))
-        )
+        since = dict.fromkeys(current.assigned, 0)
+        away = replace(current, epoch=STATIC_LEAVE_EPOCH, revoking=NO_PARTITIONS, assignment_epochs=since)
+        update.make(SetCurrent(member_id, away))
         self.timers.end_deadline(group, member_id)
         logger.info("group %s: static member %s left temporarily", group.group_id, member_id)
         self.write(update, done)
 
     def remove(self, group: ConsumerGroup, member_ids: Iterable[str], reason: str, done: Done) -> None:
         """Take members out and begin a new epoch; called under the group's lock."""
-        update = Update(group)
+        update, last_epoch = Update(group), group.epoch
         for member_id in member_ids:
             logger.info("group %s: member %s %s", group.group_id, member_id, reason)
             membership.forget(update, member_id)
             self.timers.end(group, member_id)
         assigning.refresh_epoch(update, self.topics(), self._clock.wall_ms(), is_subscription_changed=True)
+        if not group.members:
+            update.make(SetTargetEpoch(group.epoch))
         self.write(update, done)
-        self._migration.downgrade(group, self.timers.end)
+        self._migration.downgrade(group, self.timers.end, generation_id=last_epoch)
+
+    def will_downgrade(self, group: ConsumerGroup) -> bool:
+        """Whether the group is about to become a classic one; called under the group's lock."""
+        return self._migration.allows_downgrade(group)
 
     def downgrade_replaced(self, group: ConsumerGroup) -> None:
         """The group speaks the classic protocol again if the static member that was just replaced was the last that

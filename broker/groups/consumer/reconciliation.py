@@ -6,7 +6,7 @@ member gets it. What a member may do next depends on its state:
 | state | waits for | then goes on from |
 |---|---|---|
 | STABLE | a newer target assignment | its epoch |
-| UNREVOKED_PARTITIONS | the member's word that it owns none of what is to be revoked | its epoch + 1 |
+| UNREVOKED_PARTITIONS | the member's word that it owns none of what is to be revoked | its epoch |
 | UNRELEASED_PARTITIONS | nothing: whatever became free is given at once | its epoch |
 | UNKNOWN | the member's word that it owns nothing, else FENCED_MEMBER_EPOCH | the target's epoch |
 
@@ -47,7 +47,7 @@ def reconcile(
         case MemberState.UNREVOKED_PARTITIONS:
             if owned is None or owned & current.revoking:
                 return current
-            return _next(current, current.epoch + 1, target_epoch, target, owned, is_free)
+            return _next(current, current.epoch, target_epoch, target, owned, is_free)
         case MemberState.UNRELEASED_PARTITIONS:
             return _next(current, current.epoch, target_epoch, target, owned, is_free)
         case MemberState.UNKNOWN:
@@ -72,7 +72,7 @@ def _next(
     if revoking and (owned is None or owned & revoking):
         return _changed(current, epoch, MemberState.UNREVOKED_PARTITIONS, kept, revoking)
     wanted = target - kept
-    free = frozenset(partition for partition in wanted if is_free(partition))
+    free = frozenset(partition for partition in wanted if partition in current.revoking or is_free(partition))
     state = MemberState.STABLE if len(free) == len(wanted) else MemberState.UNRELEASED_PARTITIONS
     return _changed(current, target_epoch, state, kept | free, NO_PARTITIONS)
 
@@ -80,8 +80,6 @@ def _next(
 def _changed(
     current: CurrentAssignment, epoch: int, state: MemberState, assigned: Partitions, revoking: Partitions
 ) -> CurrentAssignment:
-    same = (epoch, state, assigned, revoking) == (current.epoch, current.state, current.assigned, current.revoking)
-    if same:
-        return current
     since = {partition: current.assigned_at(partition) for partition in current.assigned & (assigned | revoking)}
-    return CurrentAssignment(epoch, current.epoch, state, assigned, revoking, since)
+    after = CurrentAssignment(epoch, current.epoch, state, assigned, revoking, since)
+    return current if after == current else after

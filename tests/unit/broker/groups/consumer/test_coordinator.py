@@ -63,7 +63,7 @@ def test_a_heartbeat_that_changes_nothing_writes_nothing(coordinator: Coordinato
     member.join()
     before = len(coordinator.log.entries())
     result = member.beat()
-    assert (result.error, result.epoch, result.assignment) == (E.NONE, 1, None)
+    assert (result.error, result.epoch, result.assignment) == (E.NONE, 2, None)
     assert len(coordinator.log.entries()) == before
 
 
@@ -172,7 +172,7 @@ def test_offsets_of_a_transaction(coordinator: Coordinator) -> None:
     assert refused is E.ILLEGAL_GENERATION
     (refused,) = coordinator.commit({"t-0": 1}, Committer("g", "stranger", None, 1), producer).value.values()
     assert refused is E.UNKNOWN_MEMBER_ID
-    for committer in (Committer("g"), Committer("g", "m", None, 1)):
+    for committer in (Committer("g"), Committer("g", "m", None, 2)):
         (error,) = coordinator.commit({"t-0": 1}, committer, producer).value.values()
         assert error is E.NONE
     assert coordinator.committed(require_stable=True) == {}
@@ -240,12 +240,12 @@ def test_answers_wait_until_the_records_are_safe(coordinator: Coordinator) -> No
     coordinator.log.hold()
     fields = {"rebalance_timeout_ms": 5_000, "topics": frozenset({"t"}), "owned": frozenset()}
     joined = member.send(0, **fields)
-    again = member.send(1)
+    again = member.send(2)
     assert not joined.done
     assert not again.done, "it would show what is not safe yet"
     coordinator.log.acknowledge()
     assert joined.value.error is again.value.error is E.NONE
-    assert again.value.epoch == 1
+    assert again.value.epoch == 2
 
 
 def test_what_was_not_acknowledged_is_told_once_a_later_batch_is(coordinator: Coordinator) -> None:
@@ -260,9 +260,9 @@ def test_what_was_not_acknowledged_is_told_once_a_later_batch_is(coordinator: Co
     again = member.send(0, **fields)
     assert not again.done, "it would give what another coordinator may give to somebody else"
     coordinator.log.acknowledge()
-    assert (again.value.error, again.value.epoch, len(again.value.assignment or ())) == (E.NONE, 1, 4)
+    assert (again.value.error, again.value.epoch, len(again.value.assignment or ())) == (E.NONE, 2, 4)
     written = len(coordinator.log.entries())
-    assert member.send(1).value.error is E.NONE
+    assert member.send(2).value.error is E.NONE
     assert len(coordinator.log.entries()) == written
     assert stored_state(group_of(loaded(coordinator))) == stored_state(group_of(coordinator))
 
@@ -272,10 +272,10 @@ def test_what_was_loaded_and_is_not_committed_is_told_once_a_later_batch_is(coor
     coordinator.log.committed = False
     successor = loaded(coordinator)
     coordinator.log.hold()
-    beat = Client(successor, "m", "t").send(1)
+    beat = Client(successor, "m", "t").send(2)
     assert not beat.done, "the next coordinator may know nothing of the member"
     coordinator.log.acknowledge()
-    assert (beat.value.error, beat.value.epoch) == (E.NONE, 1)
+    assert (beat.value.error, beat.value.epoch) == (E.NONE, 2)
 
 
 def test_an_assignor_that_fails_changes_nothing() -> None:
@@ -334,10 +334,10 @@ def test_topics_that_change(coordinator: Coordinator) -> None:
     coordinator.topics.set("t", 6)
     member.beat()
     assert member.owned == coordinator.topics.partitions("t") | coordinator.topics.partitions("u")
-    assert member.epoch == 2, "one epoch for all that changed"
+    assert member.epoch == 3, "one epoch for all that changed"
     coordinator.topics.set("other", 3)
     member.beat()
-    assert member.epoch == 2
+    assert member.epoch == 3
     coordinator.topics.set("u", 0)
     member.beat()
     assert member.owned == coordinator.topics.partitions("t")
@@ -377,7 +377,7 @@ def test_a_regex_finds_no_topic_that_the_member_may_not_describe(coordinator: Co
 def test_offsets_of_topics_that_nobody_reads_expire(coordinator: Coordinator) -> None:
     member = Client(coordinator, "m", "t")
     member.join()
-    coordinator.commit({"t-0": 1, "old-0": 2}, Committer("g", "m", None, 1, knows_epochs=True))
+    coordinator.commit({"t-0": 1, "old-0": 2}, Committer("g", "m", None, 2, knows_epochs=True))
     week = 7 * 24 * 3_600_000
     coordinator.clock.advance(week)
     member.beat()

@@ -42,7 +42,9 @@ def test_a_new_member_gets_what_is_free() -> None:
 def test_a_new_member_waits_for_what_others_hold() -> None:
     after = step(CurrentAssignment(), 3, parts(1, 2), taken=parts(2))
     assert after == CurrentAssignment(3, 0, UNRELEASED, parts(1))
-    assert step(after, 3, parts(1, 2), taken=parts(2)) is after
+    waiting = step(after, 3, parts(1, 2), taken=parts(2))
+    assert waiting == CurrentAssignment(3, 3, UNRELEASED, parts(1))
+    assert step(waiting, 3, parts(1, 2), taken=parts(2)) is waiting
     assert step(after, 3, parts(1, 2)) == CurrentAssignment(3, 3, STABLE, parts(1, 2))
 
 
@@ -63,8 +65,13 @@ def test_what_the_member_does_not_own_any_more_need_not_be_revoked() -> None:
 def test_a_newer_target_while_revoking_is_taken_up_after_that() -> None:
     told = CurrentAssignment(3, 3, UNREVOKED, parts(2), parts(1))
     again = step(told, 7, parts(5), owned=parts(2))
-    assert again == CurrentAssignment(4, 3, UNREVOKED, NO_PARTITIONS, parts(2))
-    assert step(again, 7, parts(5), owned=parts()) == CurrentAssignment(7, 4, STABLE, parts(5))
+    assert again == CurrentAssignment(3, 3, UNREVOKED, NO_PARTITIONS, parts(2))
+    assert step(again, 7, parts(5), owned=parts()) == CurrentAssignment(7, 3, STABLE, parts(5))
+
+
+def test_what_a_member_has_just_revoked_can_return_to_it_at_once():
+    told = CurrentAssignment(3, 3, UNREVOKED, parts(2), parts(1))
+    assert step(told, 5, parts(1, 2), owned=parts(2), taken=parts(1)) == CurrentAssignment(5, 3, STABLE, parts(1, 2))
 
 
 def test_a_newer_target_while_waiting_may_take_partitions_away() -> None:
