@@ -1,0 +1,2 @@
+def find(steps, history, ours, kafka):
+    return None
