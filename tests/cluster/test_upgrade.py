@@ -19,7 +19,7 @@ from tests.support import release_data as data
 from tests.support.cluster import ROOT, Cluster
 from tests.support.polling import eventually
 from tests.support.release_data import TIMEOUT_S, read
-from tests.support.releases import EMBEDDED_RELEASE, JAVA_RELEASE, checksums, data_of, serving, source_of
+from tests.support.releases import EMBEDDED_RELEASE, JAVA_RELEASE, RELEASES, checksums, data_of, serving, source_of
 from tests.support.replication import (
     IdempotentLoad,
     PlainLoad,
@@ -71,7 +71,7 @@ def check_contents(bootstrap):
     eventually(lambda: payments("read_committed") == [b"committed", b"new"])
 
 
-@pytest.mark.parametrize("release", [JAVA_RELEASE, EMBEDDED_RELEASE])
+@pytest.mark.parametrize("release", RELEASES)
 def test_a_data_directory_opens_whole_without_java(tmp_path, monkeypatch, release):
     directory = data_of(release, tmp_path)
     original = checksums(directory / "zookeeper" / "data")
@@ -125,7 +125,7 @@ def test_the_log_directory_of_a_volume(tmp_path):
         container_log_dirs(volume)
 
 
-@pytest.mark.parametrize("release", [JAVA_RELEASE, EMBEDDED_RELEASE])
+@pytest.mark.parametrize("release", RELEASES)
 def test_a_rolling_upgrade_loses_no_acknowledged_record(tmp_path, release):
     """ZooKeeper first, then the brokers, then one of them back: each release runs under the other's controller."""
     old = source_of(release, tmp_path / "source")

@@ -7,10 +7,10 @@ import pytest
 import odradek
 from odradek.spark_jobs.jobs import archive
 from tests.support import release_data as data
-from tests.support.releases import EMBEDDED_RELEASE, JAVA_RELEASE, data_of
+from tests.support.releases import RELEASES, data_of
 
 
-@pytest.mark.parametrize("release", [JAVA_RELEASE, EMBEDDED_RELEASE])
+@pytest.mark.parametrize("release", RELEASES)
 def test_an_archive_continues_from_its_checkpoint(spark, tmp_path, release):
     path = str(data_of(release, tmp_path) / "archive")
     partitions = range(data.TOPICS["orders"][0])

@@ -21,6 +21,9 @@ from tests.support.prerequisites import require, unavailable
 # Named after the ZooKeeper server that they start by default.
 JAVA_RELEASE = "b5a8ebb"
 EMBEDDED_RELEASE = "b436027"
+# The first with `kafka4`. It stores offsets without topic ids.
+KAFKA4_RELEASE = "ebe500a"
+RELEASES = [JAVA_RELEASE, EMBEDDED_RELEASE, KAFKA4_RELEASE]
 FIXTURES = GOLDEN / "releases"
 
 
