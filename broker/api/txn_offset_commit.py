@@ -50,16 +50,20 @@ def handle(call: Call[TxnOffsetCommitRequest]) -> None:
     if not may(call, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id):
         raise ApiError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
     require_group(call, Operation.READ, request.group_id)
-    now = call.broker.clock.wall_ms()
+    now, snapshot = call.broker.clock.wall_ms(), call.broker.metadata_cache.snapshot
     topics = request.topics
     if call.version >= _TOPIC_IDS_VERSION:
         for topic in topics:
-            topic.name = call.broker.metadata_cache.topic_name(topic.topic_id) or ""
+            topic.name = snapshot.topic_names.get(topic.topic_id, "")
         topics = [topic for topic in topics if topic.name]
-    accepted, refused = sort_out(call, topics)
+    accepted, refused = sort_out(call, topics, snapshot)
     offsets: Offsets = {
         name: OffsetAndMetadata(
-            partition.committed_offset, partition.committed_leader_epoch, partition.committed_metadata or "", now
+            partition.committed_offset,
+            partition.committed_leader_epoch,
+            partition.committed_metadata or "",
+            now,
+            topic_id=snapshot.topic_id(name.topic),
         )
         for name, partition in accepted.items()
     }

@@ -49,7 +49,8 @@ class GroupLagSampler:
         ends = high_watermarks(broker, self._peers, lambda: self._worker.is_stopping, self._pause)
         limit = broker.config.get_int("odradek.metrics.group.lag.limit")
         partitions = broker.config.get_bool("odradek.metrics.partitions")
-        sample = LagMeasurement(groups, ends, self._pause, limit, partitions=partitions).take()
+        stale_test = broker.group_coordinator.removal.stale_test
+        sample = LagMeasurement(groups, ends, self._pause, limit, partitions=partitions, stale_test=stale_test).take()
         if broker.features.has_kafka4:
             topic_ids = broker.metadata_cache.snapshot.topic_names
             shares = ShareLagMeasurement(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from odradek.broker.assembly._topic_registry import ZooKeeperTopics
 from odradek.broker.coordinator.internal_topic import InternalTopic
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.consumer.config import ConsumerGroupConfig
@@ -9,6 +10,7 @@ from odradek.broker.groups.coordinator import GroupCoordinator, Surroundings
 from odradek.broker.groups.share.services import ShareServices
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.broker.requests.context import BrokerContext
+from odradek.timer.executor import ThreadExecutor
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import BackgroundScheduler
 from odradek.timer.timer import SystemTimer
@@ -40,6 +42,12 @@ def make_group_coordinator(broker: BrokerContext, share_services: ShareServices 
         ConsumerGroupConfig.from_kafka_config(broker.config, broker.has_kafka4),
         topics=lambda: broker.metadata_cache.snapshot,
         share_services=share_services,
+        topic_registry=ZooKeeperTopics(
+            broker.zk,
+            ThreadExecutor("group-topics", workers=broker.workers),
+            broker.clock,
+            deletes_topics=broker.config.get_bool("delete.topic.enable"),
+        ),
     )
     coordinator.startup()
     return coordinator

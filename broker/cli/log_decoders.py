@@ -19,6 +19,7 @@ from odradek.network.protocol.messages.offset_commit_key import OffsetCommitKey
 from odradek.network.protocol.messages.offset_commit_value import OffsetCommitValue
 from odradek.network.protocol.messages.transaction_log_key import TransactionLogKey
 from odradek.network.protocol.messages.transaction_log_value import TransactionLogValue
+from odradek.network.protocol.uuids import ZERO_UUID, to_text
 
 DELETE = "<DELETE>"
 _GROUP_KEY = 2
@@ -91,6 +92,8 @@ def _offset_value(data: bytes) -> dict[str, Any]:
     fields |= {"metadata": value.metadata, "commitTimestamp": value.commit_timestamp}
     if version == 1:
         fields["expireTimestamp"] = value.expire_timestamp
+    if value.topic_id != ZERO_UUID:
+        fields["topicId"] = to_text(value.topic_id)
     return fields
 
 

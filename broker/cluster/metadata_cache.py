@@ -147,7 +147,8 @@ class MetadataCache:
     def update(self, request: UpdateMetadataRequest, version: int) -> list[TopicPartition]:
         """Apply an UpdateMetadata request; returns the partitions it deleted.
 
-        Live brokers are replaced entirely; partition states are merged, and leader -2 removes one.
+        Live brokers are replaced entirely; partition states are merged, and leader -2 removes one. A topic that
+        has another id was deleted unseen: its partitions count as deleted, and only those in the request remain.
         """
         with self._lock:
             old = self.snapshot
@@ -158,7 +159,7 @@ class MetadataCache:
             deleted: list[TopicPartition] = []
             states = list(_states(request, version))
             if states:
-                topics = _merge_states(old.topics, states, deleted)
+                topics = _merge_states(_without_replaced(old, ids, deleted), states, deleted)
                 gone = {tp.topic for tp in deleted if tp.topic not in topics}
                 if gone:
                     ids = {name: topic_id for name, topic_id in ids.items() if name not in gone}
@@ -222,6 +223,16 @@ def _merge_topic_ids(
     ids = {name: topic_id for name, topic_id in old.topic_ids.items() if name not in changed}
     ids.update((name, topic_id) for name, topic_id in changed.items() if topic_id != ZERO_UUID)
     return ids, {topic_id: name for name, topic_id in ids.items()}
+
+
+def _without_replaced(
+    old: MetadataSnapshot, ids: Mapping[str, bytes], deleted: list[TopicPartition]
+) -> Mapping[str, Partitions]:
+    if ids is old.topic_ids:
+        return old.topics
+    replaced = {name for name, topic_id in old.topic_ids.items() if ids.get(name, topic_id) != topic_id}
+    deleted.extend(TopicPartition(name, index) for name in sorted(replaced) for index in old.topics.get(name, ()))
+    return {name: partitions for name, partitions in old.topics.items() if name not in replaced}
 
 
 def _merge_states(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
@@ -12,7 +12,24 @@ from odradek.network.protocol.errors import ErrorCode
 Batch = RecordBatch | LegacyBatch
 Write = tuple[bytes | bytearray, Callable[[ErrorCode, int], None]]
 """A batch and its `on_done`."""
+VerifiedAppend = Callable[[bytes | bytearray, int, int, Callable[[ErrorCode, int], None]], None]
+"""Appends a transactional batch at once. It takes the batch, the required acks, the timeout and `on_done`."""
 ALL_REPLICAS = -1
+
+
+@runtime_checkable
+class VerifyingLog(Protocol):
+    """A `CoordinatorLog` that can verify a transaction before its batch is built."""
+
+    def verify(
+        self,
+        partition: int,
+        transactional_id: str,
+        producer_id: int,
+        producer_epoch: int,
+        proceed: Callable[[ErrorCode, VerifiedAppend], None],
+    ) -> None:
+        """Check that the partition belongs to the transaction (KIP-890); `proceed` may run on another thread."""
 
 
 class CoordinatorLog(Protocol):

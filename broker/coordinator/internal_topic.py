@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from odradek.broker.coordinator.batch_verification import Ask, Errors, Guards, verify_batches
-from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS, Batch, Write
+from odradek.broker.coordinator.batch_verification import Ask, Errors, Question
+from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS, Batch, VerifiedAppend, Write
 from odradek.log.group_appends import Append
 from odradek.log.partition_log import PartitionLog
+from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
@@ -49,12 +50,32 @@ class InternalTopic:
         if transactional_id is None:
             self.append_group(partition, [(batch, on_done)], required_acks, timeout_ms)
             return
-        tp = TopicPartition(self.name, partition)
+        header = RecordBatch(batch)
 
-        def append(guards: Guards, errors: Errors) -> None:
-            if errors:
-                on_done(errors[tp], -1)
-                return
+        def proceed(error: ErrorCode, append: VerifiedAppend) -> None:
+            if error:
+                on_done(error, -1)
+            else:
+                append(batch, required_acks, timeout_ms, on_done)
+
+        self.verify(partition, transactional_id, header.producer_id, header.producer_epoch, proceed)
+
+    def verify(
+        self,
+        partition: int,
+        transactional_id: str,
+        producer_id: int,
+        producer_epoch: int,
+        proceed: Callable[[ErrorCode, VerifiedAppend], None],
+    ) -> None:
+        """Check that the partition belongs to the transaction (KIP-890); `proceed` may run on another thread."""
+        tp, log = TopicPartition(self.name, partition), self._log(partition)
+        # The sequence of a coordinator's batch is always 0.
+        guard = None if log is None else log.maybe_start_transaction_verification(producer_id, 0, producer_epoch, False)
+
+        def append(
+            batch: bytes | bytearray, required_acks: int, timeout_ms: int, on_done: Callable[[ErrorCode, int], None]
+        ) -> None:
             self._replica_manager.append_records(
                 timeout_ms,
                 required_acks,
@@ -62,10 +83,16 @@ class InternalTopic:
                 AppendOrigin.COORDINATOR,
                 lambda results: on_done(results[tp].error, results[tp].base_offset),
                 internal_topics_allowed=True,
-                guards=guards,
+                guards={} if guard is None else {tp: guard},
             )
 
-        verify_batches(self._ask, self._replica_manager.partitions.get_log, transactional_id, {tp: batch}, append)
+        def verdict(errors: Errors) -> None:
+            proceed(errors.get(tp, _NONE), append)
+
+        if guard is None:
+            verdict({})
+        else:
+            self._ask(Question(transactional_id, producer_id, producer_epoch, [tp], verdict))
 
     def append_group(self, partition: int, writes: Sequence[Write], required_acks: int, timeout_ms: int) -> None:
         """`append` for several non-transactional batches, which share a write and the wait for the replicas."""

@@ -39,6 +39,7 @@ from odradek.broker.groups.consumer.metadata import NoTopics, TopicsView
 from odradek.broker.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.groups.meters import GroupMeters
 from odradek.broker.groups.migration import Migration
+from odradek.broker.groups.offsets._topic_ids import TopicIds, TopicRegistry
 from odradek.broker.groups.offsets.commits import OffsetCommits
 from odradek.broker.groups.offsets.removal import OffsetRemoval
 from odradek.broker.groups.offsets.service import OffsetService
@@ -90,18 +91,21 @@ class GroupCoordinator:
         topics: TopicsView = NoTopics,
         new_id: Callable[[], str] | None = None,
         share_services: ShareServices | None = None,
+        topic_registry: TopicRegistry | None = None,
     ) -> None:
         """`new_id` makes the unique part of members' ids; a random uuid unless it is given. Without `share_services`
-        there is no `share`, and share groups in the log are only listed."""
+        there is no `share`, and share groups in the log are only listed. Loaded offsets are checked against
+        `topic_registry`, which the coordinator shuts down."""
         clock, chance, self._scheduler, self._rebalances, self._heartbeats, self._metrics = surroundings
         new_id = new_id or (lambda: str(random_uuid(chance)))
         self.config = config
         consumer_config = consumer_config or ConsumerGroupConfig()
         meters = GroupMeters(self._metrics)
-        writer = GroupWriter(log, partitions, clock, config)
+        writer = GroupWriter(log, partitions, clock, config, consumer_config.has_kafka4)
         self.owned = GroupMetadataManager(log, partitions, clock, config, writer, meters)
         self._commits = OffsetCommits(self.owned, writer, config, meters)
-        self.removal = OffsetRemoval(self.owned, writer, clock, config, meters)
+        self._topic_ids = TopicIds(topics, topic_registry)
+        self.removal = OffsetRemoval(self.owned, writer, clock, config, meters, self._topic_ids)
         rebalancer = Rebalancer(writer, config, self._rebalances, self._heartbeats, meters)
         migration = Migration(self.owned, writer, config, consumer_config, rebalancer, topics, clock)
         joining = Joining(self.owned, writer, config, rebalancer, new_id)
@@ -158,6 +162,7 @@ class GroupCoordinator:
         """Stop answering; what is stored is the next coordinator's."""
         self.owned.is_active = False
         self._scheduler.shutdown()
+        self._topic_ids.shutdown()
         self._heartbeats.shutdown()
         self._rebalances.shutdown()
         for name in ("NumOffsets", "NumGroups", *(f"NumGroups{state.value}" for state in GroupState)):
@@ -210,11 +215,14 @@ class GroupCoordinator:
             self._share.on_topics_deleted()
 
     def _load(self, partition: int, leader_epoch: int) -> None:
-        groups = self.owned.load(partition, leader_epoch)
+        groups = self.owned.load(
+            partition, leader_epoch, lambda loaded: self._topic_ids.review(loaded, partition, leader_epoch)
+        )
         self._commits.on_loaded(group for group in groups if isinstance(group, GroupBase))
         for group in groups:
             if group.type in self._keepers:
                 self._keepers[group.type].on_loaded(group)
+        self.removal.remove_stale(group for group in groups if isinstance(group, GroupBase))
 
     def _unload(self, partition: int, leader_epoch: int | None) -> None:
         groups = self.owned.unload(partition, leader_epoch)

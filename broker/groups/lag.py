@@ -9,6 +9,7 @@ from typing import NamedTuple
 from odradek.broker.groups.base import Group, GroupBase
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.consumer.group import ConsumerGroup
+from odradek.broker.groups.offsets._topic_ids import OffsetTest
 from odradek.broker.groups.offsets.group_offsets import CommittedOffset
 from odradek.log.topic_partition import TopicPartition
 
@@ -60,7 +61,8 @@ class LagMeasurement:
     """Takes samples that hold at most `limit` groups, `limit` topic sums and `limit` partitions.
 
     Groups with members come first, then the order is by name, so the same series stay from one sample to the next.
-    `pause` is called after each `SLICE` of work, with no lock held.
+    `pause` is called after each `SLICE` of work, with no lock held. Offsets of deleted topics, which `stale_test`
+    recognizes, are left out.
     """
 
     def __init__(
@@ -71,7 +73,9 @@ class LagMeasurement:
         limit: int,
         *,
         partitions: bool = True,
+        stale_test: Callable[[], OffsetTest] = lambda: lambda partition, value: False,
     ) -> None:
+        self._stale_test = stale_test
         self._groups = groups
         self._high_watermarks = high_watermarks
         self._pause = pause
@@ -124,9 +128,10 @@ class LagMeasurement:
         with group.lock:
             committed: dict[TopicPartition, CommittedOffset] = group.offsets.committed.copy()
         by_topic: dict[str, _Commits] = {}
+        is_stale = self._stale_test()
         self._tick()
         for partition, commit in committed.items():
-            if commit.value.offset >= 0:
+            if commit.value.offset >= 0 and not is_stale(partition, commit.value):
                 by_topic.setdefault(partition.topic, {})[partition] = commit.value.offset
             self._tick()
         return by_topic

@@ -6,7 +6,7 @@ A partition is loaded when this broker becomes its leader and dropped when it st
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from odradek.broker.coordinator.coordinator_log import CoordinatorLog
 from odradek.broker.coordinator.ownership import Ownership
@@ -171,11 +171,13 @@ class GroupMetadataManager:
 
     # --- loading and unloading ---
 
-    def load(self, partition: int, epoch: int) -> Iterable[Group]:
+    def load(
+        self, partition: int, epoch: int, review: Callable[[Iterable[Group]], None] = lambda _: None
+    ) -> Iterable[Group]:
         """Read the partition and own it, unless it is owned or a later epoch was seen; returns what was loaded.
 
         Requests see COORDINATOR_LOAD_IN_PROGRESS meanwhile. If the log cannot be read, that is logged and the
-        partition is owned with nothing of it loaded, as Kafka does.
+        partition is owned with nothing of it loaded, as Kafka does. `review` gets the groups before any request does.
         """
         if not self._ownership.begin_load(partition, epoch):
             logger.debug("%s-%d is not loaded at epoch %d: owned, or an older epoch", OFFSETS_TOPIC, partition, epoch)
@@ -184,6 +186,7 @@ class GroupMetadataManager:
         loaded = loader.LoadedGroups()
         try:
             loaded = loader.load(self._log.read(partition, self._config.load_buffer_bytes), self._clock)
+            review(loaded.groups.values())
         except Exception:
             logger.exception("%s-%d could not be loaded", OFFSETS_TOPIC, partition)
         if not self._log.is_committed(partition):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
+from itertools import chain
 from struct import Struct
 from threading import get_ident
 from typing import Any, Final
@@ -67,24 +68,25 @@ class Commits:
         committer, retention_ms, topics, encoded = parsed
         require_group(call, _READ, committer[0])
         require_static_members(call, committer[2])
-        now, version = self._now_ms, call.header.api_version
+        now, version, snapshot = self._now_ms, call.header.api_version, self._snapshot
         # For ever is often the largest number; Kafka's sum overflows then.
         expiry = None if retention_ms == -1 else min(now + retention_ms, MAX_INT64)
         offsets: Offsets = {}
         refused: Results = {}
         unknown = []
         for topic, indexes, numbers, epochs, metadata, timestamps in topics:
-            name = self._snapshot.topic_names.get(topic) if version >= FIRST_VERSION_WITH_TOPIC_IDS else topic
+            name = snapshot.topic_names.get(topic) if version >= FIRST_VERSION_WITH_TOPIC_IDS else topic
             if name is None:
                 unknown.append(topic_result("", topic, [(index, ErrorCode.UNKNOWN_TOPIC_ID) for index in indexes]))
                 continue
-            errors = commit_errors(call, name, indexes)
+            errors, topic_id = commit_errors(call, name, indexes, snapshot), snapshot.topic_ids.get(name, ZERO_UUID)
             for index, offset, epoch, text, timestamp in zip(indexes, numbers, epochs, metadata, timestamps):  # noqa: B905
                 if index in errors:
                     refused[TopicPartition(name, index)] = errors[index]
                 else:
                     offsets[_new(TopicPartition, (name, index))] = _new(
-                        OffsetAndMetadata, (offset, epoch, text, now if timestamp == -1 else timestamp, expiry)
+                        OffsetAndMetadata,
+                        (offset, epoch, text, now if timestamp == -1 else timestamp, expiry, topic_id),
                     )
         reply = None if refused or unknown else encoded, refused, unknown
         if not offsets:
@@ -107,6 +109,9 @@ class Commits:
                 for call, (number, _) in self.waiting.copy().items():
                     if number == partition and self.waiting.pop(call, None) is not None:
                         fail_request(call.raw, self._broker, error)
+        if self._broker.metadata_cache.snapshot is not self._snapshot:
+            for committer, offsets, _ in chain.from_iterable(by_partition.values()):
+                self._broker.group_coordinator.removal.remove_if_deleted(committer.group_id, offsets)
 
     def respond(self) -> None:
         """Send the responses that are ready."""

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import filterfalse
 from typing import Any, Final, TypeVar
 
+from odradek.broker.cluster.metadata_cache import MetadataSnapshot
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition
@@ -61,13 +62,13 @@ def partitions_of(topics: Iterable[Any]) -> Iterator[tuple[TopicPartition, Any]]
 
 
 def sort_out(
-    call: Call[Any], topics: Iterable[Any]
+    call: Call[Any], topics: Iterable[Any], snapshot: MetadataSnapshot | None = None
 ) -> tuple[dict[TopicPartition, Any], dict[TopicPartition, ErrorCode]]:
     """The partitions whose offsets the caller may commit, with what it says of each; and the errors of the others."""
     accepted: dict[TopicPartition, Any] = {}
     refused: dict[TopicPartition, ErrorCode] = {}
     for topic in topics:
-        errors = commit_errors(call, topic.name, [each.partition_index for each in topic.partitions])
+        errors = commit_errors(call, topic.name, [each.partition_index for each in topic.partitions], snapshot)
         for name, partition in partitions_of((topic,)):
             if name.partition in errors:
                 refused[name] = errors[name.partition]
@@ -76,11 +77,13 @@ def sort_out(
     return accepted, refused
 
 
-def commit_errors(call: Call[Any], topic: str, indexes: Sequence[int]) -> dict[int, ErrorCode]:
+def commit_errors(
+    call: Call[Any], topic: str, indexes: Sequence[int], snapshot: MetadataSnapshot | None = None
+) -> dict[int, ErrorCode]:
     """The errors, by index, of those partitions of a topic whose offsets the caller may not commit."""
     if indexes and not may(call, _READ, _TOPIC, topic):
         return dict.fromkeys(indexes, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-    known = call.broker.metadata_cache.snapshot.topics.get(topic, ())
+    known = (snapshot or call.broker.metadata_cache.snapshot).topics.get(topic, ())
     errors = {}
     for index in filterfalse(known.__contains__, indexes):
         errors[index] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION

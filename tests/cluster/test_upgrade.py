@@ -16,10 +16,23 @@ import odradek
 from odradek.broker.dev.processes import free_ports
 from odradek.log.files.properties_text import parse_properties
 from tests.support import release_data as data
-from tests.support.cluster import ROOT, Cluster
+from tests.support import wire
+from tests.support.cluster import KAFKA4, ROOT, Cluster
+from tests.support.coordinators import GROUP, INTERNAL, coordinator_of
+from tests.support.offset_requests import commit_offset, fetch_offset
 from tests.support.polling import eventually
+from tests.support.raw_transactions import RawProducer
 from tests.support.release_data import TIMEOUT_S, read
-from tests.support.releases import EMBEDDED_RELEASE, JAVA_RELEASE, RELEASES, checksums, data_of, serving, source_of
+from tests.support.releases import (
+    EMBEDDED_RELEASE,
+    JAVA_RELEASE,
+    KAFKA4_RELEASE,
+    RELEASES,
+    checksums,
+    data_of,
+    serving,
+    source_of,
+)
 from tests.support.replication import (
     IdempotentLoad,
     PlainLoad,
@@ -27,6 +40,7 @@ from tests.support.replication import (
     check_replicas,
     create_topic,
     read_back,
+    read_messages,
     wait_in_sync,
 )
 from tests.support.zookeeper import zookeeper_client
@@ -178,3 +192,39 @@ def test_a_rolling_upgrade_loses_no_acknowledged_record(tmp_path, release):
                 reader.finish(records)
         cluster.stop()
         check_replicas(cluster, ends)
+
+
+def test_offsets_with_and_without_topic_ids_pass_between_the_releases(tmp_path, make_cluster):
+    """The coordinator moves from the old release to the new one and back, each time with an open transaction."""
+    old = source_of(KAFKA4_RELEASE, tmp_path / "source")
+    cluster = make_cluster(["odradek"] * 2, settings={**KAFKA4, "auto.leader.rebalance.enable": "false"})
+
+    def restart(broker, source):
+        assert broker.stop() == 0, broker.log_tail()
+        run_from(broker, source)
+        broker.start()
+        cluster.wait_ready()
+        wait_in_sync(cluster, INTERNAL[GROUP])
+
+    create_topic(cluster, INTERNAL[GROUP], [[1, 0]] * 6, min_isr=1, config={"cleanup.policy": "compact"})
+    topic = wire.create_topic(cluster, replication_factor=2)
+    restart(cluster.brokers[0], old)
+    restart(cluster.brokers[1], ROOT)
+    expected = {}
+    for broker, source in zip(cluster.brokers, (old, ROOT), strict=True):
+        plain, open_ = f"plain-{broker.broker_id}", f"open-{broker.broker_id}"
+        expected |= {plain: 10 + broker.broker_id, open_: 20 + broker.broker_id}
+        assert coordinator_of(cluster, plain, GROUP) is broker
+        commit_offset(cluster, plain, topic, expected[plain])
+        with cluster.client() as client:
+            producer = RawProducer(client, timeout_ms=600_000)
+            assert producer.commit_offset(open_, expected[open_], 5, name=topic) == 0
+        restart(broker, source)
+        with cluster.client() as producer.client:
+            producer.finish(commit=True)
+            producer.wait_for("CompleteCommit")
+        assert coordinator_of(cluster, plain, GROUP) is not broker
+        assert {group: fetch_offset(cluster, group, topic) for group in expected} == expected
+    stored = [each for messages in read_messages(cluster, INTERNAL[GROUP], 6).values() for each in messages]
+    versions = {group: [each.value()[1] for each in stored if group.encode() in each.key()] for group in expected}
+    assert versions == {"plain-0": [3], "open-0": [3], "plain-1": [4], "open-1": [4]}

@@ -90,6 +90,8 @@ class Coordinator:
         clock: ManualClock | None = None,
         consumer_config: ConsumerGroupConfig | None = None,
         share_services=None,
+        topics: Topics | None = None,
+        topic_registry=None,
         **settings: int,
     ) -> None:
         self.clock = clock or ManualClock()
@@ -108,9 +110,10 @@ class Coordinator:
             topics=lambda: self.topics,
             new_id=self._next_id,
             share_services=share_services,
+            topic_registry=topic_registry,
         )
         self.owned = self.core.owned
-        self.topics = Topics()
+        self.topics = topics or Topics()
         self.core.startup()
         self.offsets = self.core.offsets
         self.admin = self.core.admin

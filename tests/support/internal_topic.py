@@ -23,6 +23,8 @@ class MemoryTopic:
         self.errors: list[ErrorCode] = []
         self.acks: list[int] = []
         self.committed = True
+        self.verdicts: list[Callable[..., None]] | None = None
+        """If this is a list, the verifications of transactions wait in it until the test calls them."""
         self._held: list[Callable[[ErrorCode], None]] | None = None
 
     def append(
@@ -41,6 +43,15 @@ class MemoryTopic:
         offset = self._write(partition, batch)
         self.acks.append(required_acks)
         self._settle(lambda outcome: on_done(outcome, offset))
+
+    def verify(self, partition, transactional_id, producer_id, producer_epoch, proceed):
+        def verdict(error=ErrorCode.NONE):
+            proceed(error, lambda *arguments: self.append(partition, *arguments))
+
+        if self.verdicts is None:
+            verdict()
+        else:
+            self.verdicts.append(verdict)
 
     def append_group(self, partition, writes, required_acks, timeout_ms):
         for batch, on_done in writes:

@@ -9,6 +9,7 @@ from functools import partial
 from operator import itemgetter
 
 from odradek.broker.coordinator.append_errors import Caller, told
+from odradek.broker.coordinator.coordinator_log import VerifiedAppend
 from odradek.broker.groups.base import GroupBase
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.metadata_manager import GroupMetadataManager
@@ -67,11 +68,12 @@ class OffsetCommits:
         offsets: Offsets,
         on_done: Callable[[Results], None],
         producer: TransactionalProducer | None = None,
+        append: VerifiedAppend | None = None,
     ) -> None:
         """Append offsets of one request as one batch; called under the group's lock.
 
         They are visible once acknowledged, those of a transaction once its marker is written. Partitions whose
-        metadata is too long are refused and the others go on.
+        metadata is too long are refused and the others go on. `append` comes from `verify`.
         """
         write = self.stage(group, offsets, on_done, producer)
         if write is None:
@@ -79,7 +81,22 @@ class OffsetCommits:
         if producer is None:
             self._writer.write_offsets_together([write])
         else:
-            self._writer.write_offsets(write[0], write[1], producer, write[2])
+            self._writer.write_offsets(write[0], write[1], producer, write[2], append)
+
+    def verify(
+        self,
+        group_id: str,
+        producer: TransactionalProducer,
+        proceed: Callable[[ErrorCode, VerifiedAppend | None], None],
+    ) -> None:
+        """Check that the producer's transaction includes the group. `proceed` may run on another thread.
+
+        This precedes `commit`, whose batch then reaches the log before the group's lock is released. Otherwise a
+        tombstone could overtake it.
+        """
+        self._writer.verify(
+            group_id, producer, lambda error, append: proceed(told(Caller.OFFSET_COMMIT, error), append)
+        )
 
     def stage(
         self,
@@ -148,8 +165,8 @@ class OffsetCommits:
         state = group.offsets
         for partition, value in offsets.items():
             if producer is None:
-                state.failed(partition, value)
-            elif error is ErrorCode.NONE:
+                state.failed(partition, value, batch_offset)
+            elif batch_offset >= 0:
                 state.appended_txn(producer.producer_id, partition, CommittedOffset(batch_offset, value))
             else:
                 state.failed_txn(producer.producer_id, partition, value)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
+from itertools import chain
 from typing import NamedTuple
 
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.uuids import ZERO_UUID
 
 _new = tuple.__new__  # a third of the time of a named tuple's constructor
 
@@ -18,6 +20,8 @@ class OffsetAndMetadata(NamedTuple):
     metadata: str = ""
     commit_timestamp: int = -1
     expire_timestamp: int | None = None
+    topic_id: bytes = ZERO_UUID
+    """The id that the topic had at the commit; zero if it is unknown."""
 
 
 class CommittedOffset(NamedTuple):
@@ -36,16 +40,20 @@ class GroupOffsets:
     """Guarded by the group's lock.
 
     A commit is pending from its append until the acknowledgement. A commit of a transaction stays pending for its
-    producer, first without a batch offset, until the marker.
+    producer, first without a batch offset, until the marker. A plain commit that reached the log but was not
+    acknowledged in time is unconfirmed: it is not served yet, but a load would find it.
     """
 
-    __slots__ = ("_group_id", "committed", "pending", "pending_txn")
+    __slots__ = ("_earlier", "_group_id", "committed", "pending", "pending_txn", "unconfirmed")
 
     def __init__(self, group_id: str) -> None:
         self._group_id = group_id
         self.committed: dict[TopicPartition, CommittedOffset] = {}
         self.pending: dict[TopicPartition, OffsetAndMetadata] = {}
         self.pending_txn: dict[int, dict[TopicPartition, CommittedOffset]] = {}
+        self.unconfirmed: dict[TopicPartition, CommittedOffset] = {}
+        self._earlier: dict[tuple[int | None, TopicPartition], list[CommittedOffset]] = {}
+        """Commits that a pending one replaces unless its append fails, by producer (None if plain) and partition."""
 
     def __len__(self) -> int:
         return len(self.committed)
@@ -53,7 +61,7 @@ class GroupOffsets:
     @property
     def is_empty(self) -> bool:
         """No offsets and none on their way."""
-        return not (self.committed or self.pending or self.pending_txn)
+        return not (self.committed or self.pending or self.pending_txn or self.unconfirmed)
 
     def get(self, partition: TopicPartition) -> OffsetAndMetadata | None:
         found = self.committed.get(partition)
@@ -65,10 +73,27 @@ class GroupOffsets:
             return True
         return any(partition in of_producer for of_producer in self.pending_txn.values())
 
+    def partitions(self) -> list[TopicPartition]:
+        """Every partition that has a record in the log, decided or not."""
+        return list(dict.fromkeys(chain(self.committed, self.pending, self.unconfirmed, *self.pending_txn.values())))
+
+    def set_topic_ids(self, id_for: Callable[[TopicPartition, bytes], bytes]) -> None:
+        """Replace the topic id of each loaded offset. `id_for` gets the partition and the stored id."""
+        for commits in (self.committed, *self.pending_txn.values()):
+            for partition, (batch_offset, value) in commits.items():
+                topic_id = id_for(partition, value.topic_id)
+                if topic_id is not value.topic_id:  # equal ids share one object afterwards
+                    value = _new(OffsetAndMetadata, (*value[:-1], topic_id))
+                    commits[partition] = _new(CommittedOffset, (batch_offset, value))
+
     # --- plain commits ---
 
     def prepare(self, offsets: dict[TopicPartition, OffsetAndMetadata]) -> None:
-        self.pending.update(offsets)
+        pending = self.pending
+        if pending:
+            for partition in pending.keys() & offsets.keys():
+                self._earlier.setdefault((None, partition), []).append(CommittedOffset(-1, pending[partition]))
+        pending.update(offsets)
 
     def appended(self, partition: TopicPartition, commit: CommittedOffset) -> None:
         """The commit is in the log and acknowledged."""
@@ -78,41 +103,68 @@ class GroupOffsets:
         """The batch with these offsets is in the log and acknowledged."""
         pending = self.pending
         for partition, value in offsets.items():
-            staged = pending.get(partition)
-            if staged is not None:  # or it was removed meanwhile, because the topic was deleted
-                self._take(partition, _new(CommittedOffset, (batch_offset, value)))
-                if staged is value:
-                    del pending[partition]
+            if pending.get(partition) is value:
+                del pending[partition]
+                if self._earlier:
+                    self._earlier.pop((None, partition), None)
+            elif not self._drop_earlier(None, partition, value):
+                continue  # a tombstone or a later commit follows it in the log
+            self._take(partition, _new(CommittedOffset, (batch_offset, value)))
 
-    def failed(self, partition: TopicPartition, value: OffsetAndMetadata) -> None:
+    def failed(self, partition: TopicPartition, value: OffsetAndMetadata, batch_offset: int = -1) -> None:
+        """The commit was not acknowledged. It has a `batch_offset` if it reached this broker's log."""
         if self.pending.get(partition) is value:
-            del self.pending[partition]
+            previous = self._pop_earlier(None, partition)
+            if previous is None:
+                del self.pending[partition]
+            else:
+                self.pending[partition] = previous.value
+        elif not self._drop_earlier(None, partition, value):
+            return
+        other = self.unconfirmed.get(partition)
+        if batch_offset > (-1 if other is None else other.batch_offset):
+            self.unconfirmed[partition] = CommittedOffset(batch_offset, value)
+
+    def confirm(self) -> None:
+        """The log is replicated to its end, so the unconfirmed commits are stored."""
+        for partition, commit in self.unconfirmed.items():
+            self._take(partition, commit)
+        self.unconfirmed.clear()
 
     # --- commits of a transaction ---
 
     def prepare_txn(self, producer_id: int, offsets: dict[TopicPartition, OffsetAndMetadata]) -> None:
         of_producer = self.pending_txn.setdefault(producer_id, {})
         for partition, value in offsets.items():
+            if partition in of_producer:
+                self._earlier.setdefault((producer_id, partition), []).append(of_producer[partition])
             of_producer[partition] = CommittedOffset(-1, value)
 
     def appended_txn(self, producer_id: int, partition: TopicPartition, commit: CommittedOffset) -> None:
-        of_producer = self.pending_txn.get(producer_id)
-        if of_producer is not None and partition in of_producer and of_producer[partition].value is commit.value:
+        """The commit is in the log, where the producer's marker decides it even if it was not acknowledged."""
+        of_producer = self.pending_txn.get(producer_id, {})
+        if partition in of_producer and of_producer[partition].value is commit.value:
             of_producer[partition] = commit
+            self._earlier.pop((producer_id, partition), None)
+        elif earlier := self._earlier.get((producer_id, partition)):
+            earlier[:] = [commit if each.value is commit.value else each for each in earlier]
 
     def failed_txn(self, producer_id: int, partition: TopicPartition, value: OffsetAndMetadata) -> None:
-        of_producer = self.pending_txn.get(producer_id)
-        if of_producer is None:
-            return
-        staged = of_producer.get(partition)
-        if staged is not None and staged.value is value:
+        """The commit did not reach the log: the producer's previous one for the partition applies again."""
+        of_producer = self.pending_txn.get(producer_id, {})
+        if partition not in of_producer or of_producer[partition].value is not value:
+            self._drop_earlier(producer_id, partition, value)
+        elif (previous := self._pop_earlier(producer_id, partition)) is not None:
+            of_producer[partition] = previous
+        else:
             del of_producer[partition]
-        if not of_producer:
-            del self.pending_txn[producer_id]
+            if not of_producer:
+                del self.pending_txn[producer_id]
 
     def complete_txn(self, producer_id: int, commit: bool) -> None:
         """The marker has come. Raises ValueError for an offset that was never appended."""
         for partition, staged in self.pending_txn.pop(producer_id, {}).items():
+            self._earlier.pop((producer_id, partition), None)
             if not commit:
                 continue
             if staged.batch_offset < 0:
@@ -125,19 +177,34 @@ class GroupOffsets:
     # --- removal ---
 
     def remove(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, OffsetAndMetadata]:
-        """Drop partitions, pending commits included; returns what was committed."""
+        """Drop partitions, pending commits included. Returns those that need a tombstone, each with a value it had."""
         removed = {}
         for partition in partitions:
-            self.pending.pop(partition, None)
-            for producer_id in list(self.pending_txn):
-                of_producer = self.pending_txn[producer_id]
+            values = self._values_of(partition)
+            if not values:
+                continue
+            removed[partition] = values[0]
+            for store in (self.committed, self.unconfirmed, self.pending):
+                store.pop(partition, None)
+            self._earlier.pop((None, partition), None)
+            for producer_id, of_producer in list(self.pending_txn.items()):
                 of_producer.pop(partition, None)
+                self._earlier.pop((producer_id, partition), None)
                 if not of_producer:
                     del self.pending_txn[producer_id]
-            gone = self.committed.pop(partition, None)
-            if gone is not None:
-                removed[partition] = gone.value
         return removed
+
+    def matching(
+        self, test: Callable[[TopicPartition, OffsetAndMetadata], bool], among: Container[TopicPartition] | None = None
+    ) -> list[TopicPartition]:
+        """Partitions of which every commit passes the test. A tombstone cannot remove only some of them."""
+        stores = (self.committed, self.unconfirmed, *self.pending_txn.values())
+        found = [each for store in stores for each, commit in store.items() if test(each, commit.value)]
+        return [
+            each
+            for each in dict.fromkeys((*found, *self.pending))
+            if (among is None or each in among) and all(test(each, value) for value in self._values_of(each))
+        ]
 
     def expired(
         self,
@@ -148,15 +215,15 @@ class GroupOffsets:
     ) -> list[TopicPartition]:
         """Partitions whose offset is too old: by its own expire timestamp, else by the retention since its base time.
 
-        Partitions of topics for which `subscribed` holds, and those with a pending commit, are kept.
+        Partitions of topics for which `subscribed` holds, and those with an undecided commit, are kept.
         """
         found = []
         for partition, commit in self.committed.items():
-            if partition in self.pending or (subscribed is not None and subscribed(partition.topic)):
+            if subscribed is not None and subscribed(partition.topic):
                 continue
             expire = commit.value.expire_timestamp
             due = base_timestamp(commit) + retention_ms if expire is None else expire
-            if now_ms >= due:
+            if now_ms >= due and not self.is_unstable(partition) and partition not in self.unconfirmed:
                 found.append(partition)
         return found
 
@@ -164,3 +231,27 @@ class GroupOffsets:
         current = self.committed.get(partition)
         if current is None or current.batch_offset < commit.batch_offset:
             self.committed[partition] = commit
+
+    def _values_of(self, partition: TopicPartition) -> list[OffsetAndMetadata]:
+        stores = (self.committed, self.unconfirmed, *self.pending_txn.values())
+        values = [store[partition].value for store in stores if partition in store]
+        return [*values, self.pending[partition]] if partition in self.pending else values
+
+    def _pop_earlier(self, producer_id: int | None, partition: TopicPartition) -> CommittedOffset | None:
+        earlier = self._earlier.get((producer_id, partition))
+        if earlier is None:
+            return None
+        if len(earlier) == 1:
+            del self._earlier[producer_id, partition]
+        return earlier.pop()
+
+    def _drop_earlier(self, producer_id: int | None, partition: TopicPartition, value: OffsetAndMetadata) -> bool:
+        """Returns whether the value was among the earlier commits."""
+        earlier = self._earlier.get((producer_id, partition), [])
+        for index, each in enumerate(earlier):
+            if each.value is value:
+                del earlier[index]
+                if not earlier:
+                    del self._earlier[producer_id, partition]
+                return True
+        return False

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
 
 from odradek.broker.groups.base import GroupBase, GroupType
 from odradek.broker.groups.config import GroupConfig
+from odradek.broker.groups.consumer.metadata import NoTopics
 from odradek.broker.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.groups.meters import GroupMeters
+from odradek.broker.groups.offsets._topic_ids import OffsetTest, TopicIds
+from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.records import keys
 from odradek.broker.groups.records.writer import GroupWriter
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.groups.offsets.removal")
@@ -21,8 +25,15 @@ class OffsetRemoval:
     """Thread-safe."""
 
     def __init__(
-        self, owned: GroupMetadataManager, writer: GroupWriter, clock: Clock, config: GroupConfig, meters: GroupMeters
+        self,
+        owned: GroupMetadataManager,
+        writer: GroupWriter,
+        clock: Clock,
+        config: GroupConfig,
+        meters: GroupMeters,
+        topic_ids: TopicIds | None = None,
     ) -> None:
+        self._topic_ids = topic_ids or TopicIds(NoTopics, None)
         self._owned = owned
         self._writer = writer
         self._clock = clock
@@ -41,10 +52,12 @@ class OffsetRemoval:
         `keep`. Returns how many offsets went.
         """
         removed = 0
-        for group in groups:
-            with group.lock:
-                if group.is_replaced:
-                    continue  # its offsets are the successor's
+        for listed in groups:
+            with listed.lock:
+                # A successor has the same lock and the same offsets.
+                group = self._owned.find(listed.group_id) if listed.is_replaced else listed
+                if not isinstance(group, GroupBase) or group.offsets is not listed.offsets:
+                    continue
                 gone = group.offsets.remove(list(select(group)))
                 tombstones = [keys.offset(group.group_id, partition) for partition in gone]
                 removed += len(gone)
@@ -59,7 +72,7 @@ class OffsetRemoval:
     def delete_group(self, group: GroupBase) -> None:
         """The group goes with all its offsets; called under its lock, when it has no members."""
         group.die()
-        self.remove([group], lambda gone: list(gone.offsets.committed))
+        self.remove([group], lambda gone: gone.offsets.partitions())
 
     def delete_offsets(self, group: GroupBase, partitions: Collection[TopicPartition]) -> None:
         """An administrator's request; called under the group's lock."""
@@ -68,16 +81,54 @@ class OffsetRemoval:
     def remove_partitions(self, partitions: Collection[TopicPartition]) -> None:
         """Partitions were deleted: their offsets go from every group.
 
+        Offsets that were committed for a new topic of the same name stay.
+
         As on Kafka, a classic group that is left without members and offsets goes too, and a consumer group stays
         until `expire`.
         """
-        removed = self.remove(self._owned.groups_with_offsets(), lambda _: partitions, keep=GroupType.CONSUMER)
+        among, unknown_test = frozenset(partitions), self._topic_ids.unknown_test
+        groups = self._owned.groups_with_offsets()
+        # Each test is made under the group's lock, so its metadata is at least as new as that of the commits.
+        removed = self.remove(groups, lambda group: group.offsets.matching(unknown_test(), among), GroupType.CONSUMER)
         logger.info("removed %d offsets of %d deleted partitions", removed, len(partitions))
+
+    def remove_if_deleted(self, group_id: str, offsets: Mapping[TopicPartition, OffsetAndMetadata]) -> None:
+        """Call this after a commit during which the topics may have changed: `remove_partitions` may have run first."""
+        unknown_test = self._topic_ids.unknown_test
+        is_unknown = unknown_test()
+        gone = {each for each, value in offsets.items() if value.topic_id != ZERO_UUID and is_unknown(each, value)}
+        if gone and isinstance(group := self._owned.find(group_id), GroupBase):
+            self.remove([group], lambda _: group.offsets.matching(unknown_test(), gone), GroupType.CONSUMER)
+
+    def stale_test(self) -> OffsetTest:
+        """A test for offsets that are known to belong to a deleted topic, and so must not be served."""
+        return self._topic_ids.stale_test()
+
+    def remove_stale(self, groups: Iterable[GroupBase]) -> None:
+        """Remove the offsets of topics whose deletion this coordinator did not see."""
+
+        def stale(group: GroupBase) -> list[TopicPartition]:
+            with group.lock:
+                return group.offsets.matching(self.stale_test())
+
+        if removed := self.remove(filter(stale, groups), stale, GroupType.CONSUMER):
+            logger.info("removed %d offsets of deleted topics", removed)
+
+    def confirm(self, group: GroupBase) -> None:
+        """Take the commits that timed out, if they have been replicated since; called under the group's lock."""
+        if group.offsets.unconfirmed and self._writer.is_replicated(group.group_id):
+            group.offsets.confirm()
 
     def expire(self) -> None:
         """One round of the retention."""
+        self.remove_stale(self._owned.groups_with_offsets())
         now, retention = self._clock.wall_ms(), self._config.offsets_retention_ms
-        removed = self.remove(self._owned.groups_with_offsets(), lambda group: group.expired_offsets(now, retention))
+
+        def expired(group: GroupBase) -> list[TopicPartition]:
+            self.confirm(group)
+            return group.expired_offsets(now, retention)
+
+        removed = self.remove(self._owned.groups_with_offsets(), expired)
         if removed:
             self._meters.offset_expirations.mark(removed)
             logger.info("removed %d expired offsets", removed)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from typing import NamedTuple
 
+from odradek.broker.coordinator.coordinator_log import VerifiedAppend
 from odradek.broker.groups.base import GroupBase
 from odradek.broker.groups.metadata_manager import GroupMetadataManager
 from odradek.broker.groups.offsets.commits import Commit, OffsetCommits, Offsets, Results
@@ -26,6 +28,9 @@ class FetchedOffset(NamedTuple):
 
     value: OffsetAndMetadata
     error: ErrorCode = ErrorCode.NONE
+
+
+_UNSTABLE = FetchedOffset(_NO_OFFSET, ErrorCode.UNSTABLE_OFFSET_COMMIT)
 
 
 class OffsetService:
@@ -128,6 +133,22 @@ class OffsetService:
     ) -> None:
         """TxnOffsetCommit; the offsets take effect with the transaction's commit marker."""
         error = self._owned.status_error(committer.group_id)
+        if error is ErrorCode.NONE:
+            proceed = partial(self._commit_verified, committer, producer, offsets, callback)
+            self._commits.verify(committer.group_id, producer, proceed)
+        else:
+            callback(dict.fromkeys(offsets, error))
+
+    def _commit_verified(
+        self,
+        committer: Committer,
+        producer: TransactionalProducer,
+        offsets: Offsets,
+        callback: Callable[[Results], None],
+        error: ErrorCode,
+        append: VerifiedAppend | None,
+    ) -> None:
+        error = error or self._owned.status_error(committer.group_id)
         is_member = committer.knows_epochs and committer.generation_id >= 0
         if error is ErrorCode.NONE and is_member and self._owned.find(committer.group_id) is None:
             error = ErrorCode.GROUP_ID_NOT_FOUND
@@ -141,7 +162,8 @@ class OffsetService:
         with group.lock:
             error = group.transactional_commit_error(committer)
             if error is ErrorCode.NONE or (error in _WRONG_EPOCH and group.allows_late_commit(committer, offsets)):
-                self._commits.commit(group, offsets, callback, producer)
+                self._commits.commit(group, offsets, callback, producer, append)
+                self._removal.remove_if_deleted(committer.group_id, offsets)
                 return
         callback(dict.fromkeys(offsets, error))
 
@@ -175,15 +197,18 @@ class OffsetService:
             error = group.fetch_error(member_id, member_epoch)
             if error is not ErrorCode.NONE:
                 return error, {}
-            offsets = group.offsets
-            wanted = list(offsets.committed) if partitions is None else partitions
-            unstable = FetchedOffset(_NO_OFFSET, ErrorCode.UNSTABLE_OFFSET_COMMIT)
-            return error, {
-                partition: unstable
-                if require_stable and offsets.is_unstable(partition)
-                else FetchedOffset(offsets.get(partition) or _NO_OFFSET)
-                for partition in wanted
-            }
+            self._removal.confirm(group)
+            offsets, is_stale = group.offsets, self._removal.stale_test()
+            found = {}
+            for partition in offsets.committed if partitions is None else partitions:
+                value = offsets.get(partition)
+                if value is not None and is_stale(partition, value):
+                    if partitions is None:
+                        continue
+                    value = None
+                is_unstable = require_stable and offsets.is_unstable(partition)
+                found[partition] = _UNSTABLE if is_unstable else FetchedOffset(value or _NO_OFFSET)
+            return error, found
 
     def _fetch_without_group(
         self, group_id: str, partitions: Iterable[TopicPartition] | None

@@ -70,7 +70,12 @@ class _Pass:
             self.records += 1
             prefix = key[:2]
             if prefix in _OFFSET_KEYS:
-                offsets[_OFFSET_KEY + key[2:]] = (base_offset, record.value)
+                key = _OFFSET_KEY + key[2:]
+                if record.value is None:
+                    # A tombstone also removes what open transactions wrote before it.
+                    for written in self.open.values():
+                        written.pop(key, None)
+                offsets[key] = (base_offset, record.value)
             elif prefix in self._groups_by_prefix:
                 self._groups_by_prefix[prefix][key] = (record.offset, record.value)
             else:

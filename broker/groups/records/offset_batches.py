@@ -16,7 +16,7 @@ from odradek.log.topic_partition import TopicPartition
 
 _MAX_CACHED_ID: Final = 128
 _OFFSET_AT: Final = 2
-"""In a value of any version, after the version. In version 3 the leader epoch follows the offset."""
+"""In a value of any version, after the version. From version 3 the leader epoch follows the offset."""
 _DELTAS: Final = tuple(map(encode_varint, range(512)))
 _LONGER_DELTAS: Final = frozenset(encode_varint(64 << shift) for shift in (0, 7, 14, 21))
 """The offset deltas that take one byte more than their predecessors."""
@@ -31,19 +31,20 @@ def offsets_batch(
     """
     layout_of = _cached_layout if len(group_id) <= _MAX_CACHED_ID else _layout
     parts: list[bytes] = []
-    last_topic = last_metadata = last_timestamp = last_expiry = None
+    last_topic = last_metadata = last_timestamp = last_expiry = last_id = None
     deltas = _DELTAS if len(offsets) <= len(_DELTAS) else map(encode_varint, range(len(offsets)))
     for delta, ((topic, index), value) in zip(deltas, offsets.items()):  # noqa: B905  (there are more deltas)
-        offset, epoch, metadata, timestamp, expiry = value
+        offset, epoch, metadata, timestamp, expiry, topic_id = value
         if (
             topic != last_topic
             or metadata != last_metadata
             or timestamp != last_timestamp
             or expiry != last_expiry
+            or topic_id != last_id
             or delta in _LONGER_DELTAS
         ):
             last_topic, last_metadata = topic, metadata
-            last_timestamp, last_expiry = timestamp, expiry
+            last_timestamp, last_expiry, last_id = timestamp, expiry, topic_id
             first = offset_value(value, version)
             start, key, middle, pack, width, end_at = layout_of(
                 group_id, topic, first[:_OFFSET_AT], len(first), len(delta)
@@ -75,7 +76,7 @@ def _layout(group_id: str, topic: str, version: bytes, value_size: int, delta_si
     key = keys.offset(group_id, TopicPartition(topic, 0))
     key, value_length = encode_varint(len(key)) + key, encode_varint(value_size)
     length = 2 + delta_size + len(key) + len(value_length) + value_size + 1
-    middle, numbers = value_length + version, 12 if version == b"\0\3" else 8
+    middle, numbers = value_length + version, 12 if version >= b"\0\3" else 8
     pack = Struct(f">i{len(middle)}sqi").pack
     start = encode_varint(length) + b"\0\0"
     return _Layout(start, key[:-4], middle, pack, 4 + len(middle) + numbers, _OFFSET_AT + numbers)

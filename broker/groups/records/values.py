@@ -1,8 +1,8 @@
 """Values of `__consumer_offsets` for offsets and groups of the classic protocol.
 
-Written: values of version 3 (offsets with an expire timestamp: 1); older inter-broker protocol versions write what
-their brokers can read. Read: every version that brokers have written. Values of the consumer protocol are in
-`consumer/changes.py`.
+Written: values of version 3, and with `kafka4` offsets of version 4, which has the topic id (offsets with an expire
+timestamp: always 1); older inter-broker protocol versions write what their brokers can read. Read: every version that
+brokers have written. Values of the consumer protocol are in `consumer/changes.py`.
 """
 
 from __future__ import annotations
@@ -18,10 +18,16 @@ from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.group_metadata_value import GroupMetadataValue, MemberMetadata
 from odradek.network.protocol.messages.offset_commit_value import OffsetCommitValue
+from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.clock import Clock
+
+TOPIC_ID_VERSION = 4
 
 _OFFSET_HEAD = struct.Struct(">hqih")
 _OFFSET_HEAD_V1 = struct.Struct(">hqh")
+_OFFSET_HEAD_V4 = struct.Struct(">hqiB")
+_TOPIC_ID_TAG = b"\1\0\x10"
+"""The count of tagged fields, and the tag and the size of the topic id."""
 _INT64 = struct.Struct(">q")
 _INT64_PAIR = struct.Struct(">qq")
 
@@ -31,6 +37,17 @@ def offset_value(value: OffsetAndMetadata, version: int = 3) -> bytes:
     if value.expire_timestamp is not None:
         version = 1
     metadata = value.metadata.encode("utf-8", "surrogatepass")
+    if version == TOPIC_ID_VERSION:
+        if len(metadata) < 127 and value.topic_id != ZERO_UUID:
+            head = _OFFSET_HEAD_V4.pack(version, value.offset, value.leader_epoch, len(metadata) + 1)
+            return head + metadata + _INT64.pack(value.commit_timestamp) + _TOPIC_ID_TAG + value.topic_id
+        return OffsetCommitValue(
+            offset=value.offset,
+            leader_epoch=value.leader_epoch,
+            metadata=value.metadata,
+            commit_timestamp=value.commit_timestamp,
+            topic_id=value.topic_id,
+        ).encode_versioned(version)
     if version == 3:
         head = _OFFSET_HEAD.pack(3, value.offset, value.leader_epoch, len(metadata))
         return head + metadata + _INT64.pack(value.commit_timestamp)
@@ -73,11 +90,13 @@ def decode_offset_value(value: bytes) -> OffsetAndMetadata:
         _, offset, epoch, length = _OFFSET_HEAD.unpack_from(value)
         end = 16 + length
         if length >= 0 and end + 8 == len(value):
-            try:
-                metadata = str(value[16:end], "utf-8")
-            except UnicodeDecodeError as error:
-                raise ProtocolError(f"the offset metadata is not valid text: {error}") from None
-            return OffsetAndMetadata(offset, epoch, metadata, _INT64.unpack_from(value, end)[0])
+            return OffsetAndMetadata(offset, epoch, _text(value[16:end]), _INT64.unpack_from(value, end)[0])
+    if value[:2] == b"\x00\x04" and len(value) >= 42:
+        _, offset, epoch, length = _OFFSET_HEAD_V4.unpack_from(value)
+        end = 14 + length
+        if 0 < length < 128 and value[end + 8 : -16] == _TOPIC_ID_TAG:
+            (timestamp,) = _INT64.unpack_from(value, end)
+            return OffsetAndMetadata(offset, epoch, _text(value[15:end]), timestamp, None, bytes(value[-16:]))
     decoded = OffsetCommitValue.decode_versioned(value)
     expire = decoded.expire_timestamp
     return OffsetAndMetadata(
@@ -86,7 +105,15 @@ def decode_offset_value(value: bytes) -> OffsetAndMetadata:
         decoded.metadata,
         decoded.commit_timestamp,
         None if expire == -1 else expire,
+        bytes(decoded.topic_id),
     )
+
+
+def _text(metadata: bytes) -> str:
+    try:
+        return str(metadata, "utf-8")
+    except UnicodeDecodeError as error:
+        raise ProtocolError(f"the offset metadata is not valid text: {error}") from None
 
 
 def decode_group_value(

@@ -5,8 +5,9 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
+from odradek.broker.config.kafka4 import never
 from odradek.broker.coordinator.append_errors import Caller, told
-from odradek.broker.coordinator.coordinator_log import CoordinatorLog, Write
+from odradek.broker.coordinator.coordinator_log import CoordinatorLog, VerifiedAppend, VerifyingLog, Write
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.offsets.committer import TransactionalProducer
@@ -25,12 +26,26 @@ Entry = tuple[bytes, bytes | None]
 OffsetsWrite = tuple[str, Mapping[TopicPartition, OffsetAndMetadata], Callable[[ErrorCode, int], None]]
 """Group id, offsets, and what gets the append error and the offset of the batch."""
 
+_BATCH_OVERHEAD = 128
+_RECORD_OVERHEAD = 16
+"""Upper bounds of the bytes that a batch and a tombstone take beside the keys."""
+
 
 class GroupWriter:
     """Thread-safe. Callbacks may run at once or on another thread."""
 
-    def __init__(self, log: CoordinatorLog, partitions: int, clock: Clock, config: GroupConfig) -> None:
+    def __init__(
+        self,
+        log: CoordinatorLog,
+        partitions: int,
+        clock: Clock,
+        config: GroupConfig,
+        has_kafka4: Callable[[], bool] = never,
+    ) -> None:
+        """With `kafka4`, offsets are stored with their topic ids."""
         self._log = log
+        self._verifying_log = log if isinstance(log, VerifyingLog) else None
+        self._has_kafka4 = has_kafka4
         self._partitions = partitions
         self._clock = clock
         self._config = config
@@ -62,13 +77,40 @@ class GroupWriter:
         )
 
     def write_tombstones(self, group_id: str, gone: list[bytes]) -> None:
-        """Delete records by their keys; nobody waits for it."""
+        """Delete records by their keys, in as many batches as `max.message.bytes` requires; nobody waits for it."""
 
         def done(error: ErrorCode, _: int) -> None:
             if error is not ErrorCode.NONE:
-                logger.warning("%d tombstones of group %s were not stored: %s", len(gone), group_id, error.name)
+                logger.warning("tombstones of group %s were not stored: %s", group_id, error.name)
 
-        self._append(group_id, BatchBuilder(codec=self._codec), ((key, None) for key in gone), done, required_acks=0)
+        limit = self._log.max_batch_bytes(partition_for(group_id, self._partitions)) - _BATCH_OVERHEAD
+        batches: list[list[Entry]] = []
+        size = limit
+        for key in gone:
+            if size + len(key) + _RECORD_OVERHEAD > limit:
+                batches.append([])
+                size = 0
+            batches[-1].append((key, None))
+            size += len(key) + _RECORD_OVERHEAD
+        for entries in batches:
+            self._append(group_id, BatchBuilder(codec=self._codec), entries, done, required_acks=0)
+
+    def is_replicated(self, group_id: str) -> bool:
+        """Whether all of the group's partition is below its high watermark."""
+        return self._log.is_committed(partition_for(group_id, self._partitions))
+
+    def verify(
+        self,
+        group_id: str,
+        producer: TransactionalProducer,
+        proceed: Callable[[ErrorCode, VerifiedAppend | None], None],
+    ) -> None:
+        """`proceed` gets the append error, and the `append` for `write_offsets`."""
+        if self._verifying_log is None:
+            proceed(ErrorCode.NONE, None)
+            return
+        partition = partition_for(group_id, self._partitions)
+        self._verifying_log.verify(partition, producer.transactional_id, producer.producer_id, producer.epoch, proceed)
 
     def write_offsets(
         self,
@@ -76,6 +118,7 @@ class GroupWriter:
         offsets: Mapping[TopicPartition, OffsetAndMetadata],
         producer: TransactionalProducer | None,
         on_done: Callable[[ErrorCode, int], None],
+        append: VerifiedAppend | None = None,
     ) -> None:
         """Write offsets; `on_done` gets the append error and the offset of the batch."""
         builder = BatchBuilder(codec=self._codec)
@@ -88,20 +131,21 @@ class GroupWriter:
             )
         # The values of Kafka's own coordinator, which sets a sequence in batches of offsets only.
         builder.base_sequence = 0
-        version = self._config.versions.offset
+        version = values.TOPIC_ID_VERSION if self._has_kafka4() else self._config.versions.offset
         entries: Iterable[Entry] = (
             (keys.offset(group_id, partition), values.offset_value(value, version))
             for partition, value in offsets.items()
         )
         transactional_id = None if producer is None else producer.transactional_id
-        self._append(group_id, builder, entries, on_done, transactional_id)
+        self._append(group_id, builder, entries, on_done, transactional_id, append=append)
 
     def write_offsets_together(self, writes: Sequence[OffsetsWrite], partition: int | None = None) -> None:
         """`write_offsets` outside a transaction, for groups that one partition of the offsets topic keeps."""
         config = self._config
         if partition is None:
             partition = partition_for(writes[0][0], self._partitions)
-        now, version, is_local = self._clock.wall_ms(), config.versions.offset, self._log.is_local(partition)
+        now, is_local = self._clock.wall_ms(), self._log.is_local(partition)
+        version = values.TOPIC_ID_VERSION if self._has_kafka4() else config.versions.offset
         batches: list[Write] = []
         for group_id, offsets, on_done in writes:
             if not is_local:
@@ -127,6 +171,7 @@ class GroupWriter:
         on_done: Callable[[ErrorCode, int], None],
         transactional_id: str | None = None,
         required_acks: int | None = None,
+        append: VerifiedAppend | None = None,
     ) -> None:
         now, partition = self._clock.wall_ms(), partition_for(group_id, self._partitions)
         for key, value in entries:
@@ -136,4 +181,7 @@ class GroupWriter:
             on_done(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
             return
         acks = self._config.commit_required_acks if required_acks is None else required_acks
-        self._log.append(partition, batch, acks, self._config.commit_timeout_ms, on_done, transactional_id)
+        if append is None:
+            self._log.append(partition, batch, acks, self._config.commit_timeout_ms, on_done, transactional_id)
+        else:
+            append(batch, acks, self._config.commit_timeout_ms, on_done)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from odradek.network.protocol.fields import int32, int64, string
+from odradek.network.protocol.fields import int32, int64, string, uuid
 from odradek.network.protocol.message import StoredPayload
 
 
@@ -12,3 +12,4 @@ class OffsetCommitValue(StoredPayload, versions=(0, 4), flexible=4):
     metadata: str = string()
     commit_timestamp: int = int64()
     expire_timestamp: int = int64("1", default=-1, ignorable=True)
+    topic_id: bytes = uuid("4+", ignorable=True, tag=0)
