@@ -33,6 +33,7 @@ from odradek.broker.assembly.telemetry import expire_subscription_changes, liste
 from odradek.broker.assembly.tokens import expire_tokens_on_election, listen_for_tokens, make_tokens
 from odradek.broker.assembly.topics import make_topic_admin, make_zk_admin
 from odradek.broker.assembly.transactions import Transactions
+from odradek.broker.cluster._stored_topics import StoredTopics
 from odradek.broker.cluster.controlled_shutdown import controlled_shutdown
 from odradek.broker.cluster.controller_channel import ControllerChannel, connector
 from odradek.broker.cluster.feature_listener import FeatureListener
@@ -227,6 +228,7 @@ class BrokerServer:
         self._start_conversions()
 
         self._register()
+        StoredTopics(self.zk, context.metadata_cache, self.scheduler, context.start_gate.open).load()
         self.controller = self._make_controller()
         context.controller = self.controller
         self.controller.startup()

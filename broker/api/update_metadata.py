@@ -1,7 +1,7 @@
 """UpdateMetadata (key 6, versions 0-8): the controller tells this broker what the cluster looks like.
 
-Afterwards everything is checked that waits for metadata: topic creation and deletion, elections, and at the first one
-what clients have asked since the broker started.
+Afterwards everything is checked that waits for metadata: topic creation and deletion, elections, and the requests that
+the start gate holds until every partition has been described.
 
 Versions: 1 many endpoints a broker; 2 racks; 3 listener names; 4 offline replicas; 5 the broker's epoch, by which a
 request meant for its former life is refused, and partitions by topic; 6 flexible; 7 topic ids; 8 whether a KRaft
@@ -33,7 +33,8 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
         alive = cache.snapshot.brokers.keys()
         deleted = cache.update(request, call.version)
         manager.controller_epoch = request.controller_epoch
-    broker.start_gate.open()
+    if cache.is_complete:
+        broker.start_gate.open()
     if alive - cache.snapshot.brokers.keys():
         manager.on_brokers_gone()
     if deleted:

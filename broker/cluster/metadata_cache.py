@@ -1,7 +1,8 @@
 """What this broker knows of the cluster: live brokers, topics, partition states.
 
-Only UpdateMetadata changes it. Every change makes a new immutable `MetadataSnapshot` that replaces the old one at once;
-whoever reads takes one snapshot and uses it for a whole request.
+It starts with provisional partitions from ZooKeeper (`_stored_topics.py`); then UpdateMetadata changes it. Every change
+makes a new immutable `MetadataSnapshot` that replaces the old one at once; whoever reads takes one snapshot and uses it
+for a whole request.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
+from odradek.controller.zk.payloads import TopicZnode
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataPartitionState, UpdateMetadataRequest
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -91,6 +93,8 @@ class MetadataCache:
         self.snapshot = MetadataSnapshot()
         self.is_told = False
         """Whether the controller has told of the live brokers since the start."""
+        self._provisional: dict[str, set[int]] = {}
+        """By topic, the partitions in the snapshot that no controller has described yet."""
         self._lock = threading.Lock()
 
     def begin_with(self, own: LiveBroker) -> None:
@@ -104,6 +108,68 @@ class MetadataCache:
         with self._lock:
             if not self.snapshot.brokers:
                 self.snapshot = replace(self.snapshot, brokers={own.id: own})
+
+    def add_provisional(self, stored: Mapping[str, TopicZnode]) -> None:
+        """Start with these topics, without leaders. Call it before the first `update`."""
+        topics = {
+            name: {
+                number: shared(PartitionMetadata(NO_LEADER, -1, (), assignment.replicas, ()))
+                for number, assignment in znode.assignment.items()
+            }
+            for name, znode in stored.items()
+        }
+        with self._lock:
+            self._provisional = {name: set(partitions) for name, partitions in topics.items()}
+            ids = {name: znode.topic_id for name, znode in stored.items() if znode.topic_id is not None}
+            self.snapshot = _with_topics(self.snapshot, topics, ids)
+
+    def keep_provisional(self, stored: Mapping[str, TopicZnode]) -> None:
+        """Remove the provisional partitions that are not in `stored`, or belong to an earlier topic of that name."""
+        with self._lock:
+            gone: dict[str, set[int]] = {}
+            for name, numbers in self._provisional.items():
+                znode = stored.get(name)
+                if znode is None or self._is_replaced(name, znode.topic_id or ZERO_UUID):
+                    gone[name] = set(numbers)
+                elif missing := numbers - znode.assignment.keys():
+                    gone[name] = missing
+            self.snapshot = self._without_provisional(gone)
+
+    def provisional_topics(self) -> list[str]:
+        """The topics with a partition that no controller has described yet."""
+        with self._lock:
+            return list(self._provisional)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether a controller has described the live brokers and every partition that existed at the start."""
+        with self._lock:
+            return self.is_told and not self._provisional
+
+    def _is_replaced(self, topic: str, topic_id: bytes) -> bool:
+        return topic_id != ZERO_UUID and self.snapshot.topic_ids.get(topic, topic_id) != topic_id
+
+    def _without_provisional(self, gone: Mapping[str, set[int]]) -> MetadataSnapshot:
+        """Forget these provisional partitions, and return the snapshot without them."""
+        old = self.snapshot
+        if not gone:
+            return old
+        topics = dict(old.topics)
+        for name, numbers in gone.items():
+            topics[name] = {number: state for number, state in topics[name].items() if number not in numbers}
+            if not topics[name]:
+                del topics[name]
+        self._settle((name, number) for name, numbers in gone.items() for number in numbers)
+        return _with_topics(old, topics, {name: each for name, each in old.topic_ids.items() if name in topics})
+
+    def _settle(self, partitions: Iterable[tuple[str, int]]) -> None:
+        """Mark these partitions as no longer provisional."""
+        for name, number in partitions:
+            numbers = self._provisional.get(name)
+            if numbers is not None:
+                numbers.discard(number)
+                if not numbers:
+                    del self._provisional[name]
 
     def contains(self, topic: str, partition: int) -> bool:
         partitions = self.snapshot.topics.get(topic)
@@ -150,7 +216,13 @@ class MetadataCache:
         Live brokers are replaced entirely; partition states are merged, and leader -2 removes one.
         """
         with self._lock:
-            old = self.snapshot
+            old = self._without_provisional(
+                {
+                    topic.topic_name: set(self._provisional[topic.topic_name])
+                    for topic in request.topic_states
+                    if topic.topic_name in self._provisional and self._is_replaced(topic.topic_name, topic.topic_id)
+                }
+            )
             brokers = {broker.id: broker for broker in map(_live_broker, request.live_brokers)}
             self._warn_about_listeners(brokers)
             ids, names = _merge_topic_ids(old, request)
@@ -168,6 +240,8 @@ class MetadataCache:
             )
             layout_version = old.layout_version + changed
             self.snapshot = MetadataSnapshot(brokers, topics, ids, names, request.controller_id, layout_version)
+            if self._provisional:
+                self._settle((state.topic_name, state.partition_index) for state in states)
             self.is_told = True
             return deleted
 
@@ -182,6 +256,11 @@ class MetadataCache:
                     "Listeners are not identical across brokers: %s", {b.id: b.endpoints for b in brokers.values()}
                 )
                 return
+
+
+def _with_topics(old: MetadataSnapshot, topics: Mapping[str, Partitions], ids: Mapping[str, bytes]) -> MetadataSnapshot:
+    names = {topic_id: name for name, topic_id in ids.items()}
+    return replace(old, topics=topics, topic_ids=ids, topic_names=names, layout_version=old.layout_version + 1)
 
 
 def _live_broker(broker: object) -> LiveBroker:

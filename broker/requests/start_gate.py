@@ -1,7 +1,7 @@
 """What a broker that has just started does not answer before it knows of the other brokers.
 
-Whoever asks for brokers, or wants topics placed on them, would be answered from half a view until the controller's
-first UpdateMetadata. Such requests (`needs_brokers` in the handler table) are held here, undecided, until that has come
+Whoever asks for brokers, or wants topics placed on them, would be answered from half a view until the controller has
+described the brokers and every partition. Such requests (`needs_brokers` in the handler table) are held here until then
 or until the time limit: a cluster without a controller still has to name its brokers to clients.
 """
 
@@ -62,5 +62,8 @@ class StartGate:
 
     def _expire(self) -> None:
         if not self.is_open:
-            logger.warning("no metadata received from a controller yet; clients will see only this broker")
+            logger.warning(
+                "no metadata received from a controller yet, or only part of it; clients may see only this broker, "
+                "and partitions without leaders"
+            )
             self.open()

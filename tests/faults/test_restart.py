@@ -6,8 +6,10 @@ import contextlib
 import threading
 from collections.abc import Callable
 
+import pytest
+
 from odradek.broker.dev.polling import wait_until
-from odradek.network.protocol.messages.metadata import MetadataRequest
+from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster
 
@@ -39,3 +41,26 @@ def test_no_answer_is_without_a_broker(make_cluster: Callable[..., Cluster]) -> 
             done.set()
             asking.join()
         assert all(brokers == [broker.broker_id] for brokers, _ in seen), seen[:3]
+
+
+@pytest.mark.parametrize(
+    "kinds", [["odradek"], pytest.param(["odradek", "kafka"], marks=pytest.mark.system)], ids="-".join
+)
+def test_an_existing_topic_always_has_its_partitions(make_cluster, kinds):
+    cluster = make_cluster(kinds, settings={"zookeeper.session.timeout.ms": "4000"})
+    broker = cluster.brokers[0]
+    topic = wire.create_topic(cluster, partitions=4)
+    request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False)
+    seen = set()
+
+    def has_leaders():
+        with contextlib.suppress(OSError):
+            (found,) = wire.call(broker, request, 12).topics
+            seen.add((found.error_code, len(found.partitions)))
+            return bool(found.partitions) and all(each.leader_id >= 0 for each in found.partitions)
+        return False
+
+    broker.kill()
+    broker.start()
+    assert wait_until(has_leaders, CLOCK, 60_000, 1)
+    assert seen == {(0, 4)}
