@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from contextlib import closing
+from functools import partial
 
+from odradek.broker.assembly._shortcuts import has_shortcuts, local_broker_id
+from odradek.broker.assembly.transactions import PeerConnections
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.share.dead_letter_topics import DeadLetterTopics
@@ -11,11 +15,13 @@ from odradek.broker.share.dead_letter_writer import DeadLetterWriter
 from odradek.broker.share.outbox import MakeSenders, Transport
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.timer.scheduler import Scheduler
 
 PRODUCE_VERSION = 9
+_CREATE_TOPICS_VERSION = 5
 
 
 def make_dead_letter_writer(
@@ -25,7 +31,7 @@ def make_dead_letter_writer(
 
     def produce(leader: int, tp: TopicPartition, batch: bytearray, on_done: Callable[[ErrorCode], None]) -> None:
         timeout_ms = broker.config.get_int("request.timeout.ms") // 2  # the leader answers before the call times out
-        if leader == broker.broker_id:
+        if leader == local_broker_id(broker):
             broker.replica_manager.append_records(
                 timeout_ms, ALL_REPLICAS, {tp: batch}, AppendOrigin.CLIENT, lambda results: on_done(results[tp].error)
             )
@@ -39,7 +45,7 @@ def make_dead_letter_writer(
         broker.config,
         broker.metadata_cache,
         broker.zk.topic_config,
-        lambda name, configs: broker.topic_admin.create_topic(name, configs=configs),
+        partial(_create_topic, broker),
     )
     return DeadLetterWriter(
         broker.broker_id,
@@ -52,3 +58,22 @@ def make_dead_letter_writer(
         broker.clock,
         broker.metrics,
     )
+
+
+def _create_topic(broker: BrokerContext, name: str, configs: Mapping[str, str]) -> None:
+    """Start the creation of a topic of the default size. Raises ApiError and OSError."""
+    if has_shortcuts(broker):
+        broker.topic_admin.create_topic(name, configs=configs)
+        return
+    controller = broker.metadata_cache.controller_id
+    if controller is None:
+        raise ApiError(ErrorCode.NOT_CONTROLLER)
+    entries = [CreatableTopicConfig(name=key, value=value) for key, value in configs.items()]
+    topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, configs=entries)
+    with closing(PeerConnections(broker, f"broker-{broker.broker_id}-dead-letters")) as peers:
+        (result,) = peers.call(
+            controller, CreateTopicsRequest(topics=[topic], timeout_ms=0), _CREATE_TOPICS_VERSION
+        ).topics
+    code = ErrorCode.of(result.error_code)
+    if code not in (ErrorCode.NONE, ErrorCode.REQUEST_TIMED_OUT):  # without a timeout, the latter means accepted
+        raise ApiError(code, f"Creating topic {name} failed with {code.name}: {result.error_message}")

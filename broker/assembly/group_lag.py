@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 
+from odradek.broker.assembly._shortcuts import local_broker_id
 from odradek.broker.assembly.transactions import MetadataLeaders, PeerConnections
 from odradek.broker.groups.high_watermarks import VERSION, LeaderHighWatermarks
 from odradek.broker.groups.lag import LagMeasurement, LagSample
@@ -68,7 +69,7 @@ class GroupLagSampler:
 def high_watermarks(
     broker: BrokerContext, peers: PeerConnections, is_stopping: Callable[[], bool], pause: Callable[[], None]
 ) -> LeaderHighWatermarks:
-    """Reads this broker's partitions, and asks the other leaders through `peers`."""
+    """Asks the leaders through `peers`. Without an authorizer, this broker's partitions are read directly."""
 
     def local(partition: TopicPartition) -> int | None:
         slot = broker.replica_manager.partitions.slots.get(partition)
@@ -91,4 +92,4 @@ def high_watermarks(
         assert isinstance(response, ListOffsetsResponse)
         return response
 
-    return LeaderHighWatermarks(broker.broker_id, MetadataLeaders(broker).live_leader, local, ask, pause)
+    return LeaderHighWatermarks(local_broker_id(broker), MetadataLeaders(broker).live_leader, local, ask, pause)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from odradek.broker.assembly._shortcuts import local_broker_id
 from odradek.broker.assembly.dead_letters import make_dead_letter_writer
 from odradek.broker.assembly.transactions import MetadataLeaders, PeerConnections
 from odradek.broker.internal_topic_names import SHARE_TOPIC
@@ -71,7 +72,7 @@ class ShareState:
             broker.metrics,
         )
         self.persister = RoutingPersister(
-            broker.broker_id,
+            local_broker_id(broker),
             self.coordinator,
             cluster,
             self._connections.call,

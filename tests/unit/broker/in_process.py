@@ -3,19 +3,27 @@
 import contextlib
 
 from benchmarks.request_path import HOST, running_broker
-from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
-from tests.support.cluster import CLOCK
+from tests.support import wire
 from tests.support.polling import eventually
+
+KAFKA4 = {
+    "odradek.initial.features": "kafka4",
+    "offsets.topic.num.partitions": "1",
+    "offsets.topic.replication.factor": "1",
+    "share.coordinator.state.topic.num.partitions": "1",
+    "share.coordinator.state.topic.replication.factor": "1",
+    "share.coordinator.state.topic.min.isr": "1",
+}
 
 
 class InProcessBroker:
     def __init__(self, server, port):
-        self.server, self.context, self.port = server, server.context, port
+        self.server, self.context = server, server.context
+        self.host, self.port = HOST, port
 
     def call(self, message, version):
-        with Connection(HOST, self.port, "test", CLOCK, 10_000, 30_000) as connection:
-            return connection.call(message, version)
+        return wire.call(self, message, version)
 
     def try_create(self, name, partitions=1, configs=None, timeout_ms=20_000, **options):
         """The topic's result in a CreateTopics response."""
