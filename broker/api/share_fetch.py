@@ -67,6 +67,10 @@ def handle(call: Call[ShareFetchRequest]) -> None:
         call.broker.share_partitions().on_added(session.update(named, forgotten))
     keys = session.rotated() if session.is_open and request.max_records > 0 and request.max_bytes > 0 else ()
     refused = refusals(call, {**dict.fromkeys(keys), **batches})
+    if len(session.partitions) > _MAX_REFUSED:
+        useless = refused if keys else refusals(call, session.partitions)
+        if len(useless) > _MAX_REFUSED:
+            session.update((), useless)
     acknowledge(call, session, batches, partial(_fetch, call, session, keys, refused), refused)
 
 
@@ -103,8 +107,6 @@ def _fetch(
     if refused:
         refused = {key: refused[key] for key in keys if key in refused}
         keys = [key for key in keys if key not in refused]
-        if len(refused) > _MAX_REFUSED:
-            session.update((), refused)
     max_bytes = min(request.max_bytes, broker.fetch_max_bytes, call.most_bytes())
     limits = _new(Limits, (request.max_records, max_bytes, request.share_acquire_mode == _RECORD_LIMIT_MODE, True))
     wait_ms = 0 if refused else request.max_wait_ms
