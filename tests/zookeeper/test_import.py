@@ -173,6 +173,21 @@ def create(address, path, acl=wire.OPEN_ACL):
         assert client.call(codes.CREATE, wire.create_bytes(path, b"kept", 0, acl))[1] == codes.OK
 
 
+@pytest.mark.parametrize("digests", ["true", "false"])
+@pytest.mark.parametrize("lists", ["true", "false"])
+def test_closed_sessions_with_and_without_lists_and_digests(tmp_path, lists, digests):
+    """A list of one path of four bytes has the size of a digest."""
+    options = f"-Dzookeeper.closeSessionTxn.enabled={lists}", f"-Dzookeeper.digest.enabled={digests}"
+    with java(tmp_path, *options) as address:
+        for paths in ([], ["/one"], ["/a", "/b"]):
+            with contextlib.closing(WireClient(address)) as client:
+                for path in paths:
+                    assert client.call(codes.CREATE, wire.create_bytes(path, b"", 1))[1] == codes.OK
+        create(address, "/kept")
+    machine = JavaStore(tmp_path).recover(print)
+    assert machine.tree.nodes.keys() & {"/one", "/a", "/b", "/kept"} == {"/kept"}
+
+
 @pytest.mark.parametrize("method", ["gz", "snappy"])
 def test_compressed_snapshots_are_refused_with_a_remedy_that_works(tmp_path, method):
     with java(tmp_path, f"-Dzookeeper.snapshot.compression.method={method}") as address:

@@ -18,6 +18,8 @@ from odradek.controller.zk.embedded.java.transaction_log import Entry
 from odradek.controller.zk.embedded.jute import JuteError, Reader
 from odradek.controller.zk.embedded.tree import Node, Tree
 
+_DIGEST_BYTES = 12
+
 
 class Replay:
     """The state after transaction `zxid`. Takes ownership of the snapshot."""
@@ -97,12 +99,22 @@ class Replay:
 
     def _close_session(self, entry: Entry) -> None:
         self.sessions.pop(entry.session_id, None)
-        # Since ZooKeeper 3.6 the transaction lists the ephemeral znodes, including those the snapshot already lacks.
-        listed = entry.body.texts() if entry.body.remaining() else []
+        listed = _listed_ephemerals(entry.body)
         if owners.is_session(entry.session_id):
             for path in self._paths_by_owner[entry.session_id].union(listed):
                 self._remove(path, entry.zxid)
             del self._paths_by_owner[entry.session_id]
+
+
+def _listed_ephemerals(body: Reader) -> list[str]:
+    """The ephemeral znodes that a closed session's transaction lists, including those that the snapshot already lacks.
+
+    There is no list before ZooKeeper 3.6 or with `zookeeper.closeSessionTxn.enabled=false`, and the optional digest
+    then comes first. It begins with its version, 2; a list of the same size has exactly one path.
+    """
+    if body.remaining() == _DIGEST_BYTES:
+        return [body.text()] if body.int32() == 1 else []
+    return body.texts() if body.remaining() else []
 
 
 _HANDLERS: dict[int, Callable[[Replay, Entry], None]] = {
