@@ -19,6 +19,7 @@ from odradek.broker.container import (
     variables,
     volumes,
 )
+from odradek.broker.container._continuations import join_lines
 from odradek.broker.container.layout import Layout
 from odradek.broker.container.plan import Plan, RefusedError
 from odradek.broker.dev.private_files import write_private
@@ -28,6 +29,7 @@ _STEPS: tuple[Callable[[Plan], None], ...] = (
     variables.drop_service_links,
     variables.refuse_scripts,
     variables.read_files,
+    join_lines,
     images.detect,
     variables.run_commands,
     variables.note_unused,

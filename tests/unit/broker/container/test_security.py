@@ -184,3 +184,25 @@ def test_refusals_name_the_cause_and_no_secret(container, given, cause):
 def test_a_placeholder_never_becomes_a_scram_password(container):
     with pytest.raises(RefusedError, match="SCRAM password of ann cannot be a placeholder"):
         container.plan(**SASL, KAFKA_CLIENT_USERS="ann", KAFKA_CLIENT_PASSWORDS="${env:PASSWORD}")
+
+
+@pytest.mark.parametrize("prefix", ["KAFKA_", "KAFKA_CFG_"])
+@pytest.mark.parametrize("gap", [" \\\n   ", " \\\r\n\t", " \\ ", "\n"], ids=["line", "CRLF", "folded", "plain"])
+def test_a_login_module_continues_over_lines(container, prefix, gap):
+    text = gap.join(["a.PlainLoginModule required", 'user_ann="s3cret"', r'user_bob="a\\ \" b"', ";"])
+    variables = {"ZOOKEEPER_CONNECT": "zookeeper", "LISTENER_NAME_CLIENT_PLAIN_SASL_JAAS_CONFIG": text}
+    plan = container.plan(**{prefix + name: value for name, value in variables.items()})
+    module = parse_single(plan.settings["listener.name.client.plain.sasl.jaas.config"])
+    assert module.options == {"user_ann": "s3cret", "user_bob": 'a\\ " b'}
+
+
+@pytest.mark.parametrize(
+    ("name", "given", "value"),
+    [
+        ("super.users", "User:a;\\\n  User:b", "User:a;User:b"),
+        ("ssl.keystore.key", "-----BEGIN X----- \\ AAAA \\\n BBBB", "-----BEGIN X-----  AAAA BBBB"),
+        ("ssl.key.password", "a\\ b\\\\\nc\\", "a\\ b\\\\\nc\\"),
+    ],
+)
+def test_other_variables_continue_too_and_passwords_keep_their_backslashes(container, name, given, value):
+    assert container.plan(**{"KAFKA_" + name.upper().replace(".", "_"): given}).settings[name] == value
