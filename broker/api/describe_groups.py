@@ -9,9 +9,10 @@ ids of static members (KIP-345); 5 flexible; 6 GROUP_ID_NOT_FOUND and a message 
 from __future__ import annotations
 
 from odradek.broker.groups.classic.describe import NO_GROUP
-from odradek.broker.requests.group_checks import may
+from odradek.broker.groups.classic.states import GroupState
+from odradek.broker.requests.group_checks import _group_operations, may
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType, authorized_operations
+from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_groups import (
@@ -49,7 +50,9 @@ def _describe(call: Call[DescribeGroupsRequest], group_id: str) -> DescribedGrou
         )
     operations = NOT_ASKED
     if call.request.include_authorized_operations and found.error is ErrorCode.NONE:
-        operations = authorized_operations(call.broker.authorizer, call.connection, ResourceType.GROUP, group_id)
+        operations = _group_operations(call, group_id)
+    # Kafka 3.9 hides the last assignments during a rebalance.
+    shows_assignments = call.broker.features.has_kafka4 or found.state == GroupState.STABLE.value
     return DescribedGroup(
         error_code=found.error,
         group_id=group_id,
@@ -63,7 +66,7 @@ def _describe(call: Call[DescribeGroupsRequest], group_id: str) -> DescribedGrou
                 client_id=member.client_id,
                 client_host=member.client_host,
                 member_metadata=member.metadata,
-                member_assignment=member.assignment,
+                member_assignment=member.assignment if shows_assignments else b"",
             )
             for member in found.members
         ],

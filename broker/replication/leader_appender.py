@@ -24,6 +24,15 @@ from odradek.network.protocol.errors import ErrorCode, error_of
 logger = logging.getLogger("broker.replication.replica_manager")
 
 _NONE: Final = ErrorCode.NONE
+_PRODUCER_STATE = frozenset(
+    {
+        ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
+        ErrorCode.INVALID_PRODUCER_EPOCH,
+        ErrorCode.UNKNOWN_PRODUCER_ID,
+        ErrorCode.INVALID_TXN_STATE,
+    }
+)
+"""With these errors a producer is told the log start offset, which shows whether retention has removed its records."""
 
 
 class LeaderAppender:
@@ -94,7 +103,7 @@ class LeaderAppender:
             code, message = error_of(outcome)
             record_errors: Sequence[Any] = getattr(outcome, "record_errors", ())
             if not record_errors:  # a message goes to the producer only if it says what is wrong with its records
-                return PartitionAppendResult(code)
+                return PartitionAppendResult(code, -1, -1, -1, log_start_offset if code in _PRODUCER_STATE else -1)
             return PartitionAppendResult(code, -1, -1, -1, log_start_offset, record_errors, message)
         result = PartitionAppendResult(
             _NONE, outcome.first_offset, outcome.last_offset, outcome.log_append_time, outcome.log_start_offset

@@ -13,47 +13,66 @@ from tests.differential.sequences import Sequence
 _FOLDER = Path(__file__).parent
 
 
+class Delta(NamedTuple):
+    """One value that differs. None stands for a field at its default."""
+
+    path: str
+    ours: object
+    kafka: object
+
+
 class Difference(NamedTuple):
-    """The first step at which the brokers differ, and what each did."""
+    """The first step at which the brokers differ."""
 
     index: int
-    ours: list
-    kafka: list
+    deltas: list
 
 
 class Outcome(NamedTuple):
     difference: Difference | None
     steps: int
     """How many were compared."""
-    deliberate: list
+    deliberate: set
     """The names of the deliberate differences that were met."""
 
 
 def compare(sequence, ours, kafka):
     """Compare two transcripts up to a difference, or to a deliberate one after which the states differ."""
-    met = []
-    for index, (mine, theirs) in enumerate(zip(ours, kafka, strict=False)):
-        if mine == theirs and not _is_unfinished(mine):
-            continue
-        rule = deliberate.find(sequence.steps[: index + 1], kafka[:index], mine, theirs)
-        if rule is None:
-            return Outcome(Difference(index, mine, theirs), index + 1, met)
-        met.append(rule.name)
-        if rule.diverges:
-            return Outcome(None, index + 1, met)
+    met, our_state, kafka_state = set(), {}, {}
+    for index, (step, mine, theirs) in enumerate(zip(sequence.steps, ours, kafka, strict=False)):
+        before = our_state, kafka_state
+        our_state, kafka_state = our_state | mine, kafka_state | theirs
+        scene = deliberate.Scene(*step, *before, our_state, kafka_state)
+        deltas = list(_deltas("", our_state, kafka_state))
+        if "unfinished" in mine or "unfinished" in theirs:
+            deltas.insert(0, Delta("unfinished", mine.get("unfinished"), theirs.get("unfinished")))
+        if deltas and (name := deliberate.divergence(scene)):
+            return Outcome(None, index + 1, met | {name})
+        names = [deliberate.explanation(scene, delta) for delta in deltas]
+        if None in names:
+            unexplained = [delta for delta, name in zip(deltas, names, strict=True) if name is None]
+            return Outcome(Difference(index, unexplained), index + 1, met)
+        met.update(names)
     assert len(ours) == len(kafka) == len(sequence.steps)
     return Outcome(None, len(ours), met)
 
 
-def _is_unfinished(seen):
-    return bool(seen) and "unfinished" in seen[-1]
+def _deltas(path, ours, kafka):
+    if isinstance(ours, dict) and isinstance(kafka, dict):
+        for key in ours | kafka:
+            yield from _deltas(f"{path}.{key}".lstrip("."), ours.get(key), kafka.get(key))
+    elif isinstance(ours, list) and isinstance(kafka, list) and len(ours) == len(kafka):
+        for mine, theirs in zip(ours, kafka, strict=True):
+            yield from _deltas(path, mine, theirs)
+    elif ours != kafka:
+        yield Delta(path, ours, kafka)
 
 
 def report(sequence, difference):
-    """The steps up to a difference, and the parts of the last one's results that differ."""
+    """The steps up to a difference, and the values that differ after the last."""
     lines = [f"  {name} {json.dumps(options)}" for name, options in sequence.steps[: difference.index + 1]]
-    for who, seen, other in (("Odradek", *difference[1:]), ("Kafka", *difference[:0:-1])):
-        lines += [f"{who}: {json.dumps(each)}" for each in seen if each not in other or "unfinished" in each]
+    for path, ours, kafka in difference.deltas:
+        lines += [path, f"  Odradek: {json.dumps(ours)}", f"  Kafka:   {json.dumps(kafka)}"]
     return "\n".join(lines)
 
 
@@ -94,7 +113,7 @@ class Reference:
         with self._lock:
             self._broker = self._broker or self._start()
         transcript, _ = run(self._broker, sequence)
-        if not _is_unfinished(transcript[-1]):
+        if "unfinished" not in transcript[-1]:
             partial = path.with_suffix(f".{threading.get_ident()}")
             partial.write_text(json.dumps(transcript))
             partial.replace(path)

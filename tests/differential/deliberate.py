@@ -1,2 +1,73 @@
-def find(steps, history, ours, kafka):
-    return None
+"""The differences from Kafka that are intended. Each name is a case in the table of docs/kafka-4.md."""
+
+from typing import NamedTuple
+
+
+class Scene(NamedTuple):
+    """A step, and both brokers' responses and states before and after it."""
+
+    step: str
+    options: dict
+    ours_before: dict
+    kafka_before: dict
+    ours: dict
+    kafka: dict
+
+
+def explanation(scene, delta):
+    """The case that explains one differing value, or None. The comparison continues."""
+    return next((name for name, applies in VALUES.items() if applies(scene, delta)), None)
+
+
+def divergence(scene):
+    """The case that explains why the brokers' states differ from this step on, or None. The comparison ends."""
+    return next((name for name, applies in DIVERGENCES.items() if applies(scene)), None)
+
+
+def _start_offset_is_current(scene, delta):
+    """Kafka stores a start offset only with an acknowledgement, and before applying that. Until then it has no lag."""
+    if delta.path.endswith(".partitions.start_offset"):
+        return delta.ours > delta.kafka
+    if not delta.path.endswith(".partitions.lag"):
+        return False
+    return delta.kafka is None and any(
+        each["start_offset"] == -1 and each["partition_index"] == 0
+        for topic in scene.kafka["share_offsets"].get("topics", ())
+        for each in topic["partitions"]
+    )
+
+
+def _ranges_are_joined(scene, delta):
+    def acquired(state):
+        return [
+            (offset, each["delivery_count"])
+            for topic in state["responses"][0].get("responses", ())
+            for partition in topic["partitions"]
+            for each in partition.get("acquired_records", ())
+            for offset in range(each.get("first_offset", 0), each.get("last_offset", 0) + 1)
+        ]
+
+    return ".acquired_records" in delta.path and sorted(acquired(scene.ours)) == sorted(acquired(scene.kafka))
+
+
+def _reset_begins_an_epoch(scene, delta):
+    """Every epoch is ahead by the number of resets."""
+
+    def lead(ours, kafka):
+        return ours.get("group", {}).get("group_epoch", 1) - kafka.get("group", {}).get("group_epoch", 1)
+
+    if "share_offsets" not in scene.kafka or not delta.path.endswith(
+        ("group_epoch", "assignment_epoch", "member_epoch")
+    ):
+        return False
+    expected = lead(scene.ours_before, scene.kafka_before)
+    expected += scene.step == "alter_share_offsets" and lead(scene.ours, scene.kafka) != expected
+    return (delta.ours or 0) - (delta.kafka or 0) == expected
+
+
+VALUES = {
+    "A share-partition's start offset and lag": _start_offset_is_current,
+    "Adjacent ranges of acquired records": _ranges_are_joined,
+    "A share group's offsets are reset": _reset_begins_an_epoch,
+}
+DIVERGENCES = {}

@@ -9,20 +9,25 @@ _MODULES = (classic, cluster, consumer, offsets, share, transactions)
 
 
 def run(broker, sequence):
-    """What each step has seen, and the number of the user's requests. A step that cannot finish is the last."""
+    """The transcript, and the number of the user's requests.
+
+    The transcript has each step's responses and the parts of the state that it changed. A step that cannot finish is
+    the last.
+    """
     with contextlib.closing(Session(broker)) as session:
         transcript = []
         classic.describe(session)
         for name, options in sequence.steps:
             session.seen = []
-            transcript.append(session.seen)
+            session.changes = {"responses": session.seen}
+            transcript.append(session.changes)
             step = next(getattr(module, name) for module in _MODULES if hasattr(module, name))
             try:
                 step(session, **options)
                 classic.collect_joins(session)
                 _show_state(session, sequence.theme)
             except (AssertionError, OSError) as error:
-                session.seen.append({"unfinished": str(error)})
+                session.changes["unfinished"] = str(error)
                 return transcript, session.requests
         cluster.clean_up(session)
         return transcript, session.requests

@@ -48,6 +48,7 @@ class _Author:
         self.producers = []
         self.is_denied = False
         self.static = {slot for slot in _SLOTS if chance.random() < 0.5}
+        self.voter = self.pick(None, "a", "b")
         self.usual_topics = self.pick("x", "xy")
 
     def add(self, name, **options):
@@ -81,6 +82,12 @@ class _Author:
 
     def subscription(self):
         return self.usual_topics if self.sometimes(0.6) else self.pick("x", "y", "xy", "xz", "xyz", "")
+
+    def vote(self, slot):
+        """One slot changes its assignor, or all name the same. On a tie Kafka rebalances without end."""
+        if self.voter is None:
+            return self.pick("uniform", "uniform", None)
+        return self.pick("uniform", "uniform", "range") if slot == self.voter else None
 
     def partitions(self):
         return self.pick("x0", "x1", "y0", "x0 x2", "x0 y0", "x1 y1 z0", "x0 x7")
@@ -121,14 +128,14 @@ class _Author:
             self.add("consumer_heartbeat", slot=self.slot("consumer"), owned=owned, **options)
 
     def assignors(self):
-        assignor = self.pick("uniform", "uniform", "range", None)
         if slot := self.starts("consumer"):
+            assignor = self.vote(slot)
             topics, instance = self.subscription(), self.instance(slot)
             self.add("consumer_restart", slot=slot, topics=topics, instance=instance, assignor=assignor)
             return
         slot = self.slot()
         self.pick(
-            lambda: self.add("consumer_heartbeat", slot=slot, assignor=assignor, settled=True),
+            lambda: self.add("consumer_heartbeat", slot=slot, assignor=self.vote(slot), settled=True),
             lambda: self.add("consumer_heartbeat", slot=slot, topics=self.subscription(), settled=True),
             lambda: self.add("consumer_regex", slot=slot, is_set=self.sometimes(0.6)),
         )()

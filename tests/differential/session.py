@@ -1,22 +1,26 @@
 """One run of a sequence on one broker: its names, connections and clients, and the responses in comparable form."""
 
+import itertools
 import json
 import uuid
 from dataclasses import dataclass, field
 
+from odradek.broker.internal_topic_names import partition_for
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Struct
 from odradek.network.protocol.messages.consumer_protocol_assignment import ConsumerProtocolAssignment
 from odradek.network.protocol.messages.consumer_protocol_subscription import ConsumerProtocolSubscription
 from odradek.network.protocol.uuids import ZERO_UUID
-from tests.differential.brokers import USER
+from tests.differential.brokers import SETTINGS, USER
 from tests.support import sasl
 from tests.support.cluster import CLOCK
 from tests.support.polling import eventually
 
 WAIT_S = 60
 
+_OFFSETS_PARTITIONS = int(SETTINGS["offsets.topic.num.partitions"])
+_ALWAYS_SHOWN = {"partition_index", "producer_id", "start_offset"}
 _NOT_COMPARED = {
     "throttle_time_ms", "error_message", "acknowledge_error_message", "record_errors",
     "transaction_start_time_ms", "last_timestamp", "records",
@@ -64,10 +68,15 @@ class Session:
 
     def __init__(self, broker):
         self.broker = broker
-        self.prefix = f"d{uuid.uuid4().hex[:10]}-"
+        # Transactions list the group's partition of `__consumer_offsets`, so it must be the same in every run.
+        prefixes = (f"d{uuid.uuid4().hex[:10]}-" for _ in itertools.count())
+        self.prefix = next(each for each in prefixes if partition_for(f"{each}g", _OFFSETS_PARTITIONS) == 0)
         self.group = self.name("g")
         self.requests = 0
         self.seen = []
+        """The responses of the current step."""
+        self.changes = {}
+        """The parts of the broker's state that the current step has changed."""
         self.slots = {}
         self.clients = []
         self.topic_ids = {}
@@ -173,14 +182,18 @@ class Session:
         value = self.plain(value)
         if self._shown.get(what) != value:
             self._shown[what] = value
-            self.seen.append({what: value})
+            self.changes[what] = value
 
     def plain(self, value, key=""):
         """JSON without fields at their defaults, with lists sorted and chosen names replaced by labels."""
         if isinstance(value, Struct):
             default = type(value)()
             names = [each.name for each in value.FIELDS if each.name not in _NOT_COMPARED]
-            value = {name: getattr(value, name) for name in names if getattr(value, name) != getattr(default, name)}
+            value = {
+                name: getattr(value, name)
+                for name in names
+                if name in _ALWAYS_SHOWN or getattr(value, name) != getattr(default, name)
+            }
         if isinstance(value, dict):
             return {name: self.plain(each, name) for name, each in value.items()}
         if isinstance(value, list | tuple):

@@ -33,7 +33,7 @@ NO_GROUP = GroupDescription(ErrorCode.NONE, GroupState.DEAD.value)
 
 
 def describe(group: ClassicGroup) -> GroupDescription:
-    """Metadata and assignments are shown of a stable group only. Called under the group's lock."""
+    """Metadata is shown of a stable group only. Called under the group's lock."""
     stable = group.is_in(GroupState.STABLE)
     protocol = group.protocol_name if stable else None
     members = tuple(
@@ -43,7 +43,7 @@ def describe(group: ClassicGroup) -> GroupDescription:
             member.client_id,
             member.client_host,
             member.metadata(protocol) if protocol is not None else b"",
-            member.assignment if stable else b"",
+            member.assignment,
         )
         for member in group
     )

@@ -60,7 +60,7 @@ class ClassicMembers:
             try:
                 self._join(group, request, callback)
             except ApiError as refused:
-                callback(JoinResult(refused.code, request.member_id))
+                callback(JoinResult(refused.code))
             return True
 
     def _join(self, group: ConsumerGroup, request: JoinRequest, callback: JoinCallback) -> None:
@@ -78,7 +78,7 @@ class ClassicMembers:
         except ProtocolError as error:
             raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, str(error)) from None
         member_id = request.member_id or f"{request.group_instance_id or request.client_id}-{self._new_id()}"
-        update = Update(group)
+        update, last_epoch = Update(group), group.epoch
         replaces_consumer = self._is_consumer(group, request.group_instance_id)
         try:
             self._identify(group, update, request, member_id)
@@ -99,7 +99,7 @@ class ClassicMembers:
             update, lambda error: callback(result if error is ErrorCode.NONE else JoinResult(error, request.member_id))
         )
         if replaces_consumer:
-            groups.downgrade_replaced(group)
+            groups.downgrade_replaced(group, last_epoch)
 
     @staticmethod
     def _is_consumer(group: ConsumerGroup, instance_id: str | None) -> bool:

@@ -293,10 +293,10 @@ class ConsumerGroupCoordinator:
         """Whether the group is about to become a classic one; called under the group's lock."""
         return self._migration.allows_downgrade(group)
 
-    def downgrade_replaced(self, group: ConsumerGroup) -> None:
+    def downgrade_replaced(self, group: ConsumerGroup, generation_id: int | None = None) -> None:
         """The group speaks the classic protocol again if the static member that was just replaced was the last that
         did not; called under the group's lock."""
-        self._migration.downgrade(group, self.timers.end, is_replaced=True)
+        self._migration.downgrade(group, self.timers.end, is_replaced=True, generation_id=generation_id)
 
     # --- timers ---
 

@@ -55,6 +55,9 @@ def classic_rejoin(session, slot, topics=None, protocols=None, revokes=True):
     if member.id in session.waiting:
         return
     member.topics = member.topics if topics is None else topics
+    if not member.id:
+        classic_join(session, slot, member.topics, member.instance)
+        return
     if group.group_state == PREPARING and member.id in _ids(group):
         rebalance(session)
         return
