@@ -33,6 +33,7 @@ from odradek.broker.assembly.telemetry import expire_subscription_changes, liste
 from odradek.broker.assembly.tokens import expire_tokens_on_election, listen_for_tokens, make_tokens
 from odradek.broker.assembly.topics import make_topic_admin, make_zk_admin
 from odradek.broker.assembly.transactions import Transactions
+from odradek.broker.cluster._missed_deletions import MissedDeletions
 from odradek.broker.cluster._stored_topics import StoredTopics
 from odradek.broker.cluster.controlled_shutdown import controlled_shutdown
 from odradek.broker.cluster.controller_channel import ControllerChannel, connector
@@ -517,6 +518,9 @@ class BrokerServer:
         self._parts.add("group coordinator", groups.shutdown)
         context.coordinator_hooks[OFFSETS_TOPIC] = groups
         context.partition_deletion_listeners.append(groups.on_partitions_deleted)
+        context.before_metadata_update = MissedDeletions(
+            self.zk, context.metadata_cache, self.scheduler, context.partition_deletion_listeners
+        ).before_update
         transactions = Transactions(context, self.scheduler)
         self._parts.add("transaction coordinator", transactions.shutdown)
         context.txn_coordinator, context.transaction_verifier = transactions.coordinator, transactions.verifier

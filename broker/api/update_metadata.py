@@ -31,6 +31,7 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
             return UpdateMetadataResponse(error_code=ErrorCode.STALE_CONTROLLER_EPOCH)
         cache = broker.metadata_cache
         alive = cache.snapshot.brokers.keys()
+        broker.before_metadata_update(request.controller_epoch, request.broker_epoch)
         deleted = cache.update(request, call.version)
         manager.controller_epoch = request.controller_epoch
     if cache.is_complete:

@@ -171,6 +171,20 @@ class MetadataCache:
                 if not numbers:
                     del self._provisional[name]
 
+    def forget(self, topics: Mapping[str, Partitions]) -> list[TopicPartition]:
+        """Remove topics of an earlier snapshot, unless they have been described since. Returns their partitions."""
+        with self._lock:
+            old = self.snapshot
+            gone = [name for name in topics if old.topics.get(name) is topics[name] and name not in self._provisional]
+            if gone:
+                left = dict(old.topics)
+                for name in gone:
+                    del left[name]
+                self.snapshot = _with_topics(
+                    old, left, {name: id_ for name, id_ in old.topic_ids.items() if name in left}
+                )
+            return [TopicPartition(name, index) for name in gone for index in topics[name]]
+
     def contains(self, topic: str, partition: int) -> bool:
         partitions = self.snapshot.topics.get(topic)
         return partitions is not None and partition in partitions

@@ -122,6 +122,8 @@ class BrokerContext:
         """By the name of the internal topic."""
         self.partition_deletion_listeners: list[Callable[[list[TopicPartition]], None]] = []
         """Told of partitions that were deleted from the metadata."""
+        self.before_metadata_update: Callable[[int, int], None] = lambda controller_epoch, broker_epoch: None
+        """Called with the epochs of each UpdateMetadata request that is about to be applied."""
 
     @property
     def is_controller(self) -> bool:

@@ -42,6 +42,8 @@ class SharePartitions:
         self._purgatory = purgatory
         self._lock = threading.Lock()
         self._loaded: dict[ShareKey, SharePartition] = {}
+        self._gauged: dict[tuple[str, str, str], SharePartition] = {}
+        """The owners of the gauges. Their tags have the topic's name, which a recreated topic takes over."""
         metrics.gauge("kafka.server", "ShareSessionCache", "ShareSessionsCount", lambda: len(sessions.all()))
         self._gauges = metrics.family(
             "kafka.server",
@@ -119,7 +121,9 @@ class SharePartitions:
                     partition.close_if_idle()
                 if partition.error is not None and self._loaded.get(partition.key) is partition:
                     del self._loaded[partition.key]
-                    self._gauges.remove(*_tags(partition))
+                    if self._gauged.get(tags := _tags(partition)) is partition:
+                        del self._gauged[tags]
+                        self._gauges.remove(*tags)
 
     def _get_or_create(self, key: ShareKey) -> SharePartition:
         partition = self._loaded.get(key)
@@ -130,6 +134,7 @@ class SharePartitions:
             partition = self._loaded.get(key)
             if partition is None or partition.error is not None:
                 partition = self._loaded[key] = SharePartition(key, topic_partition, source, self._services)
+                self._gauged[_tags(partition)] = partition
                 self._gauges.add(partition, *_tags(partition))
             return partition
 

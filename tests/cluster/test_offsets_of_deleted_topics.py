@@ -3,6 +3,7 @@
 import pytest
 
 from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
+from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.protocol.messages.offset_delete import (
     OffsetDeleteRequest,
     OffsetDeleteRequestPartition,
@@ -10,7 +11,7 @@ from odradek.network.protocol.messages.offset_delete import (
 )
 from tests.support import wire
 from tests.support.cluster import KAFKA4, WITHOUT_KAFKA4
-from tests.support.coordinators import GROUP, INTERNAL
+from tests.support.coordinators import GROUP, INTERNAL, TRANSACTION
 from tests.support.offset_requests import ask_coordinator, commit_offset, fetch_offset
 from tests.support.polling import eventually
 from tests.support.raw_transactions import RawProducer
@@ -84,3 +85,27 @@ def test_topics_that_are_deleted_while_the_coordinator_is_offline(make_cluster, 
     coordinator.start()
     cluster.wait_ready()
     assert {name: fetch_offset(cluster, "g", name) for name in replicas} == expected
+
+
+def test_a_coordinator_whose_session_had_expired_during_the_deletion(make_cluster):
+    """It keeps running, so its metadata still has the topic when it returns. The transaction must end anyway."""
+    cluster = make_cluster(["odradek"] * 2, settings={"zookeeper.session.timeout.ms": "4000"})
+    for name in INTERNAL[GROUP], INTERNAL[TRANSACTION]:
+        create_topic(cluster, name, [[0]] * 6, min_isr=1, config={"cleanup.policy": "compact"})
+    create_topic(cluster, "t", [[1]], min_isr=1)
+    commit_offset(cluster, "g", "t", 500)
+    with cluster.client() as client:
+        producer = RawProducer(client, timeout_ms=600_000)
+        assert producer.produce("t", b"old") == 0
+    cluster.brokers[0].pause()
+    cluster.wait_ready()
+    with zookeeper_client(cluster.zookeeper) as client:
+        client.create("/admin/delete_topics/t")
+    wait_deleted(cluster, "t")
+    cluster.brokers[0].resume()
+    cluster.wait_ready()
+    with cluster.client() as producer.client:
+        producer.finish(commit=True)
+        producer.wait_for("CompleteCommit")
+    assert fetch_offset(cluster, "g", "t") == -1
+    assert "t" not in {topic.name for topic in wire.call(cluster.brokers[0], MetadataRequest(topics=None), 12).topics}

@@ -6,18 +6,18 @@ from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
-from tests.support import wire
-from tests.support.coordinators import GROUP, coordinator_of
+from tests.support.coordinators import GROUP
 from tests.support.raw_transactions import settled
 
 
 def ask_coordinator(cluster, group, request, version, part=lambda response: response):
     """`part` selects what has the error code."""
-    return settled(lambda: part(wire.call(coordinator_of(cluster, group, GROUP), request, version)))
+    with cluster.client() as client:
+        return settled(lambda: part(client.call_coordinator(group, GROUP, request, max_version=version)))
 
 
-def commit_offset(cluster, group, topic, offset, metadata=""):
-    partition = OffsetCommitRequestPartition(committed_offset=offset, committed_metadata=metadata)
+def commit_offset(cluster, group, topic, offset):
+    partition = OffsetCommitRequestPartition(committed_offset=offset, committed_metadata="")
     request = OffsetCommitRequest(group_id=group, topics=[OffsetCommitRequestTopic(name=topic, partitions=[partition])])
     assert (
         ask_coordinator(cluster, group, request, 8, lambda response: response.topics[0].partitions[0]).error_code == 0

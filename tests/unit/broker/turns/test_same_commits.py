@@ -294,16 +294,17 @@ def test_the_parser_and_its_response_equal_the_codec(version):
 
 
 @pytest.mark.parametrize("codec", range(5))
-@pytest.mark.parametrize("version", [1, 2, 3])
+@pytest.mark.parametrize("version", [1, 2, 3, 4])
 def test_a_batch_of_offsets_equals_the_general_builder(version, codec):
     random = Random(version)
     for count in (1, 2, 64, 65, 200, *([8_200] if codec == 0 else [])):
         group, offsets = random.choice(GROUPS), {}
-        fields = ["a", "", 1_000, None]
+        fields = ["a", "", 1_000, None, b"a" * 16]
         for index in range(count):
             if count in (2, 200) and random.random() < 0.3:
                 choices = (list(PARTITIONS), ("", "é", "x", "y", "n" * 100, "n" * 9_000), (1, 2), (None, 7, 8))
-                at = random.randrange(4)
+                choices += ((b"a" * 16, b"b" * 16, bytes(16)),)
+                at = random.randrange(5)
                 fields[at] = random.choice(choices[at])
             value = OffsetAndMetadata(random.randrange(-1, 1 << 62), random.randrange(-1, 9), *fields[1:])
             offsets[TopicPartition(fields[0], index)] = value
