@@ -171,7 +171,7 @@ class Transactions:
         return self._connections.call(broker_id, request, version)
 
     def _coordinator_of(self, transactional_id: str) -> int | None:
-        partition = TopicPartition(TRANSACTION_TOPIC, self._store.partition_for(transactional_id))
+        partition = TopicPartition(TRANSACTION_TOPIC, self._store.partition_of(transactional_id))
         return self._leaders.live_leader(partition)
 
     def _ask(self, broker_id: int, request: AddPartitionsToTxnRequest) -> Any:
