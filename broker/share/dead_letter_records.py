@@ -29,16 +29,21 @@ class Originals:
         self._get_log = get_log
         self._warnings = warnings
         self._partition: TopicPartition | None = None
+        self._topic_id: bytes | None = None
         self._offsets = range(0)
         self._records: dict[int, Record] = {}
 
-    def get(self, partition: TopicPartition, offset: int) -> Record | None:
+    def get(self, partition: TopicPartition, offset: int, topic_id: bytes | None = None) -> Record | None:
         """None if the record is deleted or damaged. Raises StorageError, or ApiError if the log has moved away."""
-        if partition != self._partition or offset not in self._offsets:
+        if partition != self._partition or topic_id != self._topic_id or offset not in self._offsets:
             log = self._get_log(partition)
             if log is None:
                 raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"{partition} is no longer on this broker.")
-            self._partition, self._offsets, self._records = partition, range(offset, offset + 1), {}
+            if topic_id is not None and log.topic_id not in (None, topic_id):
+                self.warn(partition, offset, "its topic has been deleted", "deleted")
+                return None
+            self._partition, self._topic_id = partition, topic_id
+            self._offsets, self._records = range(offset, offset + 1), {}
             try:
                 self._read(log, offset)
             except StorageError:
@@ -80,7 +85,7 @@ class DeadLetterBatch:
     def add(self, letters: DeadLetters, offset: int, *, copies: bool) -> bool:
         """Add the dead letter of one offset; False if the batch is full. Raises as `Originals.get`."""
         headers = _headers(letters, offset)
-        original = self._originals.get(letters.partition, offset) if copies else None
+        original = self._originals.get(letters.partition, offset, letters.topic_id) if copies else None
         key, value = (None, None) if original is None else (original.key, original.value)
         size = len(encode_record(self._builder.count, 0, key, value, headers))
         if self._builder.uncompressed_size + size > self._max_bytes:

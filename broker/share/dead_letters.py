@@ -25,6 +25,8 @@ class DeadLetters(NamedTuple):
     last_offset: int
     delivery_count: int
     cause: Cause
+    topic_id: bytes | None = None
+    """The id of the source topic. The name may belong to another topic by the time of a retry."""
 
 
 class DeadLetterQueue(Protocol):

@@ -317,10 +317,8 @@ class SharePartition:
         letters = []
         for run in self._window.runs:
             if run.cause is not None and run.change <= self._sync.stored:
-                offsets = run.first, run.last
-                letters.append(
-                    DeadLetters(self.key.group_id, self.topic_partition, *offsets, run.delivery_count, run.cause)
-                )
+                details = run.first, run.last, run.delivery_count, run.cause
+                letters.append(DeadLetters(self.key.group_id, self.topic_partition, *details, self.key.topic_id))
                 run.cause = None
         return letters
 

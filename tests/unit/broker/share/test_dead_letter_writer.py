@@ -80,8 +80,8 @@ class Writer:
             builder.append(0, b"k", value, offset=offset)
         self.broker.partition.append_as_follower(builder.build())
 
-    def send(self, first, last, partition=TP):
-        self.writer.send(DeadLetters("g", partition, first, last, 3, Cause.REJECTED), self.outcomes.append)
+    def send(self, first, last, partition=TP, topic_id=None):
+        self.writer.send(DeadLetters("g", partition, first, last, 3, Cause.REJECTED, topic_id), self.outcomes.append)
 
     def wait(self, ms=0):
         self.senders.run()
@@ -120,6 +120,16 @@ def test_a_letter_has_kafkas_headers_and_goes_to_the_partition_of_its_source(tmp
         ("__dlq.errors.delivery.count", b"3"),
         ("__dlq.errors.message", b"Offset rejected by client."),
     )
+
+
+def test_a_record_of_a_recreated_topic_is_not_copied_for_the_old_one(writer):
+    writer.store({0: b"new"})
+    current = writer.broker.partition.log.topic_id
+    assert current is not None
+    for topic_id in (b"o" * 16, current, b"o" * 16):
+        writer.send(0, 0, topic_id=topic_id)
+    assert writer.wait() == [None] * 3
+    assert writer.values() == [None, b"new", None]
 
 
 def test_originals_are_copied_across_compressed_batches_and_gaps_in_one_request(writer):
