@@ -24,14 +24,7 @@ from odradek.network.protocol.errors import ErrorCode, error_of
 logger = logging.getLogger("broker.replication.replica_manager")
 
 _NONE: Final = ErrorCode.NONE
-_PRODUCER_STATE = frozenset(
-    {
-        ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
-        ErrorCode.INVALID_PRODUCER_EPOCH,
-        ErrorCode.UNKNOWN_PRODUCER_ID,
-        ErrorCode.INVALID_TXN_STATE,
-    }
-)
+_PRODUCER_STATE = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID})
 """With these errors a producer is told the log start offset, which shows whether retention has removed its records."""
 
 

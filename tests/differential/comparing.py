@@ -10,6 +10,9 @@ from tests.differential import deliberate
 from tests.differential.running import run
 from tests.differential.sequences import Sequence
 
+WORKERS = 8
+"""Sequences that run on a broker at the same time."""
+
 _FOLDER = Path(__file__).parent
 
 
@@ -40,9 +43,10 @@ def compare(sequence, ours, kafka):
     """Compare two transcripts up to a difference, or to a deliberate one after which the states differ."""
     met, our_state, kafka_state = set(), {}, {}
     for index, (step, mine, theirs) in enumerate(zip(sequence.steps, ours, kafka, strict=False)):
+        history = list(zip(sequence.steps[:index], kafka, strict=False))
         before = our_state, kafka_state
         our_state, kafka_state = our_state | mine, kafka_state | theirs
-        scene = deliberate.Scene(*step, *before, our_state, kafka_state)
+        scene = deliberate.Scene(*step, history, *before, our_state, kafka_state)
         deltas = list(_deltas("", our_state, kafka_state))
         if "unfinished" in mine or "unfinished" in theirs:
             deltas.insert(0, Delta("unfinished", mine.get("unfinished"), theirs.get("unfinished")))
@@ -76,14 +80,11 @@ def report(sequence, difference):
     return "\n".join(lines)
 
 
-def shrink(sequence, differs):
+def shrink(sequence, difference, differs):
     """Drop ever smaller runs of steps for as long as `differs(sequence)` returns a difference at the same kind of step.
 
     Returns the short sequence and its difference.
     """
-    difference = differs(sequence)
-    if difference is None:
-        return sequence, None
     steps = sequence.steps[: difference.index + 1]
     size = len(steps) // 2
     while size:

@@ -1,5 +1,6 @@
 """The differences from Kafka that are intended. Each name is a case in the table of docs/kafka-4.md."""
 
+import json
 from typing import NamedTuple
 
 
@@ -8,6 +9,8 @@ class Scene(NamedTuple):
 
     step: str
     options: dict
+    history: list
+    """The earlier steps, each with Kafka's part of the transcript."""
     ours_before: dict
     kafka_before: dict
     ours: dict
@@ -65,9 +68,23 @@ def _reset_begins_an_epoch(scene, delta):
     return (delta.ours or 0) - (delta.kafka or 0) == expected
 
 
+def _deleted_state_is_gone(scene):
+    """Kafka's leader keeps a share-partition in memory until the connections of the group's sessions close."""
+    has_fetched = is_stale = False
+    for (step, _), seen in scene.history:
+        text = json.dumps(seen["responses"])
+        has_fetched |= "acquired_records" in text
+        if step in ("delete_group", "delete_share_offsets", "alter_share_offsets"):
+            is_stale |= has_fetched and "NON_EMPTY_GROUP" not in text
+    is_different = scene.ours["responses"] != scene.kafka["responses"]
+    return is_stale and is_different and scene.step in ("share_fetch_records", "acknowledge", "share_leave")
+
+
 VALUES = {
     "A share-partition's start offset and lag": _start_offset_is_current,
     "Adjacent ranges of acquired records": _ranges_are_joined,
     "A share group's offsets are reset": _reset_begins_an_epoch,
 }
-DIVERGENCES = {}
+DIVERGENCES = {
+    "A share group's state is deleted or reset while a former member is connected": _deleted_state_is_gone,
+}

@@ -98,6 +98,8 @@ class _Author:
         protocols = self.pick("range sticky", "sticky range", "sticky") if self.theme == "classic" else "sticky"
         if slot := self.starts("classic"):
             options = self.rarely(protocols=protocols)
+            if self.sometimes(0.04):
+                options["kind"] = "connect"
             if self.theme == "classic":
                 options |= self.rarely(version=self.pick(5, 7) if slot in self.static else self.pick(3, 5))
             self.add("classic_join", slot=slot, topics=self.subscription(), instance=self.instance(slot), **options)
@@ -105,7 +107,8 @@ class _Author:
             slot = self.slot("classic")
             kind = self.pick("classic_rejoin", "classic_rejoin", "classic_sync", "classic_heartbeat")
             if kind != "classic_rejoin":
-                self.add(kind, slot=slot, **self.rarely(generations_ago=1))
+                wrong = self.rarely(protocol="unknown") if kind == "classic_sync" else {}
+                self.add(kind, slot=slot, **self.rarely(generations_ago=1), **wrong)
                 return
             self.add(kind, slot=slot, **self.rarely(topics=self.subscription(), protocols=protocols, revokes=False))
         if self.sometimes(0.6):
@@ -129,9 +132,8 @@ class _Author:
 
     def assignors(self):
         if slot := self.starts("consumer"):
-            assignor = self.vote(slot)
-            topics, instance = self.subscription(), self.instance(slot)
-            self.add("consumer_restart", slot=slot, topics=topics, instance=instance, assignor=assignor)
+            options = {"instance": self.instance(slot), "assignor": self.vote(slot), **self.rarely(version=0)}
+            self.add("consumer_restart", slot=slot, topics=self.subscription(), **options)
             return
         slot = self.slot()
         self.pick(
@@ -223,7 +225,7 @@ class _Author:
             sizes = {"produced": self.pick(1, 2, 4), "max_records": self.pick(1, 3, 50)}
             self.add(kind, slot=slot, **sizes, exactly=self.sometimes(0.4))
         elif kind == "acknowledge":
-            types = self.pick([1], [2], [2], [3], [1, 2], [2, 3, 1])
+            types = self.pick([1], [2], [2], [3], [1, 2], [2, 3, 1], [4])
             self.add(kind, slot=slot, types=types, count=self.pick(1, 2, 9), **self.rarely(foreign=True, epochs_ago=1))
         else:
             self.add(kind, slot=slot)

@@ -52,7 +52,9 @@ class Member:
     epoch: int = -1
     previous_epoch: int = -1
     topics: str = ""
+    protocol_type: str = "consumer"
     protocols: str = "range"
+    protocol: str | None = None
     owned: dict = field(default_factory=dict)
     reported: dict = field(default_factory=dict)
     session_epoch: int = 0

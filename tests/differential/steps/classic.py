@@ -29,13 +29,13 @@ def _ids(description):
     return {member.member_id for member in description.members}
 
 
-def classic_join(session, slot, topics, instance=None, protocols="range", version=9):
+def classic_join(session, slot, topics, instance=None, protocols="range", version=9, kind="consumer"):
     """A new client starts in the slot. Its predecessor does not leave."""
     group = session.classic
     is_returning = instance is not None and any(each.group_instance_id == instance for each in group.members)
     if group.group_state == PREPARING and len(group.members) >= MAX_MEMBERS and not is_returning:
         return  # It would be admitted, and the order of the others' joins would decide who is dropped.
-    member = session.start_client(slot, instance=instance, topics=topics, protocols=protocols)
+    member = session.start_client(slot, instance=instance, topics=topics, protocols=protocols, protocol_type=kind)
     if not group.members:
         session.founder = instance or member.client
     if instance is None and version >= 4:
@@ -91,7 +91,7 @@ def _join_request(session, member, user_data=b"", revokes=True):
         rebalance_timeout_ms=TIMEOUT_MS,
         member_id=member.id,
         group_instance_id=member.instance,
-        protocol_type="consumer",
+        protocol_type=member.protocol_type,
         protocols=[JoinGroupRequestProtocol(name=name, metadata=metadata) for name in member.protocols.split()],
     )
 
@@ -127,7 +127,7 @@ def collect_joins(session):
 def _take_join(session, member, response):
     seen = session.plain(response)
     if not response.error_code:
-        member.id = response.member_id
+        member.id, member.protocol = response.member_id, response.protocol_name
         member.advance(response.generation_id)
         session.leader = response.leader
         if response.leader and session.founder is None:
@@ -138,11 +138,12 @@ def _take_join(session, member, response):
     return not response.error_code
 
 
-def classic_sync(session, slot, generations_ago=0):
+def classic_sync(session, slot, generations_ago=0, protocol=None):
     """The client asks for its assignment. If the group is waiting for the leader's, all members ask."""
     member = session.member(slot)
     members, assignments = [member], []
-    if session.classic.group_state == COMPLETING and member.id in _ids(session.classic) and not generations_ago:
+    is_valid = member.id in _ids(session.classic) and not generations_ago and not protocol
+    if session.classic.group_state == COMPLETING and is_valid:
         members = [each for each in session.clients if each.id in _ids(session.classic)]
         assignments = _assign(session, members)
     connections = {}
@@ -152,11 +153,11 @@ def classic_sync(session, slot, generations_ago=0):
             generation_id=each.epoch - generations_ago,
             member_id=each.id,
             group_instance_id=each.instance,
-            protocol_type="consumer",
-            protocol_name=None,
+            protocol_type=each.protocol_type,
+            protocol_name=protocol or each.protocol or "range",
             assignments=assignments if each.id == session.leader else [],
         )
-        connections[each.client] = session.send(request, 4, each.client)
+        connections[each.client] = session.send(request, 5, each.client)
     for each in members:
         response = session.receive(connections[each.client])
         session.note({each.client: response})

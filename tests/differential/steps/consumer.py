@@ -72,11 +72,11 @@ def consumer_leave(session, slot, temporarily=False, settled=False):
     _send(session, session.member(slot), -2 if temporarily else -1, settled)
 
 
-def consumer_restart(session, slot, topics, instance, assignor=None):
+def consumer_restart(session, slot, topics, instance, assignor=None, version=1):
     """The slot's member leaves, temporarily if it is the same instance, and a new client joins."""
     member = session.member(slot)
     consumer_leave(session, slot, instance is not None and member.instance == instance, settled=True)
-    consumer_join(session, slot, topics, instance, assignor, settled=True)
+    consumer_join(session, slot, topics, instance, assignor, settled=True, version=version)
 
 
 def consumer_regex(session, slot, is_set):

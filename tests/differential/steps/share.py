@@ -12,7 +12,7 @@ from tests.differential.steps import cluster, consumer
 from tests.differential.steps.offsets import by_topic
 from tests.support import wire
 from tests.support.polling import eventually
-from tests.support.share_member import GROUP_RESOURCE, RELEASE
+from tests.support.share_member import GROUP_RESOURCE, RELEASE, RENEW
 
 
 def describe(session):
@@ -130,12 +130,13 @@ def acknowledge(session, slot, types, count, foreign=False, epochs_ago=0, closes
         group_id=session.group,
         member_id=member.id,
         share_session_epoch=-1 if closes else max(member.session_epoch - epochs_ago, 0),
+        is_renew_ack=RENEW in types,
         topics=[topic] if batches else [],
     )
     response = session.ask(request, 2, member.client)
     if not response.error_code:
         member.session_epoch = 0 if closes else member.session_epoch + 1
-    if not any(error_codes(response)):
+    if not any(error_codes(response)) and RENEW not in types:
         member.acquired = [each for each in member.acquired if each not in offsets]
 
 
