@@ -105,7 +105,9 @@ class GroupCoordinator:
         self.owned = GroupMetadataManager(log, partitions, clock, config, writer, meters)
         self._commits = OffsetCommits(self.owned, writer, config, meters)
         self._topic_ids = TopicIds(topics, topic_registry)
-        self.removal = OffsetRemoval(self.owned, writer, clock, config, meters, self._topic_ids)
+        self.removal = OffsetRemoval(
+            self.owned, writer, clock, config, meters, self._topic_ids, consumer_config.has_kafka4
+        )
         rebalancer = Rebalancer(writer, config, self._rebalances, self._heartbeats, meters)
         migration = Migration(self.owned, writer, config, consumer_config, rebalancer, topics, clock)
         joining = Joining(self.owned, writer, config, rebalancer, new_id)

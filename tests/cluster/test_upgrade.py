@@ -15,8 +15,10 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 import odradek
 from odradek.broker.dev.processes import free_ports
 from odradek.log.files.properties_text import parse_properties
+from odradek.log.records.record import iter_records
 from tests.support import release_data as data
 from tests.support import wire
+from tests.support.batches import iter_batches
 from tests.support.cluster import KAFKA4, ROOT, Cluster
 from tests.support.coordinators import GROUP, INTERNAL, coordinator_of
 from tests.support.offset_requests import commit_offset, fetch_offset
@@ -39,8 +41,8 @@ from tests.support.replication import (
     Reader,
     check_replicas,
     create_topic,
+    log_content,
     read_back,
-    read_messages,
     wait_in_sync,
 )
 from tests.support.zookeeper import zookeeper_client
@@ -225,6 +227,7 @@ def test_offsets_with_and_without_topic_ids_pass_between_the_releases(tmp_path, 
             producer.wait_for("CompleteCommit")
         assert coordinator_of(cluster, plain, GROUP) is not broker
         assert {group: fetch_offset(cluster, group, topic) for group in expected} == expected
-    stored = [each for messages in read_messages(cluster, INTERNAL[GROUP], 6).values() for each in messages]
-    versions = {group: [each.value()[1] for each in stored if group.encode() in each.key()] for group in expected}
+    logs = [log_content(cluster.brokers[0], INTERNAL[GROUP], number) for number in range(6)]
+    stored = [record for log in logs for batch in iter_batches(log) for record in iter_records(batch)]
+    versions = {group: [each.value[1] for each in stored if group.encode() in bytes(each.key)] for group in expected}
     assert versions == {"plain-0": [3], "open-0": [3], "plain-1": [4], "open-1": [4]}

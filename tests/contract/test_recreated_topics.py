@@ -44,6 +44,7 @@ def recreate(cluster, topic):
 
 
 def test_a_fetch_session_does_not_read_the_new_topic(kafka4, connection, topic):
+    eventually(lambda: wire.fetch(kafka4.brokers[0], topic, 0).error_code == 0)
     request = wire.fetch_request(topic, 0, session_epoch=0)
     request.topics[0].topic_id = id_of(kafka4, topic)
     session_id = connection.call(request, 13).session_id

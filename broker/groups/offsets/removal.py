@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Collection, Iterable, Mapping
 
+from odradek.broker.config.kafka4 import never
 from odradek.broker.groups.base import GroupBase, GroupType
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.consumer.metadata import NoTopics
@@ -32,7 +33,9 @@ class OffsetRemoval:
         config: GroupConfig,
         meters: GroupMeters,
         topic_ids: TopicIds | None = None,
+        has_kafka4: Callable[[], bool] = never,
     ) -> None:
+        self._has_kafka4 = has_kafka4
         self._topic_ids = topic_ids or TopicIds(NoTopics, None)
         self._owned = owned
         self._writer = writer
@@ -45,11 +48,13 @@ class OffsetRemoval:
         groups: Iterable[GroupBase],
         select: Callable[[GroupBase], Iterable[TopicPartition]],
         keep: GroupType | None = None,
+        *,
+        keeps_all: bool = False,
     ) -> int:
         """Drop the selected offsets, forget groups that are empty of everything, and write tombstones for both.
 
         A group whose last offset goes while it is Empty becomes Dead and leaves the cache, unless it is of the type
-        `keep`. Returns how many offsets went.
+        `keep` or `keeps_all` is set. Returns how many offsets went.
         """
         removed = 0
         for listed in groups:
@@ -61,13 +66,22 @@ class OffsetRemoval:
                 gone = group.offsets.remove(list(select(group)))
                 tombstones = [keys.offset(group.group_id, partition) for partition in gone]
                 removed += len(gone)
-                if group.is_empty and group.offsets.is_empty and group.type is not keep:
+                if group.is_empty and group.offsets.is_empty and group.type is not keep and not keeps_all:
                     group.die()
                 if group.is_dead and self._owned.forget(group):
                     tombstones += group.record_keys()
                 if tombstones:
                     self._writer.write_tombstones(group.group_id, tombstones)
         return removed
+
+    def _remove_offsets(
+        self, groups: Iterable[GroupBase], select: Callable[[GroupBase], Iterable[TopicPartition]]
+    ) -> int:
+        """`remove` for the deletion of offsets or topics. A group that it empties stays until `expire`, as in Kafka 4.
+
+        Without `kafka4`, a classic group goes at once, as in Kafka 3.9.
+        """
+        return self.remove(groups, select, GroupType.CONSUMER, keeps_all=self._has_kafka4())
 
     def delete_group(self, group: GroupBase) -> None:
         """The group goes with all its offsets; called under its lock, when it has no members."""
@@ -76,20 +90,17 @@ class OffsetRemoval:
 
     def delete_offsets(self, group: GroupBase, partitions: Collection[TopicPartition]) -> None:
         """An administrator's request; called under the group's lock."""
-        self._meters.offset_deletions.mark(self.remove([group], lambda _: partitions))
+        self._meters.offset_deletions.mark(self._remove_offsets([group], lambda _: partitions))
 
     def remove_partitions(self, partitions: Collection[TopicPartition]) -> None:
         """Partitions were deleted: their offsets go from every group.
 
         Offsets that were committed for a new topic of the same name stay.
-
-        As on Kafka, a classic group that is left without members and offsets goes too, and a consumer group stays
-        until `expire`.
         """
         among, unknown_test = frozenset(partitions), self._topic_ids.unknown_test
         groups = self._owned.groups_with_offsets()
         # Each test is made under the group's lock, so its metadata is at least as new as that of the commits.
-        removed = self.remove(groups, lambda group: group.offsets.matching(unknown_test(), among), GroupType.CONSUMER)
+        removed = self._remove_offsets(groups, lambda group: group.offsets.matching(unknown_test(), among))
         logger.info("removed %d offsets of %d deleted partitions", removed, len(partitions))
 
     def remove_if_deleted(self, group_id: str, offsets: Mapping[TopicPartition, OffsetAndMetadata]) -> None:
@@ -98,7 +109,7 @@ class OffsetRemoval:
         is_unknown = unknown_test()
         gone = {each for each, value in offsets.items() if value.topic_id != ZERO_UUID and is_unknown(each, value)}
         if gone and isinstance(group := self._owned.find(group_id), GroupBase):
-            self.remove([group], lambda _: group.offsets.matching(unknown_test(), gone), GroupType.CONSUMER)
+            self._remove_offsets([group], lambda _: group.offsets.matching(unknown_test(), gone))
 
     def stale_test(self) -> OffsetTest:
         """A test for offsets that are known to belong to a deleted topic, and so must not be served."""
@@ -111,7 +122,7 @@ class OffsetRemoval:
             with group.lock:
                 return group.offsets.matching(self.stale_test())
 
-        if removed := self.remove(filter(stale, groups), stale, GroupType.CONSUMER):
+        if removed := self._remove_offsets(filter(stale, groups), stale):
             logger.info("removed %d offsets of deleted topics", removed)
 
     def confirm(self, group: GroupBase) -> None:

@@ -7,7 +7,9 @@ import pytest
 from odradek.broker.groups.classic.requests import LeavingMember
 from odradek.broker.groups.offsets.committer import Committer
 from odradek.network.protocol.errors import ErrorCode as E
+from tests.support.consumer_groups import Client, consumer_coordinator
 from tests.support.groups import Coordinator, partition
+from tests.support.offset_stores import Store
 
 HOUR = 3_600_000
 
@@ -98,3 +100,23 @@ class TestExpiry:
         coordinator.commit({"t-0": 2})
         coordinator.advance(30 * HOUR, HOUR)
         assert coordinator.committed() == {"t-0": 1}
+
+
+@pytest.mark.parametrize("deletion", ["delete_topic", "delete_offset"])
+@pytest.mark.parametrize("has_kafka4", [True, False])
+def test_with_kafka4_a_group_outlives_its_last_offset_until_the_next_expiry(deletion, has_kafka4):
+    store = Store(has_kafka4)
+    store.commit(500)
+    getattr(store, deletion)()
+    assert store.running.state() == ("Empty" if has_kafka4 else "Dead")
+    store.running.core.removal.expire()
+    assert store.running.state() == "Dead"
+
+
+def test_a_consumer_group_outlives_the_deletion_of_its_offsets():
+    coordinator = consumer_coordinator()
+    member = Client(coordinator, "m", "t")
+    member.join()
+    member.leave()
+    assert coordinator.offsets.delete("g", [partition("t-0")]) == (E.NONE, {partition("t-0"): E.NONE})
+    assert [group.state for group in coordinator.admin.list_groups()[1]] == ["Empty"]
