@@ -246,7 +246,8 @@ def test_dead_letters_are_sent_once_stored_retried_and_resumed_by_a_new_leader()
     assert (len(old.letters), old.store.start) == (1, 0)
     new = successor(old)
     assert new.fetch(new.join("b")) == [(2, 2, 1)]
-    assert [letters[2:] for letters, _ in new.letters] == [(0, 0, 1, Cause.REJECTED), (1, 1, 1, Cause.REJECTED)]
+    expected = [(offset, offset, 1, Cause.REJECTED, b"t" * 16) for offset in (0, 1)]
+    assert [letters[2:] for letters, _ in new.letters] == expected
     for _, on_done in new.letters:
         on_done(None)
     assert new.store.start == 2
