@@ -17,7 +17,11 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 
 
-@api(ApiKey.INIT_PRODUCER_ID, versions=(0, 5))
+def _error_form(call: Call[InitProducerIdRequest], code: ErrorCode, message: str | None) -> InitProducerIdResponse:
+    return InitProducerIdResponse(error_code=code, producer_epoch=-1)
+
+
+@api(ApiKey.INIT_PRODUCER_ID, versions=(0, 5), error_form=_error_form)
 def handle(call: Call[InitProducerIdRequest]) -> None:
     request, broker = call.request, call.broker
     authorizer, connection = broker.authorizer, call.connection

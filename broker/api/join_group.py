@@ -19,7 +19,7 @@ from odradek.network.protocol.messages.join_group import JoinGroupRequest, JoinG
 
 
 def _error_form(call: Call[JoinGroupRequest], code: ErrorCode, message: str | None) -> JoinGroupResponse:
-    return _response(call.version, JoinResult(code, call.request.member_id if call.request is not None else ""))
+    return _response(call.version, JoinResult(code))
 
 
 @api(ApiKey.JOIN_GROUP, versions=(0, 9), error_form=_error_form)

@@ -41,18 +41,17 @@ class Outcome(NamedTuple):
 
 def compare(sequence, ours, kafka):
     """Compare two transcripts up to a difference, or to a deliberate one after which the states differ."""
-    met, our_state, kafka_state = set(), {}, {}
+    met, scenes, our_state, kafka_state = set(), [], {}, {}
     for index, (step, mine, theirs) in enumerate(zip(sequence.steps, ours, kafka, strict=False)):
-        history = list(zip(sequence.steps[:index], kafka, strict=False))
-        before = our_state, kafka_state
-        our_state, kafka_state = our_state | mine, kafka_state | theirs
-        scene = deliberate.Scene(*step, history, *before, our_state, kafka_state)
-        deltas = list(_deltas("", our_state, kafka_state))
         if "unfinished" in mine or "unfinished" in theirs:
-            deltas.insert(0, Delta("unfinished", mine.get("unfinished"), theirs.get("unfinished")))
-        if deltas and (name := deliberate.divergence(scene)):
+            stuck = Delta("unfinished", mine.get("unfinished"), theirs.get("unfinished"))
+            return Outcome(Difference(index, [stuck]), index + 1, met)
+        our_state, kafka_state = our_state | mine, kafka_state | theirs
+        scenes.append(deliberate.Scene(*step, our_state, kafka_state))
+        deltas = list(_deltas("", our_state, kafka_state))
+        if deltas and (name := deliberate.divergence(scenes)):
             return Outcome(None, index + 1, met | {name})
-        names = [deliberate.explanation(scene, delta) for delta in deltas]
+        names = [deliberate.explanation(scenes, delta) for delta in deltas]
         if None in names:
             unexplained = [delta for delta, name in zip(deltas, names, strict=True) if name is None]
             return Outcome(Difference(index, unexplained), index + 1, met)

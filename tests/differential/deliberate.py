@@ -5,86 +5,116 @@ from typing import NamedTuple
 
 
 class Scene(NamedTuple):
-    """A step, and both brokers' responses and states before and after it."""
+    """A step, and each broker's responses and state after it."""
 
     step: str
     options: dict
-    history: list
-    """The earlier steps, each with Kafka's part of the transcript."""
-    ours_before: dict
-    kafka_before: dict
     ours: dict
     kafka: dict
 
 
-def explanation(scene, delta):
-    """The case that explains one differing value, or None. The comparison continues."""
-    return next((name for name, applies in VALUES.items() if applies(scene, delta)), None)
+def explanation(scenes, delta):
+    """The case that explains one differing value in the last scene, or None. The comparison continues."""
+    return next((name for name, applies in VALUES.items() if applies(scenes, delta)), None)
 
 
-def divergence(scene):
-    """The case that explains why the brokers' states differ from this step on, or None. The comparison ends."""
-    return next((name for name, applies in DIVERGENCES.items() if applies(scene)), None)
+def divergence(scenes):
+    """The case that explains why the states differ from the last scene on, or None. The comparison ends."""
+    return next((name for name, applies in DIVERGENCES.items() if len(scenes) > 1 and applies(scenes)), None)
 
 
-def _start_offset_is_current(scene, delta):
+# --- consumer groups ---
+
+
+def _restart_finishes_the_rebalance(scenes):
+    """Kafka keeps the old assignment, even if some partitions have no owner in it."""
+    now, before = scenes[-1], scenes[-2].kafka["group"]
+    ours, kafka = now.ours["group"], now.kafka["group"]
+    if now.options.get("instance") is None:
+        return False
+    if now.step == "classic_join":
+        states = [group.get("group_state") for group in (before, ours, kafka)]
+        return states == ["Reconciling", "PreparingRebalance", "Stable"]
+    is_upgrade = now.step == "consumer_join" and "protocol_type" in before and "group_epoch" in kafka
+    is_unfinished = before.get("group_state") != "Stable" or _targets(ours) != _targets(kafka)
+    return is_upgrade and is_unfinished and ours.get("group_epoch") == kafka["group_epoch"] + 1
+
+
+def _targets(group):
+    return {
+        (topic["topic_name"], number)
+        for member in group.get("members", ())
+        for topic in member.get("target_assignment", {}).get("topic_partitions", ())
+        for number in topic["partitions"]
+    }
+
+
+# --- share groups ---
+
+
+def _start_offset_is_current(scenes, delta):
     """Kafka stores a start offset only with an acknowledgement, and before applying that. Until then it has no lag."""
     if delta.path.endswith(".partitions.start_offset"):
         return delta.ours > delta.kafka
-    if not delta.path.endswith(".partitions.lag"):
+    topics = scenes[-1].kafka.get("share_offsets", {}).get("topics", ())
+    starts = [topic["partitions"][0]["start_offset"] for topic in topics if topic["topic_name"] == "x"]
+    return delta.path.endswith(".partitions.lag") and delta.kafka is None and starts == [-1]
+
+
+def _share_epochs_are_counted_differently(scenes, delta):
+    """The distance between the brokers' epochs grows by one with a reset, and falls by one for new partitions."""
+    if "share_offsets" not in scenes[-1].kafka or not delta.path.endswith("_epoch"):
         return False
-    return delta.kafka is None and any(
-        each["start_offset"] == -1 and each["partition_index"] == 0
-        for topic in scene.kafka["share_offsets"].get("topics", ())
-        for each in topic["partitions"]
+    epochs = [tuple(state["group"].get("group_epoch", 1) for state in scene[2:]) for scene in scenes]
+    if not delta.path.endswith("group_epoch"):
+        return (delta.ours, delta.kafka) in epochs
+    (ours_before, kafka_before), (ours, kafka) = epochs[-2:]
+    change = (ours - kafka) - (ours_before - kafka_before)
+    return change in (0, {"alter_share_offsets": 1, "change_topics": -1}.get(scenes[-1].step))
+
+
+def _acquired(state):
+    return sorted(
+        (offset, each["delivery_count"])
+        for response in state["responses"]
+        for topic in response.get("responses", ())
+        for partition in topic.get("partitions", ())
+        for each in partition.get("acquired_records", ())
+        for offset in range(each.get("first_offset", 0), each.get("last_offset", 0) + 1)
     )
 
 
-def _ranges_are_joined(scene, delta):
-    def acquired(state):
-        return [
-            (offset, each["delivery_count"])
-            for topic in state["responses"][0].get("responses", ())
-            for partition in topic["partitions"]
-            for each in partition.get("acquired_records", ())
-            for offset in range(each.get("first_offset", 0), each.get("last_offset", 0) + 1)
-        ]
-
-    return ".acquired_records" in delta.path and sorted(acquired(scene.ours)) == sorted(acquired(scene.kafka))
+def _ranges_are_cut_differently(scenes, delta):
+    return ".acquired_records" in delta.path and _acquired(scenes[-1].ours) == _acquired(scenes[-1].kafka)
 
 
-def _reset_begins_an_epoch(scene, delta):
-    """Every epoch is ahead by the number of resets."""
-
-    def lead(ours, kafka):
-        return ours.get("group", {}).get("group_epoch", 1) - kafka.get("group", {}).get("group_epoch", 1)
-
-    if "share_offsets" not in scene.kafka or not delta.path.endswith(
-        ("group_epoch", "assignment_epoch", "member_epoch")
-    ):
-        return False
-    expected = lead(scene.ours_before, scene.kafka_before)
-    expected += scene.step == "alter_share_offsets" and lead(scene.ours, scene.kafka) != expected
-    return (delta.ours or 0) - (delta.kafka or 0) == expected
+def _redelivery_ends_elsewhere(scenes):
+    """One broker acquires the same records as the other and then some more."""
+    fewer, more = sorted((_acquired(scenes[-1].ours), _acquired(scenes[-1].kafka)), key=len)
+    return 0 < len(fewer) < len(more) and more[: len(fewer)] == fewer and any(count > 1 for _, count in more)
 
 
-def _deleted_state_is_gone(scene):
+def _deleted_state_is_gone(scenes):
     """Kafka's leader keeps a share-partition in memory until the connections of the group's sessions close."""
     has_fetched = is_stale = False
-    for (step, _), seen in scene.history:
-        text = json.dumps(seen["responses"])
-        has_fetched |= "acquired_records" in text
-        if step in ("delete_group", "delete_share_offsets", "alter_share_offsets"):
-            is_stale |= has_fetched and "NON_EMPTY_GROUP" not in text
-    is_different = scene.ours["responses"] != scene.kafka["responses"]
-    return is_stale and is_different and scene.step in ("share_fetch_records", "acknowledge", "share_leave")
+    for scene in scenes:
+        has_fetched |= bool(_acquired(scene.kafka))
+        if scene.step in ("delete_group", "delete_share_offsets", "alter_share_offsets"):
+            is_stale |= has_fetched and "NON_EMPTY_GROUP" not in json.dumps(scene.kafka["responses"])
+    now = scenes[-1]
+    if now.step == "share_fetch_records":
+        return is_stale and _acquired(now.ours) != _acquired(now.kafka)
+    return is_stale and now.step in ("acknowledge", "share_leave") and now.ours["responses"] != now.kafka["responses"]
 
 
+_RANGES = "The ranges of records in a ShareFetch response"
 VALUES = {
     "A share-partition's start offset and lag": _start_offset_is_current,
-    "Adjacent ranges of acquired records": _ranges_are_joined,
-    "A share group's offsets are reset": _reset_begins_an_epoch,
+    "A share group's epoch": _share_epochs_are_counted_differently,
+    _RANGES: _ranges_are_cut_differently,
 }
 DIVERGENCES = {
-    "A share group's state is deleted or reset while a former member is connected": _deleted_state_is_gone,
+    "A static member's restart changes the protocol of a rebalancing group": _restart_finishes_the_rebalance,
+    "Share state is deleted or reset while a former member is connected": _deleted_state_is_gone,
+    _RANGES: _redelivery_ends_elsewhere,
 }

@@ -34,7 +34,7 @@ THEMES = {
     "migration": {"classic": 9, "consumer": 8, "removal": 2, "offsets": 3, "admin": 1, "topics": 0.5, "acls": 0.3},
     "assignors": {"assignors": 10, "removal": 1, "other_topics": 1},
     "transactions": {"transactions": 16, "consumer": 2, "classic": 1, "offsets": 3, "admin": 1, "topics": 1, "acls": 1},
-    "share": {"share": 16, "share_admin": 4, "offsets": 1, "admin": 1, "strangers": 0.5, "other_topics": 1, "acls": 1},
+    "share": {"share": 16, "share_admin": 4, "offsets": 1, "admin": 1, "strangers": 0.5, "share_topics": 1, "acls": 1},
 }  # fmt: skip
 
 
@@ -180,6 +180,11 @@ class _Author:
         """Topics x and y stay: Kafka matches a regex again only after ten seconds."""
         self.topics("z")
 
+    def share_topics(self):
+        self.other_topics()
+        change, options = self.steps.pop()
+        self.add("change_topics", change=change, options=options)
+
     def acls(self):
         resource = self.pick(*"ggxxyt" if self.theme == "transactions" else "gxy")
         operations = {"g": ("READ", "DESCRIBE", "DELETE"), "t": ("WRITE", "DESCRIBE")}
@@ -237,7 +242,7 @@ class _Author:
                 self.add("share_leave", slot=slot)
             self.protocols.clear()
         self.pick(
-            lambda: self.add("describe_share_group", partitions=self.pick(None, self.partitions())),
+            lambda: self.add("describe_share_group", partitions=self.pick(None, "x0 x1", "x0 y0 z0")),
             lambda: self.add("alter_share_offsets", partitions=self.partitions()),
             lambda: self.add("delete_share_offsets", topics=self.pick("x", "y", "xz")),
             lambda: self.add("delete_group"),

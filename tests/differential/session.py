@@ -204,6 +204,8 @@ class Session:
             return ErrorCode.of(value).name
         if key in ("member_id", "leader") and value and len(value) > 20:
             return self.label("member", value)
+        if key == "log_append_time_ms":
+            return "a time"
         if key == "producer_id" and isinstance(value, int) and value >= 0:
             return self.label("producer", value)
         if isinstance(value, bytes | memoryview):
@@ -213,7 +215,9 @@ class Session:
     def _plain_bytes(self, value, key):
         if key == "topic_id":
             return "zero" if value == ZERO_UUID else self.label("topic", value)
-        return {"version": value[1], **self.plain(_EMBEDDED[key].decode_versioned(value))} if value else ""
+        if not value or key not in _EMBEDDED:
+            return value.hex()
+        return {"version": value[1], **self.plain(_EMBEDDED[key].decode_versioned(value))}
 
 
 def error_codes(value):

@@ -69,6 +69,18 @@ def _heartbeat(session, member, epoch, topics):
         _await_state(session)
 
 
+def change_topics(session, change, options):
+    """A step of `cluster`, and a heartbeat: Kafka initializes new partitions only then, Odradek at any time."""
+    getattr(cluster, change)(session, **options)
+    if members := sorted(each.member_id for each in describe(session).members):
+        member = session.member_by_id(members[0])
+        request = ShareGroupHeartbeatRequest(group_id=session.group, member_id=member.id, member_epoch=member.epoch)
+        for _ in range(2):
+            member.advance(session.admin(request, 1).member_epoch)
+            request.member_epoch = member.epoch
+            _await_state(session)
+
+
 def _await_state(session):
     """A heartbeat initializes the state of subscribed partitions in the background."""
     topics = {name[-1] for member in describe(session).members for name in member.subscribed_topic_names}
