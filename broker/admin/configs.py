@@ -189,6 +189,8 @@ class ConfigAdmin:
             raise ApiError(ErrorCode.INVALID_REQUEST, "Default topic resources are not allowed.")
         if not paths.can_hold(topic) or not self._zk.topic_exists(topic):
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{topic}' does not exist.")
+        if self._has_kafka4() and self._zk.topic_marked_for_deletion(topic):
+            raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{topic}' is queued for deletion.")
         try:
             validate_topic_overrides(overrides, self._config, has_kafka4=self._has_kafka4())
         except ForbiddenConfigError as error:

@@ -49,7 +49,9 @@ def handle(call: Call[CreatePartitionsRequest]) -> None:
         elif not broker.authorizer.authorize(call.connection, Operation.ALTER, ResourceType.TOPIC, name):
             failed[name] = _failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
         elif broker.zk.topic_marked_for_deletion(name):
-            failed[name] = _failed(name, ErrorCode.INVALID_TOPIC_EXCEPTION, "The topic is queued for deletion.")
+            # Kafka 4 has no such state: there, the topic is gone when DeleteTopics returns.
+            code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if broker.has_kafka4() else ErrorCode.INVALID_TOPIC_EXCEPTION
+            failed[name] = _failed(name, code, "The topic is queued for deletion.")
         else:
             good.append(topic)
 

@@ -308,7 +308,8 @@ def test_topics_change_while_a_broker_is_away(cluster: Cluster) -> None:
         assert refused.value.args[0].name() == "TOPIC_ALREADY_EXISTS"
         with pytest.raises(KafkaException) as refused:
             admin.create_partitions([NewPartitions(dropped, 2)])[dropped].result(30)
-        assert refused.value.args[0].name() == "TOPIC_EXCEPTION"
+        has_kafka4 = "kafka4" in first.settings.get("odradek.initial.features", "")
+        assert refused.value.args[0].name() == ("UNKNOWN_TOPIC_OR_PART" if has_kafka4 else "TOPIC_EXCEPTION")
         assert elect(cluster, PREFERRED, [dropped]) == {dropped: ErrorCode.INVALID_TOPIC_EXCEPTION}
         for broker in (first, second):
             eventually(lambda broker=broker: not (broker.data / f"{dropped}-0").exists(), "its files")  # type: ignore[misc]

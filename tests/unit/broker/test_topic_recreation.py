@@ -1,15 +1,22 @@
 """CreateTopics for a name whose earlier topic is still being deleted."""
 
+import pytest
+
 from odradek.broker.topics._creation_retries import CreationRetries
 from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicResult
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
+from odradek.network.protocol.messages.incremental_alter_configs import (
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests.support.polling import eventually
 from tests.unit.broker.in_process import in_process_broker
 
-EXISTS = ErrorCode.TOPIC_ALREADY_EXISTS
+EXISTS, UNKNOWN = ErrorCode.TOPIC_ALREADY_EXISTS, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
 def test_a_topic_is_created_again_right_after_its_deletion(tmp_path, chroot):
@@ -23,13 +30,21 @@ def test_a_topic_is_created_again_right_after_its_deletion(tmp_path, chroot):
         assert broker.try_create("orders", timeout_ms=3_600_000).error_code == EXISTS
 
 
-def test_a_deletion_that_needs_an_offline_broker_is_not_awaited(tmp_path, chroot):
-    with in_process_broker(tmp_path, chroot) as broker:
+@pytest.mark.parametrize(
+    ("features", "codes"), [("", (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.NONE)), ("kafka4", (UNKNOWN, UNKNOWN))]
+)
+def test_a_deletion_that_needs_an_offline_broker_is_not_awaited(tmp_path, chroot, features, codes):
+    with in_process_broker(tmp_path, chroot, {"odradek.initial.features": features}) as broker:
         broker.create("other")
         broker.context.zk_admin.create_topic("orders", {0: [1, 2]})
         eventually(lambda: broker.context.metadata_cache.contains_topic("orders"))
         broker.call(DeleteTopicsRequest(topics=[DeleteTopicState(name="orders")], timeout_ms=20_000), 6)
         assert broker.try_create("orders", timeout_ms=3_600_000).error_code == EXISTS
+        grow = CreatePartitionsRequest(topics=[CreatePartitionsTopic(name="orders", count=2, assignments=None)])
+        alter = IncrementalAlterConfigsRequest(
+            resources=[AlterConfigsResource(resource_type=2, resource_name="orders")]
+        )
+        assert (broker.call(grow, 3).results[0].error_code, broker.call(alter, 1).responses[0].error_code) == codes
 
 
 def test_only_blocked_topics_are_retried_and_the_wait_ends_before_the_timeout():
