@@ -40,6 +40,18 @@ def _restart_finishes_the_rebalance(scenes):
     return is_upgrade and is_unfinished and ours.get("group_epoch") == kafka["group_epoch"] + 1
 
 
+def _refused_join_changes_nothing(scenes):
+    """Kafka drops an empty consumer group from its memory for a JoinGroup with an unknown member id."""
+    before, now = scenes[-2:]
+    return (
+        now.step == "classic_rejoin"
+        and now.ours["responses"] == now.kafka["responses"]
+        and now.ours["group"] == before.ours["group"]
+        and (now.ours["group"].get("group_state"), now.kafka["group"].get("error_code"))
+        == ("Empty", "GROUP_ID_NOT_FOUND")
+    )
+
+
 def _targets(group):
     return {
         (topic["topic_name"], number)
@@ -77,6 +89,7 @@ def _acquired(state):
     return sorted(
         (offset, each["delivery_count"])
         for response in state["responses"]
+        if isinstance(response, dict)
         for topic in response.get("responses", ())
         for partition in topic.get("partitions", ())
         for each in partition.get("acquired_records", ())
@@ -114,6 +127,7 @@ VALUES = {
     _RANGES: _ranges_are_cut_differently,
 }
 DIVERGENCES = {
+    "A join is refused": _refused_join_changes_nothing,
     "A static member's restart changes the protocol of a rebalancing group": _restart_finishes_the_rebalance,
     "Share state is deleted or reset while a former member is connected": _deleted_state_is_gone,
     _RANGES: _redelivery_ends_elsewhere,

@@ -3,8 +3,10 @@
 import random
 from typing import NamedTuple
 
+from tests.differential.brokers import MAX_MEMBERS
+
 _SLOTS = "abcd"
-_LENGTH = 40
+_LENGTH = 45
 
 
 class Sequence(NamedTuple):
@@ -46,6 +48,7 @@ class _Author:
         self.steps = []
         self.protocols = {}
         self.producers = []
+        self.readers = set()
         self.is_denied = False
         self.static = {slot for slot in _SLOTS if chance.random() < 0.5}
         self.voter = self.pick(None, "a", "b")
@@ -73,9 +76,21 @@ class _Author:
         """The slot in which a new client starts, or None if this step is to be another."""
         if protocol in self.protocols.values() and not self.sometimes(0.25):
             return None
-        slot = self.pick(*_SLOTS)
-        self.protocols[slot] = protocol
+        is_full = len(self.protocols) >= MAX_MEMBERS
+        slot = self.pick(*(self.protocols if is_full and self.sometimes(0.75) else _SLOTS))
+        before = self.protocols.get(slot)
+        if before and self.theme != "assignors" and self.sometimes(0.8):
+            self.close(slot, before)
+        if before or not is_full:
+            self.protocols[slot] = protocol
         return slot
+
+    def close(self, slot, protocol):
+        """What a client sends when it is closed."""
+        if protocol == "consumer":
+            self.add("consumer_leave", slot=slot, temporarily=slot in self.static)
+        elif slot not in self.static:
+            self.add("remove", slots=slot)
 
     def instance(self, slot):
         return f"instance-{slot}" if slot in self.static else None
@@ -117,10 +132,12 @@ class _Author:
 
     def consumer(self):
         if slot := self.starts("consumer"):
-            if slot in self.static and self.sometimes(0.6):
-                self.add("consumer_leave", slot=slot, temporarily=True)
             options = self.rarely(again=True, assignor=self.pick("range", "unknown"))
             self.add("consumer_join", slot=slot, topics=self.subscription(), instance=self.instance(slot), **options)
+        elif self.sometimes(0.15):
+            for slot, protocol in 2 * list(self.protocols.items()):
+                if protocol == "consumer":
+                    self.add("consumer_heartbeat", slot=slot)
         elif self.sometimes(0.2):
             slot = self.slot("consumer")
             self.add("consumer_leave", slot=slot, temporarily=slot in self.static and self.sometimes(0.5))
@@ -143,11 +160,15 @@ class _Author:
         )()
 
     def removal(self):
-        slots = "".join(self.slot() for _ in range(self.pick(1, 1, 2, 3)))
-        self.add("remove", slots=slots, by=self.pick("id", "instance", "both"), **self.rarely(version=2))
+        slots = "".join(self.slot() for _ in range(self.pick(1, 1, 2, 2, 3)))
+        by = self.pick("id", "both", "instance" if slots[0] in self.static else "id")
+        self.add("remove", slots=slots, by=by, **self.rarely(version=2))
+        self.protocols = {slot: protocol for slot, protocol in self.protocols.items() if slot not in slots}
 
     def offsets(self):
-        member = {"slot": self.slot() if self.sometimes(0.7) else None, **self.rarely(epochs_ago=self.pick(1, 2, -1))}
+        member = {"slot": self.slot() if self.sometimes(0.85 if self.protocols else 0.2) else None}
+        if self.sometimes(0.3):
+            member["epochs_ago"] = self.pick(1, 1, 2, -1)
         if self.sometimes(0.6):
             options = {"version": self.pick(2, 8, 9, 9, 10), **self.rarely(metadata=self.pick("note", "far too long"))}
             self.add("commit", partitions=self.partitions(), offset=len(self.steps), **member, **options)
@@ -219,6 +240,7 @@ class _Author:
             if slot in self.protocols:
                 self.add("share_leave", slot=slot)
             self.protocols[slot] = "share"
+            self.readers.discard(slot)
             self.add("share_join", slot=slot, topics=self.subscription())
             self.add("share_heartbeat", slot=slot)
             return
@@ -226,9 +248,12 @@ class _Author:
         kind = self.pick(*["share_heartbeat", "share_fetch_records", "acknowledge"] * 3, "share_leave")
         if kind == "share_heartbeat":
             self.add(kind, slot=slot, **self.rarely(topics=self.subscription(), epoch=self.pick("previous", "next")))
-        elif kind == "share_fetch_records":
+        elif kind == "share_fetch_records" or (
+            kind == "acknowledge" and slot not in self.readers and self.sometimes(0.9)
+        ):
+            self.readers.add(slot)
             sizes = {"produced": self.pick(1, 2, 4), "max_records": self.pick(1, 3, 50)}
-            self.add(kind, slot=slot, **sizes, exactly=self.sometimes(0.4))
+            self.add("share_fetch_records", slot=slot, **sizes, exactly=self.sometimes(0.4))
         elif kind == "acknowledge":
             types = self.pick([1], [2], [2], [3], [1, 2], [2, 3, 1], [4])
             self.add(kind, slot=slot, types=types, count=self.pick(1, 2, 9), **self.rarely(foreign=True, epochs_ago=1))

@@ -163,9 +163,16 @@ class ClassicGroupCoordinator:
         with group.lock:
             if group.is_dead:
                 return LeaveResult(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-            return LeaveResult(ErrorCode.NONE, [(member, self._leave(group, member)) for member in members])
+            reasons: list[str] = []
+            errors = [(member, self._leave(group, member, reasons)) for member in members]
+            # Only now: a join phase that ended in between would begin a generation with members that are leaving.
+            if reasons:
+                self._rebalancer.fire(group, Event.MEMBER_GONE, Occasion("; ".join(reasons)))
+            else:
+                self._rebalancer.fire(group, Event.COUNT_CHANGED)
+            return LeaveResult(ErrorCode.NONE, errors)
 
-    def _leave(self, group: ClassicGroup, leaving: LeavingMember) -> ErrorCode:
+    def _leave(self, group: ClassicGroup, leaving: LeavingMember, reasons: list[str]) -> ErrorCode:
         member_id = leaving.member_id
         if not member_id:
             known = group.static_members.get(leaving.group_instance_id or "")
@@ -173,7 +180,7 @@ class ClassicGroupCoordinator:
                 return ErrorCode.UNKNOWN_MEMBER_ID
             member_id = known
         elif member_id in group.pending_members:
-            self._rebalancer.remove_pending(group, member_id)
+            self._rebalancer.drop_pending(group, member_id)
             return ErrorCode.NONE
         else:
             error = group.member_error(member_id, leaving.group_instance_id)
@@ -181,7 +188,8 @@ class ClassicGroupCoordinator:
                 return error
         reason = f"member {member_id} left: {leaving.reason or 'not provided'}"
         logger.info("group %s: %s", group.group_id, reason)
-        self._rebalancer.remove_member(group, group.members[member_id], reason)
+        self._rebalancer.drop_member(group, group.members[member_id])
+        reasons.append(reason)
         return ErrorCode.NONE
 
 

@@ -72,6 +72,8 @@ class Joining:
     def _join(self, group: ClassicGroup, request: JoinRequest, callback: JoinCallback) -> None:
         if not self._accepts(group, request.member_id):
             group_member = group.members.get(request.member_id)
+            if request.member_id in group.pending_members:
+                self._rebalancer.drop_pending(group, request.member_id)
             if group_member is not None:
                 group.remove(request.member_id)
                 self._rebalancer.end_session(group, group_member)

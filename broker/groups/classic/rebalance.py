@@ -220,17 +220,25 @@ class Rebalancer:
 
     def remove_member(self, group: ClassicGroup, member: Member, reason: str) -> None:
         """Take a member out, answer what it waits for, and let the others rebalance."""
+        self.drop_member(group, member)
+        self.fire(group, Event.MEMBER_GONE, Occasion(reason))
+
+    def drop_member(self, group: ClassicGroup, member: Member) -> None:
+        """Take a member out and answer what it waits for; the caller fires the event."""
         group.answer_join(member, JoinResult(ErrorCode.UNKNOWN_MEMBER_ID))
         group.answer_sync(member, SyncResult(ErrorCode.UNKNOWN_MEMBER_ID))
         group.remove(member.member_id)
         self.end_session(group, member)
-        self.fire(group, Event.MEMBER_GONE, Occasion(reason))
 
     def remove_pending(self, group: ClassicGroup, member_id: str) -> None:
         """Forget an id that was handed out."""
+        self.drop_pending(group, member_id)
+        self.fire(group, Event.COUNT_CHANGED)
+
+    def drop_pending(self, group: ClassicGroup, member_id: str) -> None:
+        """Forget an id that was handed out; the caller fires the event."""
         group.pending_members.discard(member_id)
         self._heartbeats.check_and_complete((group.group_id, member_id))
-        self.fire(group, Event.COUNT_CHANGED)
 
     def _dismiss(self, group: ClassicGroup, occasion: Occasion) -> None:
         for key in (join_key(group.group_id), sync_key(group.group_id)):

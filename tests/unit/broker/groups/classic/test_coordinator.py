@@ -132,3 +132,20 @@ def test_a_group_larger_than_allowed_is_rebalanced_after_the_load() -> None:
     first = Coordinator()
     first.stable(3)
     assert Coordinator(first.log, first.clock, max_size=2).state() == "PreparingRebalance"
+
+
+def test_members_that_leave_together_end_one_generation():
+    coordinator = Coordinator()
+    staying, joined, silent = coordinator.stable(3)
+    answer, removed = coordinator.join(staying.member_id), coordinator.join(joined.member_id)
+    assert coordinator.leave(LeavingMember(silent.member_id), LeavingMember(joined.member_id)) == [E.NONE, E.NONE]
+    assert (answer.value.generation_id, len(answer.value.members)) == (2, 1)
+    assert (removed.value.error, coordinator.state()) == (E.UNKNOWN_MEMBER_ID, "CompletingRebalance")
+
+
+def test_an_id_that_finds_the_group_full_does_not_delay_the_next_rebalance():
+    coordinator = Coordinator(max_size=1)
+    late = coordinator.join(require_known_member_id=True).value.member_id
+    (leader,) = coordinator.stable()
+    assert coordinator.join(late).value.error is E.GROUP_MAX_SIZE_REACHED
+    assert coordinator.join(leader.member_id).value.generation_id == 2

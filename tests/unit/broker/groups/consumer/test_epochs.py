@@ -80,6 +80,7 @@ def test_a_downgrade_leaves_a_due_assignment_to_the_members():
     Client(coordinator, "a", "t", instance_id="i").join()
     joined = coordinator.join(group_instance_id="i", protocols=(("range", subscription("t", "u")),)).value
     assert (joined.error, joined.generation_id, coordinator.state()) == (E.NONE, 0, "PreparingRebalance")
+    assert rejoin(coordinator, joined, group_instance_id="i").generation_id == 3
 
 
 @pytest.mark.parametrize(("leaving", "told"), [(["a"], E.NONE), (["a", "b"], E.REBALANCE_IN_PROGRESS)])
