@@ -12,7 +12,7 @@ from odradek.broker.groups.share.group import ShareMember
 from odradek.broker.requests.group_checks import _group_operations, require_group, topic_error
 from odradek.broker.requests.kafka4 import require_kafka4
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType
+from odradek.broker.security.authorization import NOT_ASKED, Operation
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.share_group_describe import (

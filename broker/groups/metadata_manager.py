@@ -97,8 +97,15 @@ class GroupMetadataManager:
         return owned[1].get(group_id) if owned is not None and self.is_active else None
 
     def find_as(self, group_id: str, kind: type[G]) -> G | None:
-        """The group if it is one of this protocol."""
+        """The group if it is one of this protocol.
+
+        Waits for a change of protocol that is under way, because its response may have been sent already.
+        """
         group = self.find(group_id)
+        if group is not None and group.type in kind.successor_types:
+            with group.lock:
+                if group.is_replaced:
+                    group = self.find(group_id)
         return group if isinstance(group, kind) else None
 
     def all_groups(self) -> list[Group]:

@@ -40,16 +40,26 @@ def _restart_finishes_the_rebalance(scenes):
     return is_upgrade and is_unfinished and ours.get("group_epoch") == kafka["group_epoch"] + 1
 
 
-def _refused_join_changes_nothing(scenes):
-    """Kafka drops an empty consumer group from its memory for a JoinGroup with an unknown member id."""
+def _refusal_changes_nothing(scenes):
+    """Kafka forgets an empty consumer group when it refuses a JoinGroup's member id, and creates a share group when it
+    refuses every partition of a reset."""
     before, now = scenes[-2:]
-    return (
-        now.step == "classic_rejoin"
-        and now.ours["responses"] == now.kafka["responses"]
-        and now.ours["group"] == before.ours["group"]
-        and (now.ours["group"].get("group_state"), now.kafka["group"].get("error_code"))
-        == ("Empty", "GROUP_ID_NOT_FOUND")
-    )
+    states = [state["group"].get("group_state") for state in (now.ours, now.kafka)]
+    expected = {"classic_rejoin": ["Empty", None], "alter_share_offsets": [None, "Empty"]}.get(now.step)
+    is_refused = all("error_code" in json.dumps(state["responses"]) for state in (now.ours, now.kafka))
+    return states == expected and is_refused and now.ours["group"] == before.ours["group"]
+
+
+def _only_subscribers_get_partitions(scenes):
+    """Kafka treats the member as if it had the others' subscription."""
+    before, now = scenes[-2:]
+
+    def is_misassigned(state):
+        members = state["group"].get("members", ())
+        return any("target_assignment" in each and "subscribed_topic_names" not in each for each in members)
+
+    is_due = before.kafka["group"].get("group_state") == "Assigning"
+    return is_due and "join" in now.step and is_misassigned(now.kafka) and not is_misassigned(now.ours)
 
 
 def _targets(group):
@@ -83,6 +93,12 @@ def _share_epochs_are_counted_differently(scenes, delta):
     (ours_before, kafka_before), (ours, kafka) = epochs[-2:]
     change = (ours - kafka) - (ours_before - kafka_before)
     return change in (0, {"alter_share_offsets": 1, "change_topics": -1}.get(scenes[-1].step))
+
+
+def _denied_topic_has_no_id(scenes, delta):
+    now = scenes[-1]
+    is_denied = now.step == "alter_share_offsets" and "TOPIC_AUTHORIZATION_FAILED" in json.dumps(now.kafka["responses"])
+    return is_denied and delta.path == "responses.responses.topic_id" and delta.ours is None
 
 
 def _acquired(state):
@@ -125,9 +141,11 @@ VALUES = {
     "A share-partition's start offset and lag": _start_offset_is_current,
     "A share group's epoch": _share_epochs_are_counted_differently,
     _RANGES: _ranges_are_cut_differently,
+    "A reset names a topic that the user may not read": _denied_topic_has_no_id,
 }
 DIVERGENCES = {
-    "A join is refused": _refused_join_changes_nothing,
+    "A member joins without topics while an assignment is due": _only_subscribers_get_partitions,
+    "A join or a reset is refused": _refusal_changes_nothing,
     "A static member's restart changes the protocol of a rebalancing group": _restart_finishes_the_rebalance,
     "Share state is deleted or reset while a former member is connected": _deleted_state_is_gone,
     _RANGES: _redelivery_ends_elsewhere,

@@ -36,8 +36,6 @@ def classic_join(session, slot, topics, instance=None, protocols="range", versio
     if group.group_state == PREPARING and len(group.members) >= MAX_MEMBERS and not is_returning:
         return  # It would be admitted, and the order of the others' joins would decide who is dropped.
     member = session.start_client(slot, instance=instance, topics=topics, protocols=protocols, protocol_type=kind)
-    if not group.members:
-        session.founder = instance or member.client
     if instance is None and version >= 4:
         response = session.ask(_join_request(session, member), version, member.client)
         if response.error_code != ErrorCode.MEMBER_ID_REQUIRED:
@@ -130,6 +128,8 @@ def _take_join(session, member, response):
         member.id, member.protocol = response.member_id, response.protocol_name
         member.advance(response.generation_id)
         session.leader = response.leader
+        if len(response.members) == 1:
+            session.founder = member.instance or member.client
         if response.leader and session.founder is None:
             for key in ("leader", "members", "skip_assignment"):
                 seen.pop(key, None)

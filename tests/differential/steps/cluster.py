@@ -8,7 +8,7 @@ from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, Dele
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
-from tests.differential.brokers import DENY, acl
+from tests.differential.brokers import ALL, DENY, acl
 from tests.differential.session import WAIT_S
 from tests.support.polling import eventually
 
@@ -67,7 +67,7 @@ def await_metadata(session):
 def deny(session, resource, operation):
     """Deny the user an operation on the group `g`, the transactional id `t` or a topic."""
     kind = _RESOURCES.get(resource, ResourceType.TOPIC)
-    entry = acl(kind, session.name(resource), 2 if operation == "ALL" else Operation[operation], DENY)
+    entry = acl(kind, session.name(resource), ALL if operation == "ALL" else Operation[operation], DENY)
     if entry not in session.acls:
         _set_acl(session, entry, True)
 
