@@ -134,7 +134,12 @@ class GroupCoordinator:
                 self.owned, writer, topics, self._heartbeats, self._scheduler, clock, meters, share_services
             )
         self.offsets = OffsetService(
-            self.owned, self._commits, self.removal, self._note_commit, lambda: consumer_config.is_served
+            self.owned,
+            self._commits,
+            self.removal,
+            self._note_commit,
+            lambda: consumer_config.is_served,
+            consumer_config.has_kafka4,
         )
         self.admin = GroupAdmin(self.owned, self.removal)
 

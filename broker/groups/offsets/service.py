@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from odradek.broker.config.kafka4 import never
 from odradek.broker.coordinator.coordinator_log import VerifiedAppend
 from odradek.broker.groups.base import GroupBase
 from odradek.broker.groups.metadata_manager import GroupMetadataManager
@@ -46,7 +47,9 @@ class OffsetService:
         removal: OffsetRemoval,
         note_commit: Callable[[GroupBase, str], None],
         serves_consumer_protocol: bool | Callable[[], bool],
+        has_kafka4: Callable[[], bool] = never,
     ) -> None:
+        self._has_kafka4 = has_kafka4
         self._owned = owned
         self._commits = commits
         self._removal = removal
@@ -149,7 +152,7 @@ class OffsetService:
         append: VerifiedAppend | None,
     ) -> None:
         error = error or self._owned.status_error(committer.group_id)
-        is_member = committer.knows_epochs and committer.generation_id >= 0
+        is_member = committer.generation_id >= 0 and (committer.knows_epochs or self._has_kafka4())
         if error is ErrorCode.NONE and is_member and self._owned.find(committer.group_id) is None:
             error = ErrorCode.GROUP_ID_NOT_FOUND
         group = self._owned.ensure(committer.group_id) if error is ErrorCode.NONE else None

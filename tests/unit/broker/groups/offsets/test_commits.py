@@ -2,9 +2,10 @@
 
 import pytest
 
-from odradek.broker.groups.offsets.committer import TransactionalProducer
+from odradek.broker.groups.offsets.committer import Committer, TransactionalProducer
 from odradek.network.protocol.errors import ErrorCode as E
 from tests.support.groups import Coordinator, partition
+from tests.support.offset_stores import Store
 
 PRODUCER = TransactionalProducer(7, 0, "tx")
 
@@ -92,3 +93,12 @@ def test_a_failed_transactional_append_leaves_nothing_pending(coordinator: Coord
     coordinator.core.on_transaction_completed(7, [0, 1, 2], True)
     coordinator.scheduler.tick()
     assert coordinator.committed() == {"t-0": 1}
+
+
+@pytest.mark.parametrize(
+    ("has_kafka4", "error", "state"), [(True, E.GROUP_ID_NOT_FOUND, "Dead"), (False, E.UNKNOWN_MEMBER_ID, "Empty")]
+)
+def test_with_kafka4_a_members_transaction_creates_no_group(has_kafka4, error, state):
+    coordinator = Store(has_kafka4).running
+    assert coordinator.commit({"t-0": 1}, Committer("g", "m", None, 1), PRODUCER).value == {partition("t-0"): error}
+    assert coordinator.state() == state

@@ -5,8 +5,10 @@ import copy
 import pytest
 
 from odradek.broker.groups.lag import LagMeasurement
+from odradek.broker.groups.offsets.committer import Committer
+from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.network.protocol.messages.offset_commit_value import OffsetCommitValue
-from tests.support.groups import Topics
+from tests.support.groups import Topics, partition
 from tests.support.offset_stores import Store
 
 HOUR = 3_600_000
@@ -116,3 +118,12 @@ def test_without_the_registry_only_another_id_in_the_metadata_removes_an_offset(
     store.recreate()
     store.restart()
     assert store.running.committed() == {"u-0": 7}
+
+
+def test_a_commit_that_the_deletion_overtook_is_removed():
+    store = Store(has_kafka4=False)
+    offsets = {partition("t-0"): OffsetAndMetadata(500, topic_id=store.topics.topic_ids["t"])}
+    store.delete_topic()
+    store.running.offsets.commit(Committer("g"), offsets, lambda _: None)
+    store.running.core.removal.remove_if_deleted("g", offsets)
+    assert without_registry(store) == {}
