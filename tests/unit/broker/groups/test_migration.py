@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor, wait
+
 import pytest
 
 from odradek.broker.groups.classic.requests import JoinResult
 from odradek.broker.groups.consumer.config import MigrationPolicy
+from odradek.broker.groups.consumer.requests import HeartbeatRequest
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.consumer_protocol_assignment import ConsumerProtocolAssignment, TopicPartition
@@ -114,3 +117,17 @@ def test_waiting_members_are_told_to_join_again(coordinator: Coordinator) -> Non
     assert waiting.value.error is E.REBALANCE_IN_PROGRESS
     assert classic.member_id in group_of(coordinator).members
     assert coordinator.rebalances.watched == 0
+
+
+def test_a_request_that_follows_the_response_finds_the_downgraded_group(coordinator):
+    classic_group(coordinator)
+    Client(coordinator, "new", "t").join()
+    with ThreadPoolExecutor(1) as pool:
+        states = []
+
+        def responded(_):
+            states.append(pool.submit(coordinator.state))
+            wait(states, timeout=0.05)  # Enough for a look-up that does not wait for the downgrade.
+
+        coordinator.core.consumer_group_heartbeat(HeartbeatRequest("g", "new", -1), responded)
+    assert states[0].result() == "PreparingRebalance"
