@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from typing import Final
 
+from odradek.log._leader_appends import is_flush_due
 from odradek.log.append_info import LogAppendInfo
 from odradek.log.errors import (
     NoDescriptorError,
@@ -37,6 +38,14 @@ def append_as_follower(log: PartitionLog, records: Buffer) -> LogAppendInfo:
     Raises `UnexpectedAppendOffsetError` if they start below the log end, `CorruptRecordError`,
     `OffsetsOutOfOrderError`, `StorageError`.
     """
+    info = _append_unflushed(log, records)
+    if info.valid_bytes and is_flush_due(log):
+        log.flush()
+    return info
+
+
+def _append_unflushed(log: PartitionLog, records: Buffer) -> LogAppendInfo:
+    """`append_as_follower` for a caller that holds a lock, and flushes after releasing it."""
     view = memoryview(records)
     size, first, last, max_timestamp, offset_of_max, increase, epochs, produced = scan(view)
     if not size:
@@ -73,8 +82,6 @@ def append_as_follower(log: PartitionLog, records: Buffer) -> LogAppendInfo:
         except NoDescriptorError:
             log.leader_epoch_cache.truncate_from_end(log.log_end_offset)
             raise
-    if last + 1 - local.recovery_point >= local.config.flush_messages:
-        log.flush()
     return info
 
 

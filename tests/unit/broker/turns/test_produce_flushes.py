@@ -14,7 +14,7 @@ from odradek.log.records.validation import AppendOrigin
 from odradek.network.protocol.errors import ErrorCode
 from tests.support.wire import batch
 from tests.unit.broker.turns.driven import driven_broker
-from tests.unit.broker.turns.test_produce_costs import batch_of, held, new_topic, results, send
+from tests.unit.broker.turns.test_produce_costs import are_unlocked, batch_of, held, new_topic, results, send
 
 NONE = ErrorCode.NONE
 
@@ -114,3 +114,15 @@ def test_an_append_whose_log_moves_before_its_flush_is_committed(tmp_path, monke
         assert results(client) == [(NONE, 0)]
         assert partition.log.high_watermark == 1
         monkeypatch.undo()
+
+
+def test_a_follower_flushes_without_the_locks(broker, topic, monkeypatch):
+    partition, records = broker.partition(topic), batch([b"v"])
+    records[:8] = (1).to_bytes(8)
+    append = threading.Thread(target=partition.append_as_follower, args=(records,))
+    with held(monkeypatch, os, "fsync") as arrived:
+        append.start()
+        assert arrived.wait(30)
+        assert are_unlocked(partition)
+    append.join()
+    assert partition.log.local.recovery_point == 2
