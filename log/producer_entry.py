@@ -13,6 +13,7 @@ from odradek.log.errors import (
     OutOfOrderSequenceError,
     TransactionCoordinatorFencedError,
 )
+from odradek.log.records._markers import marker_of
 from odradek.log.records.batch import (
     MAX_INT32,
     NO_PRODUCER_EPOCH,
@@ -22,7 +23,7 @@ from odradek.log.records.batch import (
     decrement_sequence,
     increment_sequence,
 )
-from odradek.log.records.record import ControlType, EndTxnMarker, iter_records, parse_end_txn_marker
+from odradek.log.records.record import ControlType, EndTxnMarker
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 
@@ -238,15 +239,13 @@ class ProducerAppendInfo:
         if not batch.is_control:
             self._append_data(batch)
             return None
-        record = next(iter_records(batch), None)
-        # Compaction leaves empty control batches, which mean nothing.
-        marker = None if record is None else parse_end_txn_marker(record)
-        if record is None or marker is None:
+        if (found := marker_of(batch)) is None:
             return None
+        marker, timestamp = found
         if transaction_version >= TRANSACTION_VERSION_2:
             self._check_epoch_is_bumped(batch.producer_epoch, batch.base_offset)
             self.updated.has_version_2_marker = True
-        return self._append_marker(marker, batch.producer_epoch, batch.base_offset, record.timestamp)
+        return self._append_marker(marker, batch.producer_epoch, batch.base_offset, timestamp)
 
     def _append_data(self, batch: RecordBatch) -> None:
         updated = self.updated

@@ -76,14 +76,14 @@ def _append(call: Call[WriteTxnMarkersRequest], marker: WritableTxnMarker, finis
     broker = call.broker
     kind = ControlType.COMMIT if marker.transaction_result else ControlType.ABORT
     content = EndTxnMarker(kind, marker.coordinator_epoch)
-    now = broker.clock.wall_ms()
+    batch = bytes(build_end_txn_marker(marker.producer_id, marker.producer_epoch, content, broker.clock.wall_ms()))
     errors: Errors = {}
-    entries: dict[TopicPartition, bytearray] = {}
+    entries: dict[TopicPartition, bytes] = {}
     for tp in _partitions(marker):
         if broker.replica_manager.partitions.get_log(tp) is None:
             errors[tp] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         else:
-            entries[tp] = build_end_txn_marker(marker.producer_id, marker.producer_epoch, content, now)
+            entries[tp] = batch
     if not entries:
         finish(errors)
         return

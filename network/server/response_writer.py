@@ -15,7 +15,7 @@ from odradek.network.server import mute
 from odradek.network.server.file_range import FileRange, release_parts
 from odradek.network.server.mute import NOT_MUTED, REFUSED, TRANSITIONS
 from odradek.network.server.outbox import COLD, DONE, ShortFile, read_small_ranges
-from odradek.network.server.request import CLOSE_CONNECTION, NO_OP, SEND, START_THROTTLING
+from odradek.network.server.request import _RESUME, CLOSE_CONNECTION, NO_OP, SEND, START_THROTTLING
 from odradek.network.server.server_connection import HOLD_CLOSING, HOLD_OUTPUT, ServerConnection
 
 if TYPE_CHECKING:
@@ -49,7 +49,8 @@ class ResponseWriter:
     """Writes the responses of one processor's connections.
 
     `respond` may be called from any thread: a response produced on the processor's own thread is written at once, any
-    other is queued and `wake` is called. The queue holds at most one response and one throttle marker a connection.
+    other is queued and `wake` is called. The queue holds at most one response and one throttle marker a connection,
+    or the work that resumes its request.
     Everything else runs on the processor's thread.
     """
 
@@ -153,7 +154,9 @@ class ResponseWriter:
     def _deliver(self, request: Request, kind: int, payload: Any, taken_ns: int) -> None:
         connection: ServerConnection = request.link
         try:
-            if connection.request is not request:
+            if kind == _RESUME:  # also if the connection has closed, as a request in the handler pool continues
+                payload()
+            elif connection.request is not request:
                 self._drop(request, kind, payload)
             elif kind == SEND:
                 request.response_dequeued_ns = taken_ns

@@ -12,7 +12,7 @@ from operator import attrgetter
 from typing import Any, Final
 
 from odradek.broker.requests._produce.admission import Entry, Produce, Target
-from odradek.broker.requests._produce.responses import respond_to_all
+from odradek.broker.requests._produce.responses import fail, respond_to_all
 from odradek.broker.requests._produce.transactions import waits_for_verification
 from odradek.broker.requests.context import BrokerContext
 from odradek.log.records.validation import AppendOrigin
@@ -27,7 +27,24 @@ Waits = list[tuple[Target, list[Entry]]]
 
 def is_ready(broker: BrokerContext, produce: Produce) -> bool:
     """Whether a request with checked batches can be appended now. If not, it continues by itself. Raises ApiError."""
-    return not (produce.transactional and waits_for_verification(broker, produce, partial(finish_alone, broker)))
+    return not (produce.transactional and waits_for_verification(broker, produce, partial(_resume, broker)))
+
+
+def _resume(broker: BrokerContext, produce: Produce) -> None:
+    """A request from the event loop returns there: on another thread, each of its writes would hand over the GIL."""
+    if produce.call is None:
+        produce.request._resume_on_loop(partial(_finish_on_loop, broker, produce))
+    else:
+        finish_alone(broker, produce)
+
+
+def _finish_on_loop(broker: BrokerContext, produce: Produce) -> None:
+    try:
+        finish_alone(broker, produce)
+    except Exception as error:
+        fail(broker, produce, error)
+    if broker.action_queue.actions:
+        broker.action_queue.run()
 
 
 def finish_alone(broker: BrokerContext, produce: Produce) -> None:

@@ -1,6 +1,7 @@
 """Only its cost takes a Produce request off the event loop, and no costly work holds a lock that the loop needs."""
 
 import contextlib
+import queue
 import threading
 
 import pytest
@@ -272,3 +273,21 @@ def test_a_request_is_acknowledged_when_all_of_its_partitions_are_replicated(bro
     assert not both.has_response
     follow(2, 1)
     assert results(both) == [(NONE, 0), (ErrorCode.NOT_LEADER_OR_FOLLOWER, 0), (NONE, 0)]
+
+
+@pytest.mark.parametrize(("configs", "is_on_loop"), [({}, True), ({"flush.messages": "1"}, False)])
+def test_a_verified_request_returns_to_the_loop_unless_it_flushes(broker, monkeypatch, configs, is_on_loop):
+    topic, questions, threads, write = new_topic(broker, configs), queue.SimpleQueue(), [], FileRecords.append
+    assert results(*send(broker, batch_of(topic))) == [(NONE, 0)]
+    monkeypatch.setattr(broker.context.transaction_verifier, "verify", questions.put)
+    monkeypatch.setattr(FileRecords, "append", lambda *each: threads.append(threading.get_ident()) or write(*each))
+    request = produce_request(
+        topic, batch([b"v"], producer_id=7, producer_epoch=0, base_sequence=0, transactional=True)
+    )
+    request.transactional_id = "id"
+    (client,) = send(broker, request)
+    verifier = threading.Thread(target=questions.get(timeout=30).answer, args=(NONE,))
+    verifier.start()
+    verifier.join()
+    assert results(client) == [(NONE, 1)]
+    assert threads == [threading.get_ident() if is_on_loop else verifier.ident]
