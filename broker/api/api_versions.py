@@ -12,6 +12,7 @@ REBOOTSTRAP_REQUIRED if it has reached another (KIP-1242).
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from odradek.broker.requests.registry import Call, api
@@ -59,10 +60,7 @@ def answer(
     implied = IMPLIED if features.has_kafka4 else {}
     levels, supported = {**features.levels, **implied}, {**features.supported, **implied}
     return ApiVersionsResponse(
-        api_keys=[
-            ApiVersion(api_key=key, min_version=low, max_version=high)
-            for key, (low, high) in sorted(broker.served_versions.items())
-        ],
+        api_keys=list(_entries(tuple(broker.served_versions.items()))),
         supported_features=[
             SupportedFeatureKey(name=name, min_version=0 if version >= 4 else 1, max_version=level)
             for name, level in sorted(supported.items())
@@ -73,6 +71,12 @@ def answer(
             for name, level in sorted(levels.items())
         ],
     )
+
+
+@lru_cache(maxsize=2)
+def _entries(served: tuple[tuple[int, tuple[int, int]], ...]) -> tuple[ApiVersion, ...]:
+    """Cached, because every new connection asks for them."""
+    return tuple(ApiVersion(api_key=key, min_version=low, max_version=high) for key, (low, high) in sorted(served))
 
 
 def _check_destination(broker: BrokerContext, request: ApiVersionsRequest) -> None:
