@@ -14,8 +14,10 @@ import threading
 from collections.abc import Callable, Sequence
 from enum import IntEnum
 from functools import partial
+from pathlib import Path
 
 from odradek.broker.admin.configs import ConfigAdmin
+from odradek.broker.assembly._internal_topics import InternalTopicCheck
 from odradek.broker.assembly.configs import GroupConfigListener, listen_for_configs
 from odradek.broker.assembly.features import apply_features, finalize_initial_features, refuse_old_protocol
 from odradek.broker.assembly.group_lag import GroupLagSampler
@@ -33,6 +35,8 @@ from odradek.broker.assembly.telemetry import expire_subscription_changes, liste
 from odradek.broker.assembly.tokens import expire_tokens_on_election, listen_for_tokens, make_tokens
 from odradek.broker.assembly.topics import make_topic_admin, make_zk_admin
 from odradek.broker.assembly.transactions import Transactions
+from odradek.broker.cluster._missed_deletions import MissedDeletions
+from odradek.broker.cluster._stored_topics import StoredTopics
 from odradek.broker.cluster.controlled_shutdown import controlled_shutdown
 from odradek.broker.cluster.controller_channel import ControllerChannel, connector
 from odradek.broker.cluster.feature_listener import FeatureListener
@@ -63,6 +67,7 @@ from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher, noted_call
 from odradek.broker.requests.quota_call import QuotaCall
+from odradek.broker.security._zookeeper_options import session_options
 from odradek.broker.security.acl_authorizer import AclAuthorizer
 from odradek.broker.security.authorizers import OwnAuthorizer, make_authorizer, may_decide_inline
 from odradek.broker.security.certificate_watch import CHECK_DELAY_MS, CHECK_MS, CertificateWatch
@@ -70,8 +75,6 @@ from odradek.broker.security.listener_trial import ListenerTrial
 from odradek.broker.security.listeners import ListenerSecurity
 from odradek.broker.security.peers import PeerSecurity
 from odradek.broker.security.scram_credentials import ScramCredentials
-from odradek.broker.security.zookeeper_login import zookeeper_login
-from odradek.broker.security.zookeeper_tls import zookeeper_tls
 from odradek.broker.server_gauges import register_server_gauges
 from odradek.broker.server_settings import (
     broker_info,
@@ -139,6 +142,8 @@ class BrokerServer:
         """
         self.config = config
         self._prepare_zookeeper = prepare_zookeeper
+        self.zookeeper_directory: Path | None = None
+        """The data directory of a ZooKeeper that runs only while this broker does, for error messages."""
         self._new_session = make_session
         self._new_socket_server = make_socket_server
         self._must_stop = must_stop
@@ -190,8 +195,8 @@ class BrokerServer:
         self.zk = context.zk = ZkClient(self.session)
         self._parts.add(_ZOOKEEPER, self.zk.close)
         self.zk.create_startup_paths()
+        finalize_initial_features(config, self.zk)  # only while there is no cluster id, which the next line may write
         self._prepare_zookeeper(self.zk)
-        finalize_initial_features(config, self.zk)
         context.cluster_id = self.zk.create_or_get_cluster_id(self.chance)
         self._determine_broker_id()
         context.broker_id = config.broker_id
@@ -227,6 +232,7 @@ class BrokerServer:
         self._start_conversions()
 
         self._register()
+        StoredTopics(self.zk, context.metadata_cache, self.scheduler, context.start_gate.open).load()
         self.controller = self._make_controller()
         context.controller = self.controller
         self.controller.startup()
@@ -310,19 +316,9 @@ class BrokerServer:
                 logger.warning("%s", endpoint.warning)
 
     def _connect_zookeeper(self) -> KazooSession:
-        config = self.config
-        timeout = config["zookeeper.connection.timeout.ms"]
-        secure = config.get_bool("zookeeper.set.acl")
-        tls = zookeeper_tls(config)
-        is_known = tls is not None and tls.authenticates
         session = self._new_session(
-            config.get_str("zookeeper.connect"),
-            session_timeout_ms=config.get_int("zookeeper.session.timeout.ms"),
-            connection_timeout_ms=timeout,
-            max_in_flight=config.get_int("zookeeper.max.in.flight.requests"),
-            secure_acls=secure,
-            tls=tls,
-            client_options=zookeeper_login(needed=secure and not is_known),
+            self.config.get_str("zookeeper.connect"),
+            **session_options(self.config),
             clock=self.clock,
             metrics=self.metrics,
             workers=self.context.workers,
@@ -483,11 +479,9 @@ class BrokerServer:
     def _start_admin(self) -> None:
         config, context = self.config, self.context
         context.zk_admin = make_zk_admin(context)
-        topics = context.topic_admin = make_topic_admin(context)
+        topics = context.topic_admin = make_topic_admin(context, self.scheduler)
         self._parts.add("topic administration", topics.shutdown)
-        context.auto_topic_creation = AutoTopicCreation(
-            config, topics, self.clock, lambda: context.is_controller, lambda: context.features.has_kafka4
-        )
+        context.auto_topic_creation = AutoTopicCreation(config, topics, self.clock, lambda: context.is_controller)
         trial = ListenerTrial(self.listener_security)
         context.config_admin = ConfigAdmin(config, self.passwords, self.zk, context.zk_admin, trial, context.has_kafka4)
         own = f"brokers/{config.broker_id}"
@@ -515,11 +509,21 @@ class BrokerServer:
         self._parts.add("group coordinator", groups.shutdown)
         context.coordinator_hooks[OFFSETS_TOPIC] = groups
         context.partition_deletion_listeners.append(groups.on_partitions_deleted)
+        context.before_metadata_update = MissedDeletions(
+            self.zk, context.metadata_cache, self.scheduler, context.partition_deletion_listeners
+        ).before_update
         transactions = Transactions(context, self.scheduler)
         self._parts.add("transaction coordinator", transactions.shutdown)
         context.txn_coordinator, context.transaction_verifier = transactions.coordinator, transactions.verifier
         context.partition_adder = transactions.partition_adder
         context.coordinator_hooks[TRANSACTION_TOPIC] = transactions.coordinator
+        counts: dict[str, Callable[[int], None]] = {
+            OFFSETS_TOPIC: partial(setattr, groups.owned, "partitions"),
+            TRANSACTION_TOPIC: transactions.set_partitions,
+        }
+        internal_topics = InternalTopicCheck(context, self.scheduler, counts)
+        internal_topics.start()
+        context.internal_topic_listeners.append(internal_topics.on_topic)
         self._start_authorizer()
 
     def _start_authorizer(self) -> None:

@@ -1,7 +1,7 @@
 """UpdateMetadata (key 6, versions 0-8): the controller tells this broker what the cluster looks like.
 
-Afterwards everything is checked that waits for metadata: topic creation and deletion, elections, and at the first one
-what clients have asked since the broker started.
+Afterwards everything is checked that waits for metadata: topic creation and deletion, elections, and the requests that
+the start gate holds until every partition has been described.
 
 Versions: 1 many endpoints a broker; 2 racks; 3 listener names; 4 offline replicas; 5 the broker's epoch, by which a
 request meant for its former life is refused, and partitions by topic; 6 flexible; 7 topic ids; 8 whether a KRaft
@@ -11,6 +11,7 @@ controller sends it, and whether the request names all partitions.
 from __future__ import annotations
 
 from odradek.broker.replication.become_leader_or_follower import is_of_older_controller
+from odradek.broker.requests._named_topics import report_internal_topics
 from odradek.broker.requests.cluster_action import is_stale_broker_epoch, require_broker
 from odradek.broker.requests.registry import Call, api
 from odradek.log.topic_partition import TopicPartition
@@ -25,15 +26,18 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
     request, broker = call.request, call.broker
     if is_stale_broker_epoch(call, request.broker_epoch):
         return UpdateMetadataResponse(error_code=ErrorCode.STALE_BROKER_EPOCH)
+    report_internal_topics(broker, request)
     manager = broker.replica_manager
     with manager.partitions.state_change_lock:
         if is_of_older_controller(request, manager.controller_epoch):
             return UpdateMetadataResponse(error_code=ErrorCode.STALE_CONTROLLER_EPOCH)
         cache = broker.metadata_cache
         alive = cache.snapshot.brokers.keys()
+        broker.before_metadata_update(request.controller_epoch, request.broker_epoch)
         deleted = cache.update(request, call.version)
         manager.controller_epoch = request.controller_epoch
-    broker.start_gate.open()
+    if cache.is_complete:
+        broker.start_gate.open()
     if alive - cache.snapshot.brokers.keys():
         manager.on_brokers_gone()
     if deleted:
