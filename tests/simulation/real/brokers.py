@@ -5,16 +5,17 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Callable
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
 import greenlet
 
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, partition_for
+from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC, partition_for
 from odradek.broker.server import BrokerServer
 from odradek.controller.zk import paths
-from odradek.controller.zk.payloads import decode_partition_state
+from odradek.controller.zk.payloads import PartitionState, decode_partition_state
 from odradek.log.management import manager as log_manager
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SeededChance
@@ -30,6 +31,7 @@ from tests.simulation.zookeeper import ZooKeeperModel
 PORT = 9092
 LOG_DIRS = ("a", "b")
 SESSION_MS = 3_000
+_decode_state = lru_cache(maxsize=256)(decode_partition_state)
 
 CONFIG = {
     "zookeeper.connect": "simulation",
@@ -110,6 +112,16 @@ class SimBroker:
     def crippled(self) -> bool:
         """Whether it has given up a log directory, to which it comes back by a restart only."""
         return self.serving and self.server is not None and bool(self.server.log_manager.offline_log_dirs)
+
+    def loaded(self, partition: TopicPartition) -> Any:
+        """The leader epoch and state with which its coordinator owns a partition of an internal topic, or None."""
+        context = self.server.context
+        owners = {
+            OFFSETS_TOPIC: context.group_coordinator.owned,
+            TRANSACTION_TOPIC: context.txn_coordinator.store,
+            SHARE_TOPIC: context.share_coordinator,
+        }
+        return owners[partition.topic]._ownership.get(partition.partition)
 
     def start(self) -> None:
         """Begin the process; `serving` tells when it is there."""
@@ -207,7 +219,7 @@ class Cluster:
         self._installed = installed(self.runtime, self.net, self.disk)
 
     def __enter__(self) -> Cluster:
-        patch = self._installed.__enter__()
+        patch = self.patch = self._installed.__enter__()
         for broker in self.brokers.values():
             os.mkdir(broker.directory)
         self.zookeeper = ZooKeeperModel(SystemClock())
@@ -233,9 +245,24 @@ class Cluster:
 
     def leads(self, partition: TopicPartition, broker: int) -> bool:
         """Whether ZooKeeper names the broker as the partition's leader."""
-        node = self.zookeeper.nodes.get(paths.partition_state(partition))
-        state = None if node is None else decode_partition_state(node.data, 0)
+        state = self.state_of(partition)
         return state is not None and state.leader == broker
+
+    def state_of(self, partition: TopicPartition) -> PartitionState | None:
+        """As ZooKeeper has it."""
+        node = self.zookeeper.nodes.get(paths.partition_state(partition))
+        return None if node is None else _decode_state(node.data, 0)
+
+    def coordinator_of(self, partition: TopicPartition) -> SimBroker | None:
+        """The broker that leads a partition of an internal topic and has loaded it, both in ZooKeeper's epoch."""
+        state = self.state_of(partition)
+        broker = None if state is None else self.brokers.get(state.leader)
+        if broker is None or not broker.serving:
+            return None
+        owned, replica = broker.loaded(partition), broker.server.context.replica_manager.partitions.get(partition)
+        if owned is None or replica is None or replica.leader_log() is None:
+            return None
+        return broker if owned.epoch == replica.leader_epoch == state.leader_epoch else None
 
     def shown(self, text: str) -> str:
         """Without the run's directory, which is another each time."""

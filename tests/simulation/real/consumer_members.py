@@ -27,7 +27,7 @@ _NOT_A_MEMBER = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, Err
 _NOTHING: frozenset[Place] = frozenset()
 
 
-def _by_topic(places: frozenset[Place]) -> list[TopicPartitions]:
+def by_topic(places: frozenset[Place]) -> list[TopicPartitions]:
     topics = sorted({topic for topic, _ in places})
     return [
         TopicPartitions(topic_id=topic, partitions=sorted(number for each, number in places if each == topic))
@@ -120,7 +120,7 @@ class ConsumerMember(Offsets):
             member_epoch=self.epoch,
             rebalance_timeout_ms=REBALANCE_MS if is_full else -1,
             subscribed_topic_names=self.topics if is_full else None,
-            topic_partitions=_by_topic(self.owned | self.to_give_up) if is_full or gives_up else None,
+            topic_partitions=by_topic(self.owned | self.to_give_up) if is_full or gives_up else None,
         )
         self.is_heard = self.is_sure = False
         sent, newest, broker = self.consumers.now(), self.consumers.newest, self.coordinator(NAME, GROUP)

@@ -65,7 +65,10 @@ class Faults:
         return self._planned is None or self._number in self._planned
 
     def _story(self, kind: str, rng: Random) -> bool:
-        return not self._is_fragile() and self._stories.tell(kind, rng)
+        if self._is_fragile():
+            return False
+        own = self._repertoire.own.get(kind)
+        return self._stories.tell(kind, rng) if own is None else own(self._take_away, rng)
 
     # -- single ones ---------------------------------------------------------------------------------------------------
 

@@ -62,6 +62,7 @@ class Producer(Client):
     """
 
     codecs: tuple[Codec, ...] = (Codec.NONE,)
+    produce_version = 9
 
     def __init__(self, cluster: Cluster, name: str, history: History, topic: str = "queue") -> None:
         super().__init__(cluster, name, history)
@@ -145,7 +146,7 @@ class Producer(Client):
             answer.index: self._offset(
                 answer, batches[answer.index][0], leader, is_deposed[answer.index], transactional_id
             )
-            for answer in self.ask(leader, request, 9).responses[0].partition_responses
+            for answer in self.ask(leader, request, self.produce_version).responses[0].partition_responses
         }
 
     def _offset(
@@ -200,6 +201,8 @@ class Transactions(Producer):
     """Writes the same number into every partition in a transaction, at times as an offset too, and ends it."""
 
     codecs = tuple(Codec)
+    offsets_version = 3
+    offsets_chance = 0.5
 
     def __init__(self, cluster: Cluster, name: str, history: History) -> None:
         super().__init__(cluster, name, history, "bank")
@@ -230,11 +233,12 @@ class Transactions(Producer):
             sequence = self.sequences.get(partition, 0)
             self.sequences[partition] = sequence + 1
             self.until(lambda at=partition, first=sequence: self.produce(at, [(None, value)], first, self.name))
-        has_offset = self.rng.random() < 0.5
+        has_offset = self.rng.random() < self.offsets_chance
         if has_offset:
             self.history.offsets[self.number] = value
             self.until(self._add_offsets)
             self.until(self._commit_offset)
+        self.before_end()
         if self.is_over():
             return  # without a word: the coordinator has to end it
         if self.rng.random() < 0.05:
@@ -245,6 +249,9 @@ class Transactions(Producer):
         self.history.ended(value, commit)
         if has_offset:
             self.history.stable_offset(stable_offset(self), all_is_read=False)
+
+    def before_end(self) -> None:
+        """More work in the open transaction."""
 
     def _add(self, partition: int) -> bool | None:
         request = AddPartitionsToTxnRequest(
@@ -271,7 +278,8 @@ class Transactions(Producer):
             producer_epoch=self.epoch,
             topics=[TxnOffsetCommitRequestTopic(name="queue", partitions=[offset])],
         )
-        return self._is_done(self.ask(self.coordinator(TELLERS, GROUP), request, 3).topics[0].partitions[0].error_code)
+        answer = self.ask(self.coordinator(TELLERS, GROUP), request, self.offsets_version)
+        return self._is_done(answer.topics[0].partitions[0].error_code)
 
     def _end(self, commit: bool) -> bool | None:
         request = EndTxnRequest(

@@ -16,7 +16,7 @@ from typing import Any
 from odradek.log.errors import LogError, StorageError
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
-from tests.simulation.real import shares
+from tests.simulation.real import churn, shares
 from tests.simulation.real.absences import Absences
 from tests.simulation.real.administrators import TOPICS, Admin, DiskMover, Operator
 from tests.simulation.real.brokers import Cluster, SimBroker, state_of_group
@@ -29,9 +29,11 @@ from tests.simulation.real.crowd import CrowdMember
 from tests.simulation.real.faults import Faults
 from tests.simulation.real.group_history import GroupHistory
 from tests.simulation.real.history import History
+from tests.simulation.real.known_topics import KnownTopics
 from tests.simulation.real.members import Member, Offsets
 from tests.simulation.real.producers import LastStableOffset, Producer, Transactions, WideProducer
 from tests.simulation.real.readers import LastReader, Reader
+from tests.simulation.real.replay import Replays
 from tests.simulation.real.tables import TABLE, LastTableReader, TableHistory, TableReader, TableWriter, compare_tables
 from tests.simulation.real.trimming import TRIMMED, Trimmer
 from tests.simulation.real.watchdog import watched
@@ -40,6 +42,8 @@ from tests.support.batches import iter_batches
 
 REST_MS = 60_000
 TRIAL_MS = 15_000
+REPLAY_MS, CHURN_REPLAY_MS = 2_000, 500
+"""The mean time between two comparisons of the coordinators with their logs."""
 VARIED = {
     "replica.lag.time.max.ms": ("1500", "1500", "1500", "12000"),
     "replica.fetch.max.bytes": ("1048576", "1048576", "200"),
@@ -53,7 +57,8 @@ coordinators that give up what they wrote before their members are gone."""
 class Plan:
     """What is not left to the seed. `faults` are the numbers of the faults that happen, None for all; `steps` are how
     many each client does, without a limit for those that are not named; `only` is the one kind of fault that
-    happens, to look closely at what is rare among all; with `has_shares`, share groups replace the other groups."""
+    happens, to look closely at what is rare among all; with `has_shares`, share groups replace the other groups;
+    with `has_churn`, the clients of `churn.py` replace them and most producers."""
 
     brokers: int = 3
     duration_ms: int = 14_000
@@ -62,6 +67,7 @@ class Plan:
     config: dict[str, str] = field(default_factory=dict)
     only: str | None = None
     has_shares: bool = False
+    has_churn: bool = False
 
 
 ONE_BROKER = Plan(
@@ -71,6 +77,7 @@ ONE_BROKER = Plan(
 )
 """Alone it keeps what it acknowledged only if it syncs every record."""
 SHARE_GROUPS = Plan(has_shares=True)
+CHURN = Plan(has_churn=True)
 
 
 @dataclass
@@ -91,6 +98,10 @@ class Outcome:
     grouped_requests: Counter[int] = field(default_factory=Counter)
     shares: Counter[str] = field(default_factory=Counter)
     """See `ShareScenario.counts`."""
+    churn: Counter[str] = field(default_factory=Counter)
+    """See `ChurnScenario.counts`."""
+    replayed: Counter[str] = field(default_factory=Counter)
+    """See `Replays.counts`."""
 
 
 class Run:
@@ -107,6 +118,7 @@ class Run:
         self.clients: list[Client] = []
         self.readers: list[Reader] = []
         self.shares: shares.ShareScenario | None = None
+        self.churn: churn.ChurnScenario | None = None
 
     def go(self) -> None:
         cluster, rng = self.cluster, Random(f"{self.cluster.seed} run")
@@ -115,12 +127,18 @@ class Run:
         self.znodes = Znodes(cluster.zookeeper, self.history, control, self.groups.now)
         cluster.runtime.watchers.append(self.znodes.check)
         cluster.runtime.watchers.append(Absences(cluster, self.znodes, self.history).check)
+        cluster.net.taps.append(KnownTopics(cluster, self.znodes, self.history))
+        self.replays = Replays(cluster, self.history, CHURN_REPLAY_MS if self.plan.has_churn else REPLAY_MS)
         cluster.config = {name: rng.choice(values) for name, values in VARIED.items()} | self.plan.config
         cluster.descriptors = rng.choice((12, 1_000))
         if self.plan.has_shares:
             cluster.config = shares.CONFIG | cluster.config
             self.shares = shares.ShareScenario(cluster, self.znodes, self.history)
         repertoire = shares.REPERTOIRE if self.plan.has_shares else None
+        if self.plan.has_churn:
+            cluster.config = churn.CONFIG | cluster.config
+            self.churn = churn.ChurnScenario(cluster, self.znodes, self.history)
+            repertoire = self.churn.repertoire
         self.faults = Faults(cluster, self.znodes, self.plan.faults, self.plan.only, repertoire)
         cluster.start()
         admin = Admin(cluster, "admin", self.history)
@@ -129,7 +147,10 @@ class Run:
             raise InvariantBroken(Invariant.CLIENTS_PROGRESS, "the topics were not created")
         if self.shares is not None:
             self.shares.prepare(30_000)
+        if self.churn is not None:
+            self.churn.prepare(30_000)
         self._start_clients()
+        self.replays.start()
         cluster.lossy_zookeeper = rng.choice((0.01, 0.01, 0.1))
         cluster.net.break_probability = rng.choice((0.0, 0.002, 0.01, 0.02))
         cluster.net.slowest_ms = rng.choice((2.0, 10.0, 60.0))
@@ -139,6 +160,19 @@ class Run:
         self._rest()
 
     def _start_clients(self) -> None:
+        cluster, history = self.cluster, self.history
+        if self.churn is None:
+            self._add_clients()
+        else:
+            self.clients += [DiskMover(cluster, "d1", history), Operator(cluster, "o1", history)]
+            self.clients += [*self.churn.clients, *self.churn.members]
+            self.readers += [Reader(cluster, f"r-bank-{each}", history, "bank", each, 1) for each in range(PARTITIONS)]
+        limits = dict(self.plan.steps)
+        for client in (*self.clients, *self.readers):
+            client.limit = limits.get(client.name)
+            client.start()
+
+    def _add_clients(self) -> None:
         cluster, history, several = self.cluster, self.history, len(self.cluster.brokers) >= 3
         self.clients += [Producer(cluster, "p1", history), WideProducer(cluster, "p2", history)]
         self.clients.append(TableWriter(cluster, "k1", self.tables))
@@ -161,10 +195,6 @@ class Run:
                 self.readers.append(Reader(cluster, f"r-{topic}-{partition}", history, topic, partition, isolation))
         if several:
             self.readers[0].group = "g"
-        limits = dict(self.plan.steps)
-        for client in (*self.clients, *self.readers):
-            client.limit = limits.get(client.name)
-            client.start()
 
     def steps(self) -> dict[str, int]:
         """How many each client has begun."""
@@ -187,10 +217,14 @@ class Run:
         self.faults.last()
         cluster.lossy_zookeeper = 0.0
         consumers = [each for each in self.clients if isinstance(each, ConsumerMember)]
-        lasting = [] if self.shares is None else self.shares.members
+        scenario = self.shares or self.churn
+        lasting = [] if scenario is None else scenario.members
         self._end([each for each in self.clients if each not in (*consumers, *lasting)])
         if self.shares is not None:
             self.shares.calm()
+        if self.churn is not None:
+            self.churn.finish(REST_MS)
+            self._end(lasting)
         self._await(
             "consumers",
             lambda: self.consumers.is_owned() or all(each.is_over() for each in consumers),
@@ -206,6 +240,8 @@ class Run:
             LastReader(cluster, f"{each.name}-again", self.history, each.topic, each.partition, each.isolation)
             for each in self.readers
         ]
+        if self.churn is not None:  # only the trial has written there
+            again += [LastReader(cluster, f"r-queue-{each}", self.history, "queue", each) for each in range(PARTITIONS)]
         again += [LastReader(cluster, f"r-{TRIMMED}-{each}", self.history, TRIMMED, each) for each in range(PARTITIONS)]
         tables = [LastTableReader(cluster, f"table-{each}-again", self.tables, each) for each in range(PARTITIONS)]
         offsets = [
@@ -226,6 +262,7 @@ class Run:
             self.shares.finish(lambda where: max(log.log_end_offset for log in self._logs(*where)), REST_MS)
         self.znodes.check_end()
         self._compare_replicas()
+        self.replays.finish(REST_MS)
 
     def _end(self, clients: Sequence[Client]) -> None:
         for client in clients:
@@ -344,4 +381,5 @@ def run(seed: int, plan: Plan | None = None) -> Outcome:
         seed, cluster.trace, problem, one.faults.happened, one.steps(), one.history.acked, committed,
         cluster.runtime.switches, cluster.net.frames, cluster.net.inline_requests, cluster.net.queued_requests, failure,
         cluster.net.grouped_requests, Counter() if one.shares is None else one.shares.counts,
+        Counter() if one.churn is None else one.churn.counts, one.replays.counts,
     )  # fmt: skip

@@ -5,7 +5,7 @@ A follower falls behind, or everybody does, and then the leader goes; what is de
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from random import Random
 from typing import NamedTuple
 
@@ -40,11 +40,15 @@ LAST = "lost answers"
 """What is told to some at the end, when all is well again."""
 
 
+TakeAway = Callable[[str, SimBroker], bool]
+
+
 class Repertoire(NamedTuple):
-    """The stories of a run, and the topics whose partitions they are about."""
+    """The stories of a run, the topics whose partitions they are about, and those stories that it tells itself."""
 
     stories: tuple[str, ...] = STORIES
     topics: tuple[str, ...] = ("queue", "queue", "bank", "table", "work", "__consumer_offsets", "__transaction_state")
+    own: Mapping[str, Callable[[TakeAway, Random], bool]] = {}
 
 
 def is_healthy(broker: SimBroker) -> bool:
@@ -82,6 +86,7 @@ class Stories:
             "blackout": self._blackout,
             "lost answers": self._lost_answers,
             "deposed leader": self._deposed_leader,
+            "controller restarts": self._controller_restarts,
         }
         return told[kind](partition, rng)
 
@@ -334,6 +339,15 @@ class Stories:
         self._take_away("expire", leader)
         self._cluster.runtime.run_for(rng.randint(500, 2_500))
         self._cluster.heal()
+        return True
+
+    def _controller_restarts(self, partition: TopicPartition, rng: Random) -> bool:
+        """The controller is killed, loses its session, and starts again while its successor takes over."""
+        old = self._controller()
+        if old is None or old.session is None or not is_healthy(old) or not self._take_away("kill", old):
+            return False
+        self._cluster.zookeeper.expire(old.session.session_id)
+        old.start()
         return True
 
     def _blackout(self, partition: TopicPartition, rng: Random) -> bool:

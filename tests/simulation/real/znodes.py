@@ -40,6 +40,8 @@ class Znodes:
         self.states: dict[str, PartitionState] = {}
         self.tenures: dict[str, list[tuple[int, int]]] = {}
         """Since when (ns) who has led, by the path of the state."""
+        self.topic_ids: dict[str, list[bytes]] = {}
+        """By name, the id of each topic that has had it."""
         self._assignments: dict[str, Mapping[int, ReplicaAssignment]] = {}
 
     def check(self) -> None:
@@ -75,7 +77,10 @@ class Znodes:
         before = self._assignments.pop(op.path, {})
         if not isinstance(op, SetData | Create):
             return
-        now = self._assignments[op.path] = _decode_topic(name, op.data).assignment
+        topic = _decode_topic(name, op.data)
+        now = self._assignments[op.path] = topic.assignment
+        if topic.topic_id not in self.topic_ids.setdefault(name, []):
+            self.topic_ids[name].append(topic.topic_id)
         for partition, entry in now.items():
             was = before.get(partition)
             if was is None or not was.adding or entry.being_reassigned or entry.replicas != was.target:

@@ -1,0 +1,175 @@
+"""The stored state of each coordinator as plain values, from its memory and from a replay by the product's loader.
+
+Each comparison yields entries that must be equal, and a text for anything that can be compared only later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import fields
+from typing import Any, NamedTuple
+
+from odradek.broker.groups.base import GroupBase
+from odradek.broker.groups.classic.group import ClassicGroup
+from odradek.broker.groups.classic.states import GroupState
+from odradek.broker.groups.consumer.group import ConsumerGroup
+from odradek.broker.groups.offsets.group_offsets import GroupOffsets
+from odradek.broker.groups.records import keys, loader, values
+from odradek.broker.groups.share.group import INITIAL_EPOCH, ShareGroup
+from odradek.broker.share.state.shard import Shard
+from odradek.broker.transactions import records as transaction_records
+from odradek.broker.transactions.state import NO_PRODUCER_EPOCH, PREPARED
+from odradek.broker.transactions.state_manager import TransactionStateManager
+from tests.simulation.real.appends import PartitionAppends
+
+
+class Entry(NamedTuple):
+    kind: str
+    name: object
+    memory: object
+    replay: object
+
+
+Entries = Iterator[Entry | str]
+
+# -- groups ------------------------------------------------------------------------------------------------------------
+
+
+def compare_groups(context: Any, partition: int, memory: Any, log: Any, appends: PartitionAppends) -> Entries:
+    batches = list(log.read())
+    replay = loader.load(batches, context.clock).groups
+    markers = {batch.producer_id: batch.base_offset for batch in batches if batch.is_control}
+    for name in sorted(memory.keys() | replay.keys()):
+        running, loaded = memory.get(name), replay.get(name)
+        yield from _compare_group(name, running, loaded, appends)
+        offsets = (each.offsets if isinstance(each, GroupBase) else GroupOffsets(name) for each in (running, loaded))
+        yield from _compare_offsets(name, *offsets, markers, appends)
+
+
+def _compare_group(name: str, running: Any, loaded: Any, appends: PartitionAppends) -> Entries:
+    if isinstance(running, ClassicGroup):
+        if appends.is_in_doubt(keys.classic_group(name)):
+            return
+        if running.is_in(GroupState.PREPARING_REBALANCE, GroupState.COMPLETING_REBALANCE):
+            # A generation is stored when its rebalance ends.
+            stored = _view(loaded)
+            is_earlier = stored is None or (stored["type"] == "classic" and stored["epoch"] <= running.generation_id)
+            yield Entry("rebalancing group", name, "a later generation", "a later generation" if is_earlier else stored)
+            return
+    if isinstance(running, ConsumerGroup) and not running.epoch and running.classic_record_stands:
+        yield Entry("replaced group", name, "no members", "no members" if loaded is None or loaded.is_empty else loaded)
+        return
+    yield Entry(f"{(running or loaded).type.value} group", name, _view(running), _view(loaded))
+
+
+def _view(group: Any) -> dict[str, Any] | None:
+    """None for a group without a record of its own."""
+    if isinstance(group, ClassicGroup):
+        return _classic_view(group) if group.generation_id else None
+    if isinstance(group, ConsumerGroup) and group.epoch:
+        return _epoch_view(group, ("topics", "static_members", "regexes", "owners"))
+    if isinstance(group, ShareGroup) and (group.epoch != INITIAL_EPOCH or group.ledger.topics):
+        return _epoch_view(group, ("metadata_hash", "target_timestamp", "ledger"))
+    return None
+
+
+def _classic_view(group: ClassicGroup) -> dict[str, Any]:
+    view = {
+        "type": "classic",
+        "epoch": group.generation_id,
+        "protocol": (group.protocol_type, group.protocol_name),
+        "leader": group.leader_id,
+        "static_members": group.static_members,
+    }
+    for member in group:
+        view[f"member {member.member_id}"] = (
+            member.group_instance_id,
+            member.client_id,
+            member.client_host,
+            member.rebalance_timeout_ms,
+            member.session_timeout_ms,
+            bytes(member.metadata(group.protocol_name)),
+            bytes(member.assignment),
+        )
+    return view
+
+
+def _epoch_view(group: Any, more: tuple[str, ...]) -> dict[str, Any]:
+    view = {"type": group.type.value} | {name: getattr(group, name) for name in ("epoch", "target_epoch", *more)}
+    for member_id, member in group.members.items():
+        current = group.current(member_id)
+        view[f"member {member_id}"] = member
+        view[f"target of {member_id}"] = group.target(member_id)
+        view[f"assignment of {member_id}"] = current
+    return view
+
+
+def _compare_offsets(
+    name: str, running: GroupOffsets, loaded: GroupOffsets, markers: dict[int, int], appends: PartitionAppends
+) -> Entries:
+    """`markers` has the offset of each producer's last marker. Memory follows a marker once that is replicated."""
+    ending = {
+        partition
+        for producer_id, offsets in running.pending_txn.items()
+        for partition, commit in offsets.items()
+        if commit.batch_offset < markers.get(producer_id, -1)
+    }
+    if ending:
+        yield f"a transaction has ended, and the offsets of group {name} for {sorted(ending)} are still pending"
+    tables = [("offset", running.committed, loaded.committed)]
+    for producer_id in sorted(running.pending_txn.keys() | loaded.pending_txn.keys()):
+        tables.append(("pending offset", *(each.pending_txn.get(producer_id, {}) for each in (running, loaded))))
+    for kind, held, stored in tables:
+        for partition in sorted((held.keys() | stored.keys()) - ending):
+            key = keys.offset(name, partition)
+            memory, replay = (each[partition].value if partition in each else None for each in (held, stored))
+            failed = (values.decode_offset_value(each) for each in appends.failed_values.get(key, ()) if each)
+            if not appends.unfinished[key] and (memory == replay or replay not in failed):
+                yield Entry(kind, f"of group {name} for {partition}", memory, replay)
+
+
+# -- transactions ------------------------------------------------------------------------------------------------------
+
+_NOT_STORED = ("last_producer_epoch", "pending_state", "failed_epoch_fence", "lock")
+
+
+def compare_transactions(context: Any, partition: int, memory: Any, log: Any, appends: PartitionAppends) -> Entries:
+    store = context.txn_coordinator.store
+    fresh = TransactionStateManager(log, store.partitions, context.clock, store._config)
+    fresh.begin_load(partition, 0)
+    fresh.load(partition, 0)
+    replay = {each.transactional_id: each for _, each in fresh.all_ids()}
+    for name in sorted(memory.keys() | replay.keys()):
+        if appends.is_in_doubt(transaction_records.encode_key(name)):
+            continue
+        running, loaded = _transaction_view(memory.get(name)), _transaction_view(replay.get(name))
+        if running and loaded and running["state"] in PREPARED and running["partitions"] <= loaded["partitions"]:
+            running["partitions"] = loaded["partitions"]  # memory drops each partition that has its marker
+        yield Entry("transaction", name, running, loaded)
+
+
+def _transaction_view(metadata: Any) -> dict[str, Any] | None:
+    if metadata is None or metadata.producer_epoch == NO_PRODUCER_EPOCH:
+        return None
+    return {each.name: getattr(metadata, each.name) for each in fields(metadata) if each.name not in _NOT_STORED}
+
+
+# -- share state -------------------------------------------------------------------------------------------------------
+
+
+def compare_share_state(context: Any, partition: int, memory: Shard, log: Any, appends: PartitionAppends) -> Entries:
+    if memory.lock.locked() or not memory.is_open:
+        yield "the shard is in use or closed"
+        return
+    fresh = Shard(log, memory._config, context.clock)
+    fresh.load()
+    for key in sorted(memory.entries.keys() | fresh.entries.keys()):
+        yield Entry("share partition", key, _share_view(memory.entries.get(key)), _share_view(fresh.entries.get(key)))
+
+
+def _share_view(entry: Any) -> dict[str, Any] | None:
+    """Without the highest leader epoch, which pruning removes from the log once the state is initialized again."""
+    if entry is None:
+        return None
+    places = {name: getattr(entry, name) for name in ("snapshot_offset", "last_offset", "updates")}
+    return entry.state._asdict() | {"batches": list(entry.state.batches)} | places
