@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
+from tests.campaign.churn_load import ChurnLoad
 from tests.campaign.clocks import WallClocks
 from tests.campaign.disks import SmallDisks
 from tests.campaign.network import HUB, Direction, Network
@@ -45,10 +46,17 @@ class Faults:
     """Draws them; `happened` counts. After `heal` all brokers run, and every replica is in sync."""
 
     def __init__(
-        self, cluster: Cluster, zookeeper: ZooKeeper, tools: Tools, seed: int, shares: ShareLoad | None = None
+        self,
+        cluster: Cluster,
+        zookeeper: ZooKeeper,
+        tools: Tools,
+        seed: int,
+        shares: ShareLoad | None = None,
+        churn: ChurnLoad | None = None,
     ) -> None:
         self.happened: Counter[str] = Counter()
         self._shares = shares
+        self._churn = churn
         self._rng = random.Random(seed)
         self.orders = Orders(cluster, random.Random(seed + 1))
         self._cluster = cluster
@@ -75,6 +83,8 @@ class Faults:
         """For so long; `at_rest` is called whenever everything has healed meanwhile."""
         until = CLOCK.monotonic_ms() + seconds * 1000
         while CLOCK.monotonic_ms() < until:
+            if self._churn:
+                until += self._recreate_topic(self._churn)
             rest = min(until, CLOCK.monotonic_ms() + REST_S * 1000)
             if self._shares:
                 self._kill_share_brokers(self._shares)
@@ -171,6 +181,16 @@ class Faults:
             kill("kill share leader", leaders)
             self.heal()
             kill("kill share coordinator", shares.coordinators())
+
+    def _recreate_topic(self, churn: ChurnLoad) -> int:
+        """Alone, while a group coordinator is offline. Returns the milliseconds that it took."""
+        began, broker = CLOCK.monotonic_ms(), churn.prepare_recreation()
+        broker.kill()
+        churn.recreate()
+        self._begin("kill group coordinator", broker, self._bring_back(broker))
+        self.heal()
+        churn.check_recreation()
+        return CLOCK.monotonic_ms() - began
 
     def _torn(self) -> bool:
         broker = self._to_take_away()

@@ -10,6 +10,7 @@ from pathlib import Path
 from odradek.broker.dev.processes import free_ports
 from tests.campaign import clocks, isolation, java_client
 from tests.campaign.checker import check
+from tests.campaign.churn_load import CHURN_SETTINGS, ChurnLoad
 from tests.campaign.clocks import WallClocks
 from tests.campaign.disks import SmallDisks
 from tests.campaign.faults import Faults, Tools
@@ -56,6 +57,8 @@ class Result:
     problems: list[str]
     shares: Counter[str] = field(default_factory=Counter)
     """Empty for a run without a share group."""
+    churn: Counter[str] = field(default_factory=Counter)
+    """Empty for a run without `kafka4`."""
 
     def __str__(self) -> str:
         brokers = f"{len(self.kinds)} brokers, {self.kinds.count('kafka')} of them Apache Kafka's"
@@ -63,6 +66,7 @@ class Result:
             f"seed {self.seed}: {brokers}; {self.acknowledged.total()} records acknowledged {dict(self.acknowledged)}, "
             f"held to once {sorted(self.once)}, given up {dict(self.given_up)}; "
             f"{self.transfers} transfers, {self.commits} commits; share group {dict(self.shares)}; "
+            f"churn {dict(self.churn)}; "
             f"{self.faults.total()} faults {dict(self.faults)}; {self.orders.total()} orders {dict(self.orders)}; "
             f"{len(self.problems)} problems"
         )
@@ -99,7 +103,7 @@ def run(directory: Path, seed: int, seconds: float, kinds: list[Kind] | None = N
             kinds,
             directory / "cluster",
             f"{zookeeper.server.connect}/campaign",
-            SETTINGS if "kafka" in kinds else SETTINGS | SHARE_SETTINGS,
+            SETTINGS if "kafka" in kinds else SETTINGS | SHARE_SETTINGS | CHURN_SETTINGS,
             hosts=[network.host(number) for number in range(len(kinds))] if network else (),
         )
         for broker in cluster.brokers:
@@ -129,8 +133,9 @@ def _under_faults(
         create_topic(cluster, topic, [rng.sample(range(len(cluster.brokers)), 3) for _ in range(partitions)])
     kinds = [broker.kind for broker in cluster.brokers]
     shares = None if "kafka" in kinds else ShareLoad(cluster, ONCE, PARTITIONS, seed)
+    churn = None if "kafka" in kinds else ChurnLoad(cluster, seed)
     workloads = Workloads(cluster, seed)
-    faults = Faults(cluster, zookeeper, tools, seed, shares)
+    faults = Faults(cluster, zookeeper, tools, seed, shares, churn)
     try:
         for load in workloads.loads:
             load.wait_progress(20)
@@ -139,12 +144,15 @@ def _under_faults(
         faults.strike(seconds, workloads.look)
         history, final = workloads.finish()
         shared = shares.finish({n: len(final[ONCE, n]) for n in range(PARTITIONS)}) if shares else None
+        churned = churn.finish(final, history.sent[ONCE]) if churn else []
     finally:
+        if churn:
+            churn.close()
         if shares:
             shares.close()
         workloads.close()
         faults.close()
-    if problems := check(history, final) + (check_shares(shared) if shared else []):
+    if problems := check(history, final) + (check_shares(shared) if shared else []) + churned:
         noted = [*history.commits, *history.starts, *history.anew, *history.acknowledged, *history.transfers.items()]
         noted += shared.deliveries if shared else []
         (directory / "history.txt").write_text("\n".join(map(str, noted)))
@@ -160,4 +168,5 @@ def _under_faults(
         faults.orders.given,
         problems,
         count_shares(shared) if shared else Counter(),
+        churn.counts if churn else Counter(),
     )

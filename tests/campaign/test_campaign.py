@@ -32,5 +32,9 @@ def test_nothing_is_lost_doubled_or_reordered() -> None:
     assert shares["records"] > 100
     assert shares["deliveries"] > shares["raw deliveries"] > 0, "both kinds of member received records"
     assert all(shares[name] > 0 for name in ("accepts", "releases", "rejects", "exhausted", "dead letters"))
+    churned = re.search(r"; churn (\{.*?\});", told)
+    assert churned
+    churn = ast.literal_eval(churned[1])
+    assert all(churn[name] > 0 for name in ("transfers", "recreations", "classic starts", "consumer starts"))
     assert re.search(r"'kill share leader", told)
     assert re.search(r"'kill share (leader and )?coordinator'", told)

@@ -10,15 +10,17 @@ import argparse
 import os
 import sys
 import time
+from collections import Counter
 from dataclasses import replace
 
+from tests.simulation.real.churn import KINDS, RECREATION
 from tests.simulation.real.faults import SINGLE
 from tests.simulation.real.run import ONE_BROKER, Plan, run
 from tests.simulation.real.shares import REPERTOIRE
 from tests.simulation.real.shrink import shrink
 
 SHARES_EVERY = 5
-"""One seed in so many is run a second time, with share groups."""
+"""One seed in so many is run a second time, with share groups; another one with churn."""
 
 
 def main() -> int:
@@ -29,19 +31,26 @@ def main() -> int:
     parser.add_argument("--minutes", type=float, help="go on for this long instead of COUNT seeds")
     parser.add_argument("--trace", action="store_true", help="print what happened, failed or not")
     parser.add_argument("--keep-going", action="store_true", help="name a seed that fails, unshrunk, and go on")
-    parser.add_argument("--only", choices=sorted({*SINGLE, *REPERTOIRE.stories}), help="faults of this kind alone")
-    parser.add_argument("--shares", action="store_true", help="run every seed with share groups, and only so")
+    parser.add_argument(
+        "--only", choices=sorted({*SINGLE, *REPERTOIRE.stories, *KINDS}), help="faults of this kind alone"
+    )
+    parser.add_argument("--seconds", type=float, help="simulated time under faults (default: 14, one broker 6)")
+    scenario = parser.add_mutually_exclusive_group()
+    scenario.add_argument("--plain", action="store_true", help="run no seed a second time")
+    scenario.add_argument("--shares", action="store_true", help="run every seed with share groups, and only so")
+    scenario.add_argument("--churn", action="store_true", help="run every seed with churn, and only so")
     options = parser.parse_args()
-    if options.shares and options.brokers < 3:
-        parser.error("--shares needs at least three brokers")
+    if (options.shares or options.churn) and options.brokers < 3:
+        parser.error("--shares and --churn need at least three brokers")
+    if options.only == RECREATION and not options.churn:
+        parser.error(f"--only {RECREATION} needs --churn")
     plan = replace(ONE_BROKER if options.brokers == 1 else Plan(options.brokers), only=options.only)
+    if options.seconds is not None:
+        plan = replace(plan, duration_ms=round(options.seconds * 1000))
     end = None if options.minutes is None else time.monotonic() + 60 * options.minutes
     seed, status = options.first, 0
     while time.monotonic() < end if end is not None else seed < options.first + options.count:
-        plans = [] if options.shares else [plan]
-        if options.shares or (options.brokers >= 3 and seed % SHARES_EVERY == SHARES_EVERY - 1):
-            plans.append(replace(plan, has_shares=True))
-        for each in plans:
+        for each in _plans(seed, plan, options):
             if not _passes(seed, each, options):
                 status = 1
                 if not options.keep_going:
@@ -50,9 +59,18 @@ def main() -> int:
     return status
 
 
+def _plans(seed: int, plan: Plan, options: argparse.Namespace) -> list[Plan]:
+    shares, churn = replace(plan, has_shares=True), replace(plan, has_churn=True)
+    if options.shares or options.churn:
+        return [shares if options.shares else churn]
+    if options.plain or options.brokers < 3:
+        return [plan]
+    return {SHARES_EVERY - 1: [plan, shares], 1: [plan, churn]}.get(seed % SHARES_EVERY, [plan])
+
+
 def _passes(seed: int, plan: Plan, options: argparse.Namespace) -> bool:
     outcome = run(seed, plan)
-    name = f"seed {seed}{' (--shares)' if plan.has_shares else ''}"
+    name = f"seed {seed}{' (--shares)' if plan.has_shares else ''}{' (--churn)' if plan.has_churn else ''}"
     if options.trace:
         print("\n".join(outcome.trace))
     if outcome.problem is not None and options.keep_going:
@@ -63,10 +81,11 @@ def _passes(seed: int, plan: Plan, options: argparse.Namespace) -> bool:
         print(f"{name} fails with {len(outcome.faults)} faults: {outcome.problem}")
         print("\n".join(outcome.trace))
         return False
-    shares = "".join(f", {what}: {count}" for what, count in sorted(outcome.shares.items()))
+    counts = outcome.shares + outcome.churn + Counter(replayed=outcome.replayed.total())
+    more = "".join(f", {what}: {count}" for what, count in sorted(counts.items()))
     print(
         f"{name}: {outcome.acked} records acknowledged, {outcome.committed} transactions committed, "
-        f"{len(outcome.faults)} faults{shares}",
+        f"{len(outcome.faults)} faults{more}",
         flush=True,
     )
     return outcome.problem is None

@@ -37,7 +37,7 @@ def acknowledged(lines: list[str]) -> int:
 
 
 def test_three_brokers_keep_what_they_acknowledged() -> None:
-    lines = simulate("0", "4").splitlines()
+    lines = simulate("0", "4", "--plain").splitlines()
     assert len(lines) == 4
     assert acknowledged(lines) > 400, lines
 
