@@ -31,7 +31,7 @@ from tests.simulation.real.recreation import RECREATED
 
 NAME = "migrants"
 _TOPICS = [TOPIC, RECREATED]
-_PHASE_MS = 3_000
+_PHASE_MS = 2_500
 """In every other period of this length, members restart with the classic protocol only."""
 _LEAVE, _STATIC_LEAVE = -1, -2
 _NOT_A_MEMBER = (
@@ -75,7 +75,7 @@ class Migrant(Offsets):
 
     def work(self) -> None:
         while not self.is_over():
-            is_classic = self.groups.now() // 1_000_000 // _PHASE_MS % 2 == 0 or self.rng.random() < 0.3
+            is_classic = self.groups.now() // 1_000_000 // _PHASE_MS % 2 == 0 or self.rng.random() < 0.15
             self.cluster.note(f"{self.name} starts with the {'classic' if is_classic else 'consumer'} protocol")
             with contextlib.suppress(JoinAgain):
                 (self._as_classic if is_classic else self._as_consumer)()
@@ -83,7 +83,7 @@ class Migrant(Offsets):
             self.pause(self.rng.randint(10, 300))
 
     def _stays(self) -> bool:
-        return self.more() and (self.is_calm or self.rng.random() > 0.12)
+        return self.more() and (self.is_calm or self.rng.random() > 0.18)
 
     def _call(self, request: Any, version: int, code_of: Callable[[Any], int] = lambda each: each.error_code) -> Any:
         """A response that does not send the member elsewhere. Raises JoinAgain if it is not a member."""

@@ -13,8 +13,9 @@ from odradek.broker.groups.base import GroupBase
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.classic.states import GroupState
 from odradek.broker.groups.consumer.group import ConsumerGroup
+from odradek.broker.groups.offsets._topic_ids import _DELETED
 from odradek.broker.groups.offsets.group_offsets import GroupOffsets
-from odradek.broker.groups.records import keys, loader, values
+from odradek.broker.groups.records import keys, loader
 from odradek.broker.groups.share.group import INITIAL_EPOCH, ShareGroup
 from odradek.broker.share.state.shard import Shard
 from odradek.broker.transactions import records as transaction_records
@@ -39,11 +40,12 @@ def compare_groups(context: Any, partition: int, memory: Any, log: Any, appends:
     batches = list(log.read())
     replay = loader.load(batches, context.clock).groups
     markers = {batch.producer_id: batch.base_offset for batch in batches if batch.is_control}
+    stores_ids = context.group_coordinator.consumer.config.has_kafka4()
     for name in sorted(memory.keys() | replay.keys()):
         running, loaded = memory.get(name), replay.get(name)
         yield from _compare_group(name, running, loaded, appends)
         offsets = (each.offsets if isinstance(each, GroupBase) else GroupOffsets(name) for each in (running, loaded))
-        yield from _compare_offsets(name, *offsets, markers, appends)
+        yield from _compare_offsets(name, *offsets, markers, appends, stores_ids)
 
 
 def _compare_group(name: str, running: Any, loaded: Any, appends: PartitionAppends) -> Entries:
@@ -105,27 +107,36 @@ def _epoch_view(group: Any, more: tuple[str, ...]) -> dict[str, Any]:
 
 
 def _compare_offsets(
-    name: str, running: GroupOffsets, loaded: GroupOffsets, markers: dict[int, int], appends: PartitionAppends
+    name: str,
+    running: GroupOffsets,
+    loaded: GroupOffsets,
+    markers: dict[int, int],
+    appends: PartitionAppends,
+    stores_ids: bool,
 ) -> Entries:
     """`markers` has the offset of each producer's last marker. Memory follows a marker once that is replicated."""
-    ending = {
+    undecided = {
         partition
         for producer_id, offsets in running.pending_txn.items()
         for partition, commit in offsets.items()
-        if commit.batch_offset < markers.get(producer_id, -1)
+        if commit.batch_offset < markers.get(producer_id, 0)
     }
-    if ending:
-        yield f"a transaction has ended, and the offsets of group {name} for {sorted(ending)} are still pending"
-    tables = [("offset", running.committed, loaded.committed)]
+    if undecided:
+        yield f"group {name} awaits an append or the end of a transaction for {sorted(undecided)}"
+    committed = dict(running.committed)
+    for partition, commit in running.unconfirmed.items():
+        committed[partition] = max(commit, committed.get(partition, commit), key=lambda each: each.batch_offset)
+    tables = [("offset", committed, loaded.committed)]
     for producer_id in sorted(running.pending_txn.keys() | loaded.pending_txn.keys()):
         tables.append(("pending offset", *(each.pending_txn.get(producer_id, {}) for each in (running, loaded))))
     for kind, held, stored in tables:
-        for partition in sorted((held.keys() | stored.keys()) - ending):
-            key = keys.offset(name, partition)
+        for partition in sorted((held.keys() | stored.keys()) - undecided):
+            if appends.unfinished[keys.offset(name, partition)]:
+                continue
             memory, replay = (each[partition].value if partition in each else None for each in (held, stored))
-            failed = (values.decode_offset_value(each) for each in appends.failed_values.get(key, ()) if each)
-            if not appends.unfinished[key] and (memory == replay or replay not in failed):
-                yield Entry(kind, f"of group {name} for {partition}", memory, replay)
+            if memory and replay and (not stores_ids or memory.topic_id == _DELETED):
+                memory = memory._replace(topic_id=replay.topic_id)
+            yield Entry(kind, f"of group {name} for {partition}", memory, replay)
 
 
 # -- transactions ------------------------------------------------------------------------------------------------------
