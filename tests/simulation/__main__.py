@@ -15,7 +15,7 @@ from dataclasses import replace
 
 from tests.simulation.real.churn import KINDS, RECREATION
 from tests.simulation.real.faults import SINGLE
-from tests.simulation.real.run import ONE_BROKER, Plan, run
+from tests.simulation.real.run import ONE_BROKER, Plan, freeze_modules, run
 from tests.simulation.real.shares import REPERTOIRE
 from tests.simulation.real.shrink import shrink
 
@@ -95,4 +95,5 @@ if __name__ == "__main__":
     if os.environ.get("PYTHONHASHSEED") != "0":  # the order of sets is part of a run
         os.environ["PYTHONHASHSEED"] = "0"
         os.execv(sys.executable, [sys.executable, "-m", "tests.simulation", *sys.argv[1:]])
+    freeze_modules()
     raise SystemExit(main())

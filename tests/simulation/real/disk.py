@@ -6,7 +6,7 @@ import errno
 import os
 import shutil
 from collections.abc import Callable
-from functools import partial
+from functools import lru_cache, partial
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -21,6 +21,11 @@ _CALLS = (
     "fsync", "fdatasync", "ftruncate", "truncate", "pwrite", "write",
     "open", "rename", "replace", "unlink", "remove", "rmdir", "mkdir",
 )  # fmt: skip
+
+
+@lru_cache(maxsize=4096)
+def _split(absolute: str) -> tuple[str, str]:
+    return os.path.split(os.path.normpath(absolute))
 
 
 def _path_of(fd: int) -> str:
@@ -169,7 +174,7 @@ class Disk:
         if dir_fd is not None:
             node = self._of(dir_fd)
             return (node if isinstance(node, Directory) else None), path
-        above, name = os.path.split(os.path.abspath(path))
+        above, name = _split(path) if path.startswith("/") else os.path.split(os.path.abspath(path))
         node = self._find(above)
         return (node if isinstance(node, Directory) else None), name
 

@@ -80,7 +80,7 @@ class Migrant(Offsets):
             with contextlib.suppress(JoinAgain):
                 (self._as_classic if is_classic else self._as_consumer)()
             self.held = {}
-            self.pause(self.rng.randint(10, 300))
+            self.pause(self.rng.randint(10, 150))
 
     def _stays(self) -> bool:
         return self.more() and (self.is_calm or self.rng.random() > 0.18)
@@ -143,7 +143,7 @@ class Migrant(Offsets):
             )
             if not _commit_error(self._call(request, 9, _retriable_commit_error)):
                 self.groups.committed(self.name, partition, offset)
-        self.pause(self.rng.randint(50, 400))
+        self.pause(self.rng.randint(20, 250))
 
     # -- the classic protocol ------------------------------------------------------------------------------------------
 

@@ -1,8 +1,8 @@
 """Faults planted in whole brokers: each breaks one promise, and clients' histories have to show it.
 
 Those of the controller and of the replicas by themselves are planted here, too (`tests/simulation/mutations.py` and
-`replica_mutations.py`); those in groups of the consumer protocol are in `consumer_mutations.py`, and those in
-share groups in `share_mutations.py`.
+`replica_mutations.py`); those in groups of the consumer protocol are in `consumer_mutations.py`, those in
+share groups in `share_mutations.py`, and those that need churn in `churn_mutations.py`.
 """
 
 from __future__ import annotations
@@ -43,9 +43,10 @@ from tests.simulation import mutations as of_controllers
 from tests.simulation import replica_mutations as of_replicas
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.planted import Mutant, MutantSurvived, Patch, Plant
+from tests.simulation.real import churn_mutations as of_churn
 from tests.simulation.real import consumer_mutations as of_consumers
 from tests.simulation.real import share_mutations as of_shares
-from tests.simulation.real.run import ONE_BROKER, SHARE_GROUPS, Plan, run
+from tests.simulation.real.run import CHURN, ONE_BROKER, SHARE_GROUPS, Plan, freeze_modules, run
 
 THREE_BROKERS = Plan()
 MUTATIONS: dict[str, tuple[Mutant, Plan]] = {}
@@ -318,6 +319,7 @@ def _add_others() -> None:
             if name not in OF_THE_MODEL:
                 MUTATIONS[name] = Mutant(mutant.plant, IN_WHOLE_BROKERS.get(name, mutant.invariant)), THREE_BROKERS
     MUTATIONS.update({name: (mutant, SHARE_GROUPS) for name, mutant in of_shares.MUTATIONS.items()})
+    MUTATIONS.update({name: (mutant, CHURN) for name, mutant in of_churn.MUTATIONS.items()})
 
 
 _add_others()
@@ -331,15 +333,18 @@ RARE = {
     "accepts_are_confirmed_before_they_are_stored": "all behind",
     "share_state_is_confirmed_before_it_is_replicated": "all behind",
     "deposed_leaders_may_write_share_state": "deposed leader",
+    "offsets_are_known_by_topic_name": "recreation",
+    "a_starting_broker_knows_no_topics": "controller restarts",
 }
 """These take dozens of seeds among all kinds of faults, so they are looked for with the one kind that shows them."""
 
 
 def find(mutant: Mutant, plan: Plan, seeds: range) -> tuple[int, InvariantBroken]:
-    """`Mutant.find` on whole brokers."""
+    """`Mutant.find` on whole brokers. Replays run only for their own mutants: they would catch many others first."""
+    plan = replace(plan, only=RARE.get(mutant.plant.__name__), has_replays=mutant.invariant is Invariant.REPLAY)
 
     def simulate(seed: int) -> None:
-        error = run(seed, replace(plan, only=RARE.get(mutant.plant.__name__))).error
+        error = run(seed, plan).error
         if error is not None:
             raise error
 
@@ -355,6 +360,7 @@ if __name__ == "__main__":
     if os.environ.get("PYTHONHASHSEED") != "0":
         os.environ["PYTHONHASHSEED"] = "0"
         os.execv(sys.executable, [sys.executable, "-m", "tests.simulation.real.mutations", *sys.argv[1:]])
+    freeze_modules()
     missed = 0
     for each in options.names or MUTATIONS:
         try:

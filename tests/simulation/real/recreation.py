@@ -107,7 +107,7 @@ class Recreator(Client):
     def work(self) -> None:
         self.until(self._create)
         while self.more():
-            self.due_ms = self.cluster.runtime.now_ms() + self.rng.randint(1_500, 6_000)
+            self.due_ms = self.cluster.runtime.now_ms() + self.rng.randint(1_000, 4_000)
             while self.cluster.runtime.now_ms() < self.due_ms and not self.stopping:
                 self.pause()
             self.until(self._delete)
@@ -159,7 +159,7 @@ class Bookkeeper(Client):
                 code = self.rng.choice(steps)(self.coordinator(self._group, GROUP))
             if code != ErrorCode.NONE:
                 self.forget()
-            self.pause(self.rng.randint(10, 300))
+            self.pause(self.rng.randint(5, 150))
 
     def _commit(self, broker: int) -> int:
         commit = self._incarnations.draw(self)

@@ -103,6 +103,7 @@ def _epoch_view(group: Any, more: tuple[str, ...]) -> dict[str, Any]:
         view[f"member {member_id}"] = member
         view[f"target of {member_id}"] = group.target(member_id)
         view[f"assignment of {member_id}"] = current
+        view[f"assignment epochs of {member_id}"] = {each: max(current.assigned_at(each), 0) for each in current.held}
     return view
 
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
+from odradek.broker.assembly.handlers import import_handlers
 from odradek.log.errors import LogError, StorageError
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
@@ -58,7 +59,8 @@ class Plan:
     """What is not left to the seed. `faults` are the numbers of the faults that happen, None for all; `steps` are how
     many each client does, without a limit for those that are not named; `only` is the one kind of fault that
     happens, to look closely at what is rare among all; with `has_shares`, share groups replace the other groups;
-    with `has_churn`, the clients of `churn.py` replace them and most producers."""
+    with `has_churn`, the clients of `churn.py` replace them and most producers; without `has_replays`, the
+    coordinators are not compared with their logs."""
 
     brokers: int = 3
     duration_ms: int = 14_000
@@ -68,6 +70,7 @@ class Plan:
     only: str | None = None
     has_shares: bool = False
     has_churn: bool = False
+    has_replays: bool = True
 
 
 ONE_BROKER = Plan(
@@ -150,7 +153,8 @@ class Run:
         if self.churn is not None:
             self.churn.prepare(30_000)
         self._start_clients()
-        self.replays.start()
+        if self.plan.has_replays:
+            self.replays.start()
         cluster.lossy_zookeeper = rng.choice((0.01, 0.01, 0.1))
         cluster.net.break_probability = rng.choice((0.0, 0.002, 0.01, 0.02))
         cluster.net.slowest_ms = rng.choice((2.0, 10.0, 60.0))
@@ -164,8 +168,7 @@ class Run:
         if self.churn is None:
             self._add_clients()
         else:
-            self.clients += [DiskMover(cluster, "d1", history), Operator(cluster, "o1", history)]
-            self.clients += [*self.churn.clients, *self.churn.members]
+            self.clients += [Operator(cluster, "o1", history), *self.churn.clients, *self.churn.members]
             self.readers += [Reader(cluster, f"r-bank-{each}", history, "bank", each, 1) for each in range(PARTITIONS)]
         limits = dict(self.plan.steps)
         for client in (*self.clients, *self.readers):
@@ -233,15 +236,13 @@ class Run:
         self._end(consumers)
         self._await_replicas()
         spare = all(len(self.znodes.replicas("queue", partition)) >= 3 for partition in range(PARTITIONS))
-        if spare and Random(f"{cluster.seed} trial").random() < 0.5:
+        if spare and self.churn is None and Random(f"{cluster.seed} trial").random() < 0.5:
             self._try_without_one()
         self._await("readers", lambda: all(map(self._is_at_end, self.readers)), lambda: self._behind(self.readers))
         again = [
             LastReader(cluster, f"{each.name}-again", self.history, each.topic, each.partition, each.isolation)
             for each in self.readers
         ]
-        if self.churn is not None:  # only the trial has written there
-            again += [LastReader(cluster, f"r-queue-{each}", self.history, "queue", each) for each in range(PARTITIONS)]
         again += [LastReader(cluster, f"r-{TRIMMED}-{each}", self.history, TRIMMED, each) for each in range(PARTITIONS)]
         tables = [LastTableReader(cluster, f"table-{each}-again", self.tables, each) for each in range(PARTITIONS)]
         offsets = [
@@ -262,7 +263,8 @@ class Run:
             self.shares.finish(lambda where: max(log.log_end_offset for log in self._logs(*where)), REST_MS)
         self.znodes.check_end()
         self._compare_replicas()
-        self.replays.finish(REST_MS)
+        if self.plan.has_replays:
+            self.replays.finish(REST_MS)
 
     def _end(self, clients: Sequence[Client]) -> None:
         for client in clients:
@@ -333,7 +335,7 @@ class Run:
         return True
 
     def _await(self, what: str, condition: Callable[[], bool], why: Callable[[], str | None] = lambda: None) -> None:
-        if not self.cluster.runtime.run(condition, REST_MS):
+        if not self.cluster.runtime.poll(condition, REST_MS):
             invariant = Invariant.REPLICAS_RECOVER if what in ("brokers", "replicas") else Invariant.CLIENTS_PROGRESS
             raise InvariantBroken(invariant, f"a minute after the last fault: no rest among the {what}: {why() or ''}")
 
@@ -355,16 +357,28 @@ class Run:
 
 def run(seed: int, plan: Plan | None = None) -> Outcome:
     """Run one seed in a directory of its own, which is gone afterwards. Lines of the log are not written."""
-    plan = plan or Plan()
+    thresholds = gc.get_threshold()
+    gc.set_threshold(500_000)  # frequent collections take a tenth of a run's time
+    try:
+        return _run(seed, plan or Plan())
+    finally:
+        gc.collect()
+        gc.set_threshold(*thresholds)
+
+
+def freeze_modules() -> None:
+    """For a process that only simulates: keep the product's modules out of the collection after each run."""
+    import_handlers()
+    gc.freeze()
+
+
+def _run(seed: int, plan: Plan) -> Outcome:
     directory = Path(tempfile.mkdtemp(prefix="sim-", dir="/dev/shm" if Path("/dev/shm").is_dir() else None))
     disabled = logging.root.manager.disable
     logging.disable(logging.CRITICAL)
     cluster = Cluster(seed, directory, plan.brokers, plan.config)
     one = Run(cluster, plan)
     problem = failure = None
-    gc.collect()  # the previous run; frequent collections take a tenth of a run's time
-    thresholds = gc.get_threshold()
-    gc.set_threshold(500_000)
     try:
         with cluster, watched(cluster.runtime):
             try:
@@ -373,7 +387,6 @@ def run(seed: int, plan: Plan | None = None) -> Outcome:
                 failure, problem = error, f"{type(error).__name__}: {error}"
                 cluster.note(problem)
     finally:
-        gc.set_threshold(*thresholds)
         logging.disable(disabled)
         shutil.rmtree(directory, ignore_errors=True)
     committed = sum(state == "committed" for state in one.history.transactions.values())

@@ -10,11 +10,13 @@ import heapq
 import logging
 import random
 from collections.abc import Callable
+from typing import Any
 
 import greenlet
 
 _SWITCH_NS = 10_000
 """What a thread's turn takes, so that time passes for those that are always busy, too."""
+_POLL_MS = 10
 
 
 class Process:
@@ -38,6 +40,7 @@ class Task:
         self.finished = False
         self.token: object = None
         """Of the wait in progress; whoever wakes must name it."""
+        self.has_timed_out = False
         self.joiners: list[tuple[Task, object]] = []
         self.error: BaseException | None = None
         self.green = greenlet.greenlet(lambda: self._run(runtime, run), parent=runtime.hub)
@@ -71,7 +74,8 @@ class Runtime:
         self.watchers: list[Callable[[], None]] = []
         """Called after every turn; what they raise ends the simulation."""
         self._ready: list[Task] = []
-        self._heap: list[tuple[int, int, Callable[[], None]]] = []
+        self._heap: list[tuple[int, int, Any, object]] = []
+        """Time, sequence, and a callback with None or a waiting task with its token."""
         self._sequence = 0
         self._numbers = 0
 
@@ -87,7 +91,7 @@ class Runtime:
     def after(self, ms: float, what: Callable[[], None]) -> None:
         """Call `what`, which must not wait, when that time has passed."""
         self._sequence += 1
-        heapq.heappush(self._heap, (self.now_ns + max(0, round(ms * 1e6)), self._sequence, what))
+        heapq.heappush(self._heap, (self.now_ns + max(0, round(ms * 1e6)), self._sequence, what, None))
 
     # -- threads -------------------------------------------------------------------------------------------------------
 
@@ -103,20 +107,15 @@ class Runtime:
         if self.over:
             raise greenlet.GreenletExit
         task.token = token
-        timed_out = False
-
-        def expire() -> None:
-            nonlocal timed_out
-            if task.token is token:
-                timed_out = True
-                self.wake(task, token)
-
+        task.has_timed_out = False
         if timeout_ms is not None:
-            self.after(timeout_ms, expire)
+            self._sequence += 1
+            due = self.now_ns + round(timeout_ms * 1e6) if timeout_ms > 0 else self.now_ns
+            heapq.heappush(self._heap, (due, self._sequence, task, token))
         self.hub.switch()
         if self.over:
             raise greenlet.GreenletExit
-        return not timed_out
+        return not task.has_timed_out
 
     def wake(self, task: Task, token: object) -> None:
         if task.token is token:
@@ -136,16 +135,34 @@ class Runtime:
         return True
 
     def run_for(self, ms: float) -> None:
-        self.run(lambda: False, ms)
+        end = self.now_ns + round(ms * 1e6)
+        while self.now_ns < end:
+            self._turn(end)
+
+    def poll(self, until: Callable[[], bool], limit_ms: float) -> bool:
+        """Like `run` for a costly condition, which is tested every `_POLL_MS` instead of after every turn."""
+        end = self.now_ns + round(limit_ms * 1e6)
+        while not until():
+            if self.now_ns >= end:
+                return False
+            self.run_for(_POLL_MS)
+        return True
 
     def _turn(self, end: int) -> None:
         heap = self._heap
         while heap and heap[0][0] <= self.now_ns:
-            heapq.heappop(heap)[2]()
-        if not self._ready:
+            _, _, due, token = heapq.heappop(heap)
+            if token is None:
+                due()
+            elif due.token is token:
+                due.has_timed_out = True
+                self.wake(due, token)
+        ready = self._ready
+        if not ready:
+            while heap and (token := heap[0][3]) is not None and heap[0][2].token is not token:
+                heapq.heappop(heap)  # most waits end before their timeout
             self.now_ns = min(end, heap[0][0]) if heap else end
             return
-        ready = self._ready
         at = self.rng.randrange(len(ready)) if len(ready) > 1 else 0
         ready[at], ready[-1] = ready[-1], ready[at]
         task = ready.pop()

@@ -10,6 +10,7 @@ from odradek.broker.share.persister import RecordState
 from odradek.broker.share.record_states import TRANSITIONS, Event
 from odradek.broker.share.share_partition import SharePartition
 from odradek.broker.share.state.log import ReplicatedStateLog
+from odradek.broker.share.state.records import Update
 from odradek.broker.share.state.shard import Shard
 from odradek.broker.share.window import Window
 from odradek.network.protocol.errors import ErrorCode
@@ -112,3 +113,14 @@ def dead_letters_are_not_written(patch: Patch) -> None:
 @mutation(Invariant.ISOLATION)
 def share_groups_get_aborted_records(patch: Patch) -> None:
     patch.setattr(log_source, "_is_aborted", lambda batch, aborted: False)
+
+
+@mutation(Invariant.REPLAY)
+def share_updates_are_not_replayed(patch: Patch) -> None:
+    real = Shard._replay
+
+    def replay(self: Shard, key: Any, value: Any, offset: int) -> None:
+        if not isinstance(value, Update):
+            real(self, key, value, offset)
+
+    patch.setattr(Shard, "_replay", replay)

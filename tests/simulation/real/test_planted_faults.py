@@ -45,6 +45,13 @@ FOUND_SOON = (
     "releases_are_not_stored",
     "the_window_has_no_limit",
     "share_groups_get_aborted_records",
+    "deleted_pending_offsets_get_no_tombstone",
+    "the_transaction_version_is_not_stored",
+    "instance_ids_are_not_loaded",
+    "share_updates_are_not_replayed",
+    "offsets_are_known_by_topic_name",
+    "a_starting_broker_knows_no_topics",
+    "a_closed_classic_member_keeps_its_instance_id",
 )
 
 

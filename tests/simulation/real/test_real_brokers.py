@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
+from dataclasses import replace
 
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.offset_commit import (
@@ -109,6 +110,21 @@ def test_share_groups_get_every_record_until_it_is_finished() -> None:
     assert len(lines) == 2
     for what in ("accept", "release", "reject", "renew", "redelivered", "dead letters", "pruned"):
         assert any(re.search(f", {what}: [1-9]", line) for line in lines), (what, lines)
+
+
+def test_groups_and_offsets_stay_right_through_churn() -> None:
+    lines = simulate("0", "2", "--churn").splitlines()
+    assert len(lines) == 2
+    counted = ("classic joins", "consumer joins", "offsets in transactions", "groups deleted", "offsets deleted")
+    for what in (*counted, "offsets fetched", "recreations", "replayed"):
+        assert any(re.search(f", {what}: [1-9]", line) for line in lines), (what, lines)
+
+
+def test_replays_leave_the_trace_as_it_is() -> None:
+    plan = Plan(duration_ms=2_000, has_churn=True)
+    compared, alone = run(1, plan), run(1, replace(plan, has_replays=False))
+    assert compared.replayed.total() > 0 == alone.replayed.total()
+    assert (compared.problem, compared.trace) == (None, alone.trace)
 
 
 def test_a_seed_gives_the_same_trace_to_the_byte() -> None:

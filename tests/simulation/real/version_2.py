@@ -43,7 +43,7 @@ class Version2Transactions(Transactions):
         for _ in range(self.rng.randrange(4)):
             with contextlib.suppress(ConnectionFailed):
                 self._send_offset(self.rng.choice(GROUPS))
-        self.pause(self.rng.choice((0, 50, 600)))
+        self.pause(self.rng.choice((0, 50, 400)))
 
     def _send_offset(self, group: str) -> None:
         """Once, whatever the response is."""
