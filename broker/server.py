@@ -16,6 +16,7 @@ from enum import IntEnum
 from functools import partial
 
 from odradek.broker.admin.configs import ConfigAdmin
+from odradek.broker.assembly._internal_topics import InternalTopicCheck
 from odradek.broker.assembly.configs import GroupConfigListener, listen_for_configs
 from odradek.broker.assembly.features import apply_features, finalize_initial_features, refuse_old_protocol
 from odradek.broker.assembly.group_lag import GroupLagSampler
@@ -487,9 +488,7 @@ class BrokerServer:
         context.zk_admin = make_zk_admin(context)
         topics = context.topic_admin = make_topic_admin(context)
         self._parts.add("topic administration", topics.shutdown)
-        context.auto_topic_creation = AutoTopicCreation(
-            config, topics, self.clock, lambda: context.is_controller, lambda: context.features.has_kafka4
-        )
+        context.auto_topic_creation = AutoTopicCreation(config, topics, self.clock, lambda: context.is_controller)
         trial = ListenerTrial(self.listener_security)
         context.config_admin = ConfigAdmin(config, self.passwords, self.zk, context.zk_admin, trial, context.has_kafka4)
         own = f"brokers/{config.broker_id}"
@@ -522,6 +521,13 @@ class BrokerServer:
         context.txn_coordinator, context.transaction_verifier = transactions.coordinator, transactions.verifier
         context.partition_adder = transactions.partition_adder
         context.coordinator_hooks[TRANSACTION_TOPIC] = transactions.coordinator
+        counts: dict[str, Callable[[int], None]] = {
+            OFFSETS_TOPIC: partial(setattr, groups.owned, "partitions"),
+            TRANSACTION_TOPIC: transactions.set_partitions,
+        }
+        internal_topics = InternalTopicCheck(context, self.scheduler, counts)
+        internal_topics.start()
+        context.internal_topic_listeners.append(internal_topics.on_topic)
         self._start_authorizer()
 
     def _start_authorizer(self) -> None:

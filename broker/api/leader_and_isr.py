@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from odradek.broker.replication.become_leader_or_follower import leader_and_isr_error
 from odradek.broker.replication.partition import Partition
+from odradek.broker.requests._named_topics import report_internal_topics
 from odradek.broker.requests.cluster_action import is_stale_broker_epoch, require_broker
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.registry import Call, api
@@ -28,6 +29,7 @@ def handle(call: Call[LeaderAndIsrRequest]) -> LeaderAndIsrResponse:
     request, broker = call.request, call.broker
     if is_stale_broker_epoch(call, request.broker_epoch):
         return leader_and_isr_error(request, call.version, ErrorCode.STALE_BROKER_EPOCH)
+    report_internal_topics(broker, request)
 
     def on_leadership_change(leaders: list[Partition], followers: list[Partition]) -> None:
         for partition in leaders:

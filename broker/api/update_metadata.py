@@ -11,6 +11,7 @@ controller sends it, and whether the request names all partitions.
 from __future__ import annotations
 
 from odradek.broker.replication.become_leader_or_follower import is_of_older_controller
+from odradek.broker.requests._named_topics import report_internal_topics
 from odradek.broker.requests.cluster_action import is_stale_broker_epoch, require_broker
 from odradek.broker.requests.registry import Call, api
 from odradek.log.topic_partition import TopicPartition
@@ -25,6 +26,7 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
     request, broker = call.request, call.broker
     if is_stale_broker_epoch(call, request.broker_epoch):
         return UpdateMetadataResponse(error_code=ErrorCode.STALE_BROKER_EPOCH)
+    report_internal_topics(broker, request)
     manager = broker.replica_manager
     with manager.partitions.state_change_lock:
         if is_of_older_controller(request, manager.controller_epoch):

@@ -6,7 +6,7 @@ import threading
 from typing import Any
 
 from odradek.broker.coordinator.internal_topic import InternalTopic
-from odradek.broker.internal_topic_names import TRANSACTION_TOPIC, partition_for
+from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.transactions.config import TransactionConfig
 from odradek.broker.transactions.coordinator import TransactionCoordinator
@@ -119,15 +119,15 @@ class Transactions:
         self._questions = PeerConnections(broker, f"AddPartitionsManager-{broker.broker_id}")
         self._versions: dict[int, tuple[Connection, bool]] = {}
         known = broker.zk.topic(TRANSACTION_TOPIC)
-        self._partitions = (
+        partitions = (
             len(known.assignment) if known is not None else config.get_int("transaction.state.log.num.partitions")
         )
         settings = TransactionConfig.from_kafka_config(config)
         topic = InternalTopic(
             TRANSACTION_TOPIC, broker.replica_manager, lambda question: self.verifier.verify(question)
         )
-        store = TransactionStateManager(
-            topic, self._partitions, broker.clock, settings, broker.metrics, lambda: broker.features.has_kafka4
+        store = self._store = TransactionStateManager(
+            topic, partitions, broker.clock, settings, broker.metrics, lambda: broker.features.has_kafka4
         )
         self._leaders = MetadataLeaders(broker)
         markers = MarkerManager(
@@ -153,6 +153,10 @@ class Transactions:
         self.partition_adder = PartitionAdder(self.verifier.verify, scheduler, broker.clock, settings)
         self.coordinator.startup()
 
+    def set_partitions(self, count: int) -> None:
+        """Use the partition count of a state topic that was created after the start."""
+        self._store.partitions = count
+
     def shutdown(self) -> None:
         """Stop threads and close connections."""
         self._connections.close()
@@ -167,7 +171,7 @@ class Transactions:
         return self._connections.call(broker_id, request, version)
 
     def _coordinator_of(self, transactional_id: str) -> int | None:
-        partition = TopicPartition(TRANSACTION_TOPIC, partition_for(transactional_id, self._partitions))
+        partition = TopicPartition(TRANSACTION_TOPIC, self._store.partition_of(transactional_id))
         return self._leaders.live_leader(partition)
 
     def _ask(self, broker_id: int, request: AddPartitionsToTxnRequest) -> Any:

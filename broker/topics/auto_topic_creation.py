@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Iterable
 
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
+from odradek.broker.topics._internal_settings import creation_settings
 from odradek.broker.topics.topic_admin import Charge, TopicAdmin, free
 from odradek.controller.topic_names import topic_name_fault
 from odradek.network.protocol.errors import ErrorCode, error_of
@@ -35,10 +35,10 @@ class AutoTopicCreation:
         is_controller: Callable[[], bool],
         has_kafka4: Callable[[], bool] = lambda: False,
     ) -> None:
+        """`has_kafka4` has no effect, and is accepted for earlier callers."""
         self._config = config
         self._admin = admin
         self._is_controller = is_controller
-        self._has_kafka4 = has_kafka4
         self._lock = threading.Lock()
         self._in_flight: set[str] = set()
         self._failures = News(clock)
@@ -64,7 +64,7 @@ class AutoTopicCreation:
         return results
 
     def _create(self, name: str, charge: Charge) -> ErrorCode:
-        partitions, factor, configs = self._settings(name)
+        partitions, factor, configs = creation_settings(name, self._config)
         try:
             self._admin.create_topic(name, partitions, factor, configs, charge=charge)
         except Exception as error:
@@ -83,41 +83,3 @@ class AutoTopicCreation:
             return code
         self._failures.is_over(name)
         return ErrorCode.LEADER_NOT_AVAILABLE
-
-    def _settings(self, name: str) -> tuple[int, int, dict[str, str | None]]:
-        config = self._config
-        if name == OFFSETS_TOPIC:
-            return (
-                config.get_int("offsets.topic.num.partitions"),
-                config.get_int("offsets.topic.replication.factor"),
-                {
-                    "cleanup.policy": "compact",
-                    "segment.bytes": str(config["offsets.topic.segment.bytes"]),
-                    "compression.type": "producer",
-                },
-            )
-        if name == TRANSACTION_TOPIC:
-            return (
-                config.get_int("transaction.state.log.num.partitions"),
-                config.get_int("transaction.state.log.replication.factor"),
-                {
-                    "unclean.leader.election.enable": "false",
-                    "compression.type": "uncompressed",
-                    "cleanup.policy": "compact",
-                    "min.insync.replicas": str(config["transaction.state.log.min.isr"]),
-                    "segment.bytes": str(config["transaction.state.log.segment.bytes"]),
-                },
-            )
-        if name == SHARE_TOPIC and self._has_kafka4():
-            return (
-                config.get_int("share.coordinator.state.topic.num.partitions"),
-                config.get_int("share.coordinator.state.topic.replication.factor"),
-                {
-                    "cleanup.policy": "delete",
-                    "compression.type": "producer",
-                    "min.insync.replicas": str(config["share.coordinator.state.topic.min.isr"]),
-                    "retention.ms": "-1",
-                    "segment.bytes": str(config["share.coordinator.state.topic.segment.bytes"]),
-                },
-            )
-        return -1, -1, {}
