@@ -486,7 +486,7 @@ class BrokerServer:
     def _start_admin(self) -> None:
         config, context = self.config, self.context
         context.zk_admin = make_zk_admin(context)
-        topics = context.topic_admin = make_topic_admin(context)
+        topics = context.topic_admin = make_topic_admin(context, self.scheduler)
         self._parts.add("topic administration", topics.shutdown)
         context.auto_topic_creation = AutoTopicCreation(config, topics, self.clock, lambda: context.is_controller)
         trial = ListenerTrial(self.listener_security)

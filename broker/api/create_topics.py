@@ -1,7 +1,7 @@
 """CreateTopics (key 19, versions 0-7): controller only.
 
 -1 partitions or replicas mean the broker's defaults. Answered when every partition has a leader in this broker's
-metadata; REQUEST_TIMED_OUT means that the creation goes on.
+metadata; REQUEST_TIMED_OUT means that the creation goes on. The deletion of an earlier topic of the name is awaited.
 A name that is there twice is refused, each of its entries with an answer of its own.
 
 Versions: 1 checks without creating, and error messages; 2 throttle time; 3 a throttled client waits by itself

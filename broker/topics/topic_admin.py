@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from odradek.broker.config.kafka4 import never
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.topic_config import validate_topic_overrides
+from odradek.broker.topics._creation_retries import CreationRetries
 from odradek.broker.topics.delayed_topics import DelayedCreatePartitions, DelayedDeleteTopics
 from odradek.controller.replica_placement import assign_replicas
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
@@ -61,7 +63,11 @@ class TopicAdmin:
         metadata_cache: MetadataCache,
         purgatory: Purgatory[DelayedOperation],
         chance: Chance,
+        *,
+        retries: CreationRetries | None = None,
     ) -> None:
+        """With `retries`, `create` waits for the deletion of an earlier topic of the same name."""
+        self._retries = retries
         self._config = config
         self._zk_admin = zk_admin
         self._metadata_cache = metadata_cache
@@ -92,7 +98,20 @@ class TopicAdmin:
         charge: Charge = free,
     ) -> None:
         """Create topics; `respond` is called when all of them have leaders, or at the timeout."""
-        results = {topic.name: self._create_one(topic, validate_only, charge) for topic in topics}
+        create_one = partial(self._create_one, validate_only=validate_only, charge=charge)
+        await_leaders = partial(self._await_leaders, validate_only, respond)
+        if self._retries is None:
+            await_leaders({topic.name: create_one(topic) for topic in topics}, timeout_ms)
+        else:
+            self._retries.run(topics, create_one, timeout_ms, await_leaders)
+
+    def _await_leaders(
+        self,
+        validate_only: bool,
+        respond: Callable[[dict[str, CreatableTopicResult]], None],
+        results: dict[str, CreatableTopicResult],
+        timeout_ms: int,
+    ) -> None:
         good = {name: result.num_partitions for name, result in results.items() if result.error_code == ErrorCode.NONE}
         if validate_only or not good:
             respond(results)

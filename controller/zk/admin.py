@@ -51,6 +51,10 @@ class AdminZkClient:
         """Whether ZooKeeper has it, which may be before brokers hear of it."""
         return topic in self._client.topic_names()
 
+    def is_deleted(self, topic: str) -> bool:
+        """Whether the topic is marked for deletion or gone. The marker is read first, because it is deleted last."""
+        return self._client.topic_marked_for_deletion(topic) or not self._client.topic_exists(topic)
+
     def validate_new_topic(self, topic: str, assignment: Assignment, config: Mapping[str, str]) -> None:
         """Everything that `create_topic` checks, without writing. Broker ids are not checked for being alive."""
         check_topic_name(topic)
