@@ -192,8 +192,8 @@ class BrokerServer:
         self.zk = context.zk = ZkClient(self.session)
         self._parts.add(_ZOOKEEPER, self.zk.close)
         self.zk.create_startup_paths()
+        finalize_initial_features(config, self.zk)  # only while there is no cluster id, which the next line may write
         self._prepare_zookeeper(self.zk)
-        finalize_initial_features(config, self.zk)
         context.cluster_id = self.zk.create_or_get_cluster_id(self.chance)
         self._determine_broker_id()
         context.broker_id = config.broker_id

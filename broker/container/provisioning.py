@@ -56,7 +56,8 @@ def prepare_zookeeper(plan: Plan, zk: ZkClient) -> None:
             "KAFKA_CLIENT_PASSWORDS; change or delete them with `odradek users`"
         )
     if plan.cluster_id is not None and stored_id is None:
-        zk.create_recursive(paths.CLUSTER_ID, encode_cluster_id(plan.cluster_id))
+        # The containers of a new cluster start together.
+        zk.create_recursive(paths.CLUSTER_ID, encode_cluster_id(plan.cluster_id), fail_if_exists=False)
     elif plan.cluster_id not in (None, stored_id):
         say(f"the configured cluster id has no effect: the volume belongs to cluster {stored_id}")
 
