@@ -14,6 +14,7 @@ import threading
 from collections.abc import Callable, Sequence
 from enum import IntEnum
 from functools import partial
+from pathlib import Path
 
 from odradek.broker.admin.configs import ConfigAdmin
 from odradek.broker.assembly._internal_topics import InternalTopicCheck
@@ -65,6 +66,7 @@ from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher, noted_call
 from odradek.broker.requests.quota_call import QuotaCall
+from odradek.broker.security._zookeeper_options import session_options
 from odradek.broker.security.acl_authorizer import AclAuthorizer
 from odradek.broker.security.authorizers import OwnAuthorizer, make_authorizer, may_decide_inline
 from odradek.broker.security.certificate_watch import CHECK_DELAY_MS, CHECK_MS, CertificateWatch
@@ -72,8 +74,6 @@ from odradek.broker.security.listener_trial import ListenerTrial
 from odradek.broker.security.listeners import ListenerSecurity
 from odradek.broker.security.peers import PeerSecurity
 from odradek.broker.security.scram_credentials import ScramCredentials
-from odradek.broker.security.zookeeper_login import zookeeper_login
-from odradek.broker.security.zookeeper_tls import zookeeper_tls
 from odradek.broker.server_gauges import register_server_gauges
 from odradek.broker.server_settings import (
     broker_info,
@@ -141,6 +141,8 @@ class BrokerServer:
         """
         self.config = config
         self._prepare_zookeeper = prepare_zookeeper
+        self.zookeeper_directory: Path | None = None
+        """The data directory of a ZooKeeper that runs only while this broker does, for error messages."""
         self._new_session = make_session
         self._new_socket_server = make_socket_server
         self._must_stop = must_stop
@@ -313,19 +315,9 @@ class BrokerServer:
                 logger.warning("%s", endpoint.warning)
 
     def _connect_zookeeper(self) -> KazooSession:
-        config = self.config
-        timeout = config["zookeeper.connection.timeout.ms"]
-        secure = config.get_bool("zookeeper.set.acl")
-        tls = zookeeper_tls(config)
-        is_known = tls is not None and tls.authenticates
         session = self._new_session(
-            config.get_str("zookeeper.connect"),
-            session_timeout_ms=config.get_int("zookeeper.session.timeout.ms"),
-            connection_timeout_ms=timeout,
-            max_in_flight=config.get_int("zookeeper.max.in.flight.requests"),
-            secure_acls=secure,
-            tls=tls,
-            client_options=zookeeper_login(needed=secure and not is_known),
+            self.config.get_str("zookeeper.connect"),
+            **session_options(self.config),
             clock=self.clock,
             metrics=self.metrics,
             workers=self.context.workers,

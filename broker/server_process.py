@@ -96,7 +96,7 @@ def _run(config: KafkaConfig, make_server: Callable[..., BrokerServer]) -> int:
         if isinstance(error, SessionExpiredError) and stop.has_come():
             logger.info("stopped while waiting for ZooKeeper")
             return 0
-        why = explain(error, config)
+        why = explain(error, config, server.zookeeper_directory)
         logger.critical("the broker could not be started: %s", why or error, exc_info=why is None)
         return WRONG_CONFIGURATION if isinstance(error, ConfigError) else 1
     _spare_the_collector()

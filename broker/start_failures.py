@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from odradek.broker.cluster.feature_listener import IncompatibleFeaturesError
+from odradek.broker.config._stored_refusal import StoredConfigError
 from odradek.broker.config.broker_keys import BROKER_KEYS, synonyms_of
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError, ConfigType
@@ -35,8 +36,8 @@ _CONFIG_CURES = {
 }
 
 
-def explain(error: BaseException, config: KafkaConfig) -> str | None:
-    """The line, or None for an error that nobody expects."""
+def explain(error: BaseException, config: KafkaConfig, zookeeper_directory: Path | None = None) -> str | None:
+    """The line, or None for an error that nobody expects. `zookeeper_directory` is that of a container's ZooKeeper."""
     match error:
         case ConnectTimeoutError():
             return _zookeeper(config)
@@ -46,6 +47,8 @@ def explain(error: BaseException, config: KafkaConfig) -> str | None:
             return f"{error}; check this broker's ZooKeeper credentials"
         case BrokerIdInUseError():
             return f"{error}; stop the other broker, or set a unique broker.id"
+        case StoredConfigError():
+            return f"{error}; {error.remedy(config.get_str(_CONNECT), zookeeper_directory)}"
         case ConfigError():
             return config_explained(str(error), config.unresolved)
         case LogDirLayoutError() | IncompatibleFeaturesError():

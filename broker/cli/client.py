@@ -30,6 +30,7 @@ _COMMAND_CONFIG = "odradek.command-config"
 _GIVEN = "odradek.given-settings"
 _SETTINGS = "odradek.client-settings"
 _PROFILE = "odradek.profile"
+_NO_BROKER = "odradek.no-broker"
 _TIMEOUT = "odradek.request.timeout.ms"
 # `topics create`, then the next command: a broker that is busy hears of the topic late.
 TOPIC_PATIENCE_MS = 3_000
@@ -92,6 +93,13 @@ def servers_option(function: F) -> F:
     )(function)
 
 
+def instead_of_brokers(context: click.Context, _: click.Parameter, value: Any) -> Any:
+    """The callback of an eager option with which a command needs no bootstrap server."""
+    if value is not None:
+        context.meta[_NO_BROKER] = True
+    return value
+
+
 def _remember(name: str) -> Callable[[click.Context, click.Parameter, Any], None]:
     """A callback that keeps an option for `cluster`."""
 
@@ -121,6 +129,10 @@ def _address(context: click.Context, _: click.Parameter, value: str | None) -> s
     """Runs after the eager options that it reads, and before the command's own options get their defaults."""
     if context.resilient_parsing:  # a shell completes the line
         return value
+    if _NO_BROKER in context.meta:
+        if value:
+            raise CommandError("--bootstrap-server cannot be combined with the ZooKeeper options", exit_code=2)
+        return None
     profile: str | None = context.meta.get(_PROFILE)
     given: dict[str, str] = context.meta[_GIVEN]
     if profile and (value or BOOTSTRAP in given):

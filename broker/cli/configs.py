@@ -16,7 +16,7 @@ from odradek.broker.admin.configs import (
     TOPIC_RESOURCE,
 )
 from odradek.broker.admin.cures import describe
-from odradek.broker.cli.client import bootstrap_option, cluster
+from odradek.broker.cli.client import bootstrap_option, cluster, instead_of_brokers
 from odradek.broker.cli.config_changes import HIDDEN, Value, change, configs_of, quotas_of
 from odradek.broker.cli.config_completion import complete_assignment, complete_key
 from odradek.broker.cli.config_entities import Entity, chosen, entity_options
@@ -168,15 +168,55 @@ def set_(
     metavar="K,K",
     help="Keys to delete, separated by commas, as in kafka-configs.",
 )
+@click.option(
+    "--zookeeper",
+    is_eager=True,
+    callback=instead_of_brokers,
+    metavar="HOST:PORT[/CHROOT]",
+    help="Delete a broker's configs directly in this ZooKeeper. Needs no running broker.",
+)
+@click.option(
+    "--zookeeper-dir",
+    is_eager=True,
+    callback=instead_of_brokers,
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    help="Like --zookeeper, for the data directory of an embedded ZooKeeper that is not running.",
+)
+@click.option(
+    "--zookeeper-config",
+    is_eager=True,
+    callback=instead_of_brokers,
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="A broker's server.properties, for the TLS and ACL settings of the connection to ZooKeeper.",
+)
 @dry_run_option
 def delete(
-    keys: tuple[str, ...], bootstrap_server: str, deleted: tuple[str, ...], dry_run: bool, **choice: Any
+    keys: tuple[str, ...],
+    bootstrap_server: str,
+    deleted: tuple[str, ...],
+    dry_run: bool,
+    zookeeper: str | None = None,
+    zookeeper_dir: Path | None = None,
+    zookeeper_config: Path | None = None,
+    **choice: Any,
 ) -> None:
     """Delete configs or quotas of one entity, and show the values that apply instead."""
     wanted = [*keys, *(key.strip() for text in deleted for key in text.split(","))]
     if not wanted or not all(wanted):
         raise CommandError("nothing to delete: specify KEY or --delete-config", exit_code=2)
-    _change(bootstrap_server, chosen(choice), dict.fromkeys(wanted), dry_run)
+    if (zookeeper, zookeeper_dir, zookeeper_config) == (None, None, None):
+        _change(bootstrap_server, chosen(choice), dict.fromkeys(wanted), dry_run)
+        return
+    from odradek.broker.cli._stored_configs import delete_stored  # the other commands need no ZooKeeper client
+
+    delete_stored(
+        chosen(choice),
+        wanted,
+        connect=zookeeper,
+        directory=zookeeper_dir,
+        config_file=zookeeper_config,
+        dry_run=dry_run,
+    )
 
 
 def _change(bootstrap_server: str, entity: Entity, wanted: dict[str, str | None], dry_run: bool) -> None:

@@ -7,7 +7,8 @@ import threading
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from odradek.broker.config.honoured import check_dynamic, warnings
+from odradek.broker.config._stored_refusal import check_stored
+from odradek.broker.config.honoured import warnings
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.stored_passwords import StoredPasswords
@@ -131,8 +132,8 @@ class DynamicBrokerConfig:
         """Before the sockets are bound, for listeners may have been set too. Raises `ConfigError`."""
         self._default = self._passwords.readable(zk.config("brokers/<default>"), per_broker=False)
         self._broker = self._passwords.readable(zk.config(f"brokers/{self._config.broker_id}"))
-        for name, text in (*self._default.items(), *self._broker.items()):
-            check_dynamic(name, text)
+        check_stored(None, self._default)
+        check_stored(self._config.broker_id, self._broker)
         self._use()
         self._config.resolve_listeners()
 

@@ -46,8 +46,9 @@ class Service:
         volumes.check_not_kraft(directories)
         for problem in volumes.check_writable(directories):
             say(problem)
-        if self._plan.embedded:
-            self._zookeeper = EmbeddedZooKeeper(volumes.zookeeper_directory(directories))
+        embedded = volumes.zookeeper_directory(directories) if self._plan.embedded else None
+        if embedded is not None:
+            self._zookeeper = EmbeddedZooKeeper(embedded)
         socket_path = self._zookeeper.socket_path if self._zookeeper else None
         server = BrokerServer(
             config,
@@ -55,6 +56,7 @@ class Service:
             make_session=partial(KazooSession, socket_path=socket_path, must_stop=must_stop),
             prepare_zookeeper=partial(prepare_zookeeper, self._plan),
         )
+        server.zookeeper_directory = embedded
         self._count_brokers_at_ms = server.clock.monotonic_ms() + _ALONE_MS
         topics = TopicCreator(self._plan.topics, server.context)
         self._monitor = Worker("container-monitor", partial(self._step, server, topics), server.clock)

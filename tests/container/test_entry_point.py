@@ -1,15 +1,22 @@
 """The entry point as a real process, with real clients."""
 
 import os
+import re
+import shlex
 import signal
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource
 
+from odradek.broker.container.zookeeper import EmbeddedZooKeeper
 from odradek.broker.dev.processes import ODRADEK, ManagedProcess, free_ports, is_listening
+from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.kazoo_session import KazooSession
+from tests.support import wire
 from tests.support.certificates import PASSWORD, Authority
 from tests.support.container import Container
 from tests.support.paths import ROOT
@@ -330,3 +337,30 @@ def test_placeholders_are_left_to_the_broker(container):
     assert produce(login(port, "ann", "${env:SECRET}")) == KafkaError._AUTHENTICATION
     assert container.path("/data/embedded-zookeeper").is_dir()
     assert "ann-secret" not in container.log + container.path("/tmp/odradek/effective.properties").read_text()
+
+
+def test_a_configured_cluster_id_does_not_turn_initial_features_off(container):
+    port, controller_port = free_ports(2)
+    container.start(**kraft(port, controller_port), KAFKA_ODRADEK_INITIAL_FEATURES="kafka4")
+    assert AdminClient(client(port)).list_topics(timeout=60).cluster_id == "MkU3OEVBNTcwNTJENDM2Qk"
+    response = wire.call(SimpleNamespace(host="127.0.0.1", port=port), wire.ASK_VERSIONS, 3)
+    assert "kafka4" in [feature.name for feature in response.finalized_features]
+
+
+def test_the_command_in_the_refusal_removes_a_stored_placeholder(container):
+    variables = kraft(*free_ports(2))
+    zookeeper = EmbeddedZooKeeper(container.mount("/var/lib/kafka/data") / "embedded-zookeeper")
+    try:
+        session = KazooSession("127.0.0.1", socket_path=zookeeper.socket_path)
+        session.start()
+        ZkClient(session).set_config("brokers/1", {"log.cleaner.threads": "${env:N}"}, needs_controller=False)
+        session.close()
+    finally:
+        zookeeper.stop()
+    container.launch(**variables)
+    assert container.wait() == 2
+    program, *arguments = shlex.split(re.search(r"stored in ZooKeeper.*`(.*)`", container.log)[1])
+    assert program == "odradek"
+    container.launch(*ODRADEK, *arguments, **variables)
+    assert container.wait() == 0, container.log
+    container.start(**variables)
