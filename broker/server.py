@@ -14,8 +14,10 @@ import threading
 from collections.abc import Callable, Sequence
 from enum import IntEnum
 from functools import partial
+from pathlib import Path
 
 from odradek.broker.admin.configs import ConfigAdmin
+from odradek.broker.assembly._internal_topics import InternalTopicCheck
 from odradek.broker.assembly.configs import GroupConfigListener, listen_for_configs
 from odradek.broker.assembly.features import apply_features, finalize_initial_features, refuse_old_protocol
 from odradek.broker.assembly.group_lag import GroupLagSampler
@@ -65,6 +67,7 @@ from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher, noted_call
 from odradek.broker.requests.quota_call import QuotaCall
+from odradek.broker.security._zookeeper_options import session_options
 from odradek.broker.security.acl_authorizer import AclAuthorizer
 from odradek.broker.security.authorizers import OwnAuthorizer, make_authorizer, may_decide_inline
 from odradek.broker.security.certificate_watch import CHECK_DELAY_MS, CHECK_MS, CertificateWatch
@@ -72,8 +75,6 @@ from odradek.broker.security.listener_trial import ListenerTrial
 from odradek.broker.security.listeners import ListenerSecurity
 from odradek.broker.security.peers import PeerSecurity
 from odradek.broker.security.scram_credentials import ScramCredentials
-from odradek.broker.security.zookeeper_login import zookeeper_login
-from odradek.broker.security.zookeeper_tls import zookeeper_tls
 from odradek.broker.server_gauges import register_server_gauges
 from odradek.broker.server_settings import (
     broker_info,
@@ -141,6 +142,8 @@ class BrokerServer:
         """
         self.config = config
         self._prepare_zookeeper = prepare_zookeeper
+        self.zookeeper_directory: Path | None = None
+        """The data directory of a ZooKeeper that runs only while this broker does, for error messages."""
         self._new_session = make_session
         self._new_socket_server = make_socket_server
         self._must_stop = must_stop
@@ -192,8 +195,8 @@ class BrokerServer:
         self.zk = context.zk = ZkClient(self.session)
         self._parts.add(_ZOOKEEPER, self.zk.close)
         self.zk.create_startup_paths()
+        finalize_initial_features(config, self.zk)  # only while there is no cluster id, which the next line may write
         self._prepare_zookeeper(self.zk)
-        finalize_initial_features(config, self.zk)
         context.cluster_id = self.zk.create_or_get_cluster_id(self.chance)
         self._determine_broker_id()
         context.broker_id = config.broker_id
@@ -313,19 +316,9 @@ class BrokerServer:
                 logger.warning("%s", endpoint.warning)
 
     def _connect_zookeeper(self) -> KazooSession:
-        config = self.config
-        timeout = config["zookeeper.connection.timeout.ms"]
-        secure = config.get_bool("zookeeper.set.acl")
-        tls = zookeeper_tls(config)
-        is_known = tls is not None and tls.authenticates
         session = self._new_session(
-            config.get_str("zookeeper.connect"),
-            session_timeout_ms=config.get_int("zookeeper.session.timeout.ms"),
-            connection_timeout_ms=timeout,
-            max_in_flight=config.get_int("zookeeper.max.in.flight.requests"),
-            secure_acls=secure,
-            tls=tls,
-            client_options=zookeeper_login(needed=secure and not is_known),
+            self.config.get_str("zookeeper.connect"),
+            **session_options(self.config),
             clock=self.clock,
             metrics=self.metrics,
             workers=self.context.workers,
@@ -486,11 +479,9 @@ class BrokerServer:
     def _start_admin(self) -> None:
         config, context = self.config, self.context
         context.zk_admin = make_zk_admin(context)
-        topics = context.topic_admin = make_topic_admin(context)
+        topics = context.topic_admin = make_topic_admin(context, self.scheduler)
         self._parts.add("topic administration", topics.shutdown)
-        context.auto_topic_creation = AutoTopicCreation(
-            config, topics, self.clock, lambda: context.is_controller, lambda: context.features.has_kafka4
-        )
+        context.auto_topic_creation = AutoTopicCreation(config, topics, self.clock, lambda: context.is_controller)
         trial = ListenerTrial(self.listener_security)
         context.config_admin = ConfigAdmin(config, self.passwords, self.zk, context.zk_admin, trial, context.has_kafka4)
         own = f"brokers/{config.broker_id}"
@@ -526,6 +517,13 @@ class BrokerServer:
         context.txn_coordinator, context.transaction_verifier = transactions.coordinator, transactions.verifier
         context.partition_adder = transactions.partition_adder
         context.coordinator_hooks[TRANSACTION_TOPIC] = transactions.coordinator
+        counts: dict[str, Callable[[int], None]] = {
+            OFFSETS_TOPIC: partial(setattr, groups.owned, "partitions"),
+            TRANSACTION_TOPIC: transactions.set_partitions,
+        }
+        internal_topics = InternalTopicCheck(context, self.scheduler, counts)
+        internal_topics.start()
+        context.internal_topic_listeners.append(internal_topics.on_topic)
         self._start_authorizer()
 
     def _start_authorizer(self) -> None:
