@@ -56,9 +56,15 @@ class ChurnLoad:
         self._bank = Version2Bank(cluster, seed)
         self._members = Members(cluster.bootstrap)
         self._running: dict[str, MemberProcess] = {}
-        self._restart(INSTANCES, "classic")
         self._migrator = threading.Thread(target=self._migrate, args=(random.Random(seed + 1),), daemon=True)
-        watchers = [threading.Thread(target=self._watch, args=(each,), daemon=True) for each in cluster.brokers]
+        self._topic, self._replica = "", -1
+        """The topic that is recreated in this round, and its broker."""
+
+    def start(self) -> None:
+        """Returns once both members have partitions."""
+        self._restart(INSTANCES, "classic")
+        self._wait_balanced()
+        watchers = [threading.Thread(target=self._watch, args=(each,), daemon=True) for each in self._cluster.brokers]
         for thread in (self._bank, self._migrator, *watchers):
             thread.start()
 
@@ -80,8 +86,15 @@ class ChurnLoad:
 
     def _migrate(self, rng: random.Random) -> None:
         """Among faults a leave may be lost, and the successor then fails; the next restart replaces it."""
-        while not self._stopping.wait(rng.uniform(2, 6)):
-            self._restart([rng.choice(INSTANCES)], rng.choice(("classic", "consumer")))
+        while not self._stopping.wait(rng.uniform(1, 5)):
+            self._restart_and_wait(rng.choice(INSTANCES), rng.choice(("classic", "consumer")))
+
+    def _restart_and_wait(self, instance: str, protocol: str) -> None:
+        self._restart([instance], protocol)
+        wait_until(lambda: bool(self._running[instance].owned) or self._stopping.is_set(), CLOCK, 20_000, 200)
+
+    def _wait_balanced(self) -> None:
+        self._members.wait_balanced(self._running.values(), names(ONCE, PARTITIONS))
 
     def _restart(self, instances: Sequence[str], protocol: str) -> None:
         for instance in instances:
@@ -155,7 +168,7 @@ class ChurnLoad:
         self._migrator.join()
         for protocol in ("classic", "consumer"):
             self._restart(INSTANCES, protocol)
-            self._members.wait_balanced(self._running.values(), names(ONCE, PARTITIONS))
+            self._wait_balanced()
         final = {place: found for place, found in final.items() if place[0] == ONCE}
         history = History(sent={ONCE: sent})
 
@@ -183,7 +196,8 @@ class ChurnLoad:
         """End the threads and what is left of the members."""
         self._stopping.set()
         self._bank.stopping.set()
-        self._migrator.join()
+        if self._migrator.is_alive():
+            self._migrator.join()
         for member in self._members.all:
             if member.process.poll() is None:
                 member.kill()

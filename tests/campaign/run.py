@@ -141,6 +141,8 @@ def _under_faults(
             load.wait_progress(20)
         if shares:
             shares.wait_progress()
+        if churn:
+            churn.start()
         faults.strike(seconds, workloads.look)
         history, final = workloads.finish()
         shared = shares.finish({n: len(final[ONCE, n]) for n in range(PARTITIONS)}) if shares else None
