@@ -13,10 +13,11 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
+from odradek.broker.assembly.handlers import import_handlers
 from odradek.log.errors import LogError, StorageError
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
-from tests.simulation.real import shares
+from tests.simulation.real import churn, shares
 from tests.simulation.real.absences import Absences
 from tests.simulation.real.administrators import TOPICS, Admin, DiskMover, Operator
 from tests.simulation.real.brokers import Cluster, SimBroker, state_of_group
@@ -29,9 +30,11 @@ from tests.simulation.real.crowd import CrowdMember
 from tests.simulation.real.faults import Faults
 from tests.simulation.real.group_history import GroupHistory
 from tests.simulation.real.history import History
+from tests.simulation.real.known_topics import KnownTopics
 from tests.simulation.real.members import Member, Offsets
 from tests.simulation.real.producers import LastStableOffset, Producer, Transactions, WideProducer
 from tests.simulation.real.readers import LastReader, Reader
+from tests.simulation.real.replay import Replays
 from tests.simulation.real.tables import TABLE, LastTableReader, TableHistory, TableReader, TableWriter, compare_tables
 from tests.simulation.real.trimming import TRIMMED, Trimmer
 from tests.simulation.real.watchdog import watched
@@ -40,6 +43,8 @@ from tests.support.batches import iter_batches
 
 REST_MS = 60_000
 TRIAL_MS = 15_000
+REPLAY_MS, CHURN_REPLAY_MS = 2_000, 500
+"""The mean time between two comparisons of the coordinators with their logs."""
 VARIED = {
     "replica.lag.time.max.ms": ("1500", "1500", "1500", "12000"),
     "replica.fetch.max.bytes": ("1048576", "1048576", "200"),
@@ -53,7 +58,9 @@ coordinators that give up what they wrote before their members are gone."""
 class Plan:
     """What is not left to the seed. `faults` are the numbers of the faults that happen, None for all; `steps` are how
     many each client does, without a limit for those that are not named; `only` is the one kind of fault that
-    happens, to look closely at what is rare among all; with `has_shares`, share groups replace the other groups."""
+    happens, to look closely at what is rare among all; with `has_shares`, share groups replace the other groups;
+    with `has_churn`, the clients of `churn.py` replace them and most producers; without `has_replays`, the
+    coordinators are not compared with their logs."""
 
     brokers: int = 3
     duration_ms: int = 14_000
@@ -62,6 +69,8 @@ class Plan:
     config: dict[str, str] = field(default_factory=dict)
     only: str | None = None
     has_shares: bool = False
+    has_churn: bool = False
+    has_replays: bool = True
 
 
 ONE_BROKER = Plan(
@@ -71,6 +80,7 @@ ONE_BROKER = Plan(
 )
 """Alone it keeps what it acknowledged only if it syncs every record."""
 SHARE_GROUPS = Plan(has_shares=True)
+CHURN = Plan(has_churn=True)
 
 
 @dataclass
@@ -91,6 +101,10 @@ class Outcome:
     grouped_requests: Counter[int] = field(default_factory=Counter)
     shares: Counter[str] = field(default_factory=Counter)
     """See `ShareScenario.counts`."""
+    churn: Counter[str] = field(default_factory=Counter)
+    """See `ChurnScenario.counts`."""
+    replayed: Counter[str] = field(default_factory=Counter)
+    """See `Replays.counts`."""
 
 
 class Run:
@@ -107,6 +121,7 @@ class Run:
         self.clients: list[Client] = []
         self.readers: list[Reader] = []
         self.shares: shares.ShareScenario | None = None
+        self.churn: churn.ChurnScenario | None = None
 
     def go(self) -> None:
         cluster, rng = self.cluster, Random(f"{self.cluster.seed} run")
@@ -115,12 +130,18 @@ class Run:
         self.znodes = Znodes(cluster.zookeeper, self.history, control, self.groups.now)
         cluster.runtime.watchers.append(self.znodes.check)
         cluster.runtime.watchers.append(Absences(cluster, self.znodes, self.history).check)
+        cluster.net.taps.append(KnownTopics(cluster, self.znodes, self.history))
+        self.replays = Replays(cluster, self.history, CHURN_REPLAY_MS if self.plan.has_churn else REPLAY_MS)
         cluster.config = {name: rng.choice(values) for name, values in VARIED.items()} | self.plan.config
         cluster.descriptors = rng.choice((12, 1_000))
         if self.plan.has_shares:
             cluster.config = shares.CONFIG | cluster.config
             self.shares = shares.ShareScenario(cluster, self.znodes, self.history)
         repertoire = shares.REPERTOIRE if self.plan.has_shares else None
+        if self.plan.has_churn:
+            cluster.config = churn.CONFIG | cluster.config
+            self.churn = churn.ChurnScenario(cluster, self.znodes, self.history)
+            repertoire = self.churn.repertoire
         self.faults = Faults(cluster, self.znodes, self.plan.faults, self.plan.only, repertoire)
         cluster.start()
         admin = Admin(cluster, "admin", self.history)
@@ -129,7 +150,11 @@ class Run:
             raise InvariantBroken(Invariant.CLIENTS_PROGRESS, "the topics were not created")
         if self.shares is not None:
             self.shares.prepare(30_000)
+        if self.churn is not None:
+            self.churn.prepare(30_000)
         self._start_clients()
+        if self.plan.has_replays:
+            self.replays.start()
         cluster.lossy_zookeeper = rng.choice((0.01, 0.01, 0.1))
         cluster.net.break_probability = rng.choice((0.0, 0.002, 0.01, 0.02))
         cluster.net.slowest_ms = rng.choice((2.0, 10.0, 60.0))
@@ -139,6 +164,18 @@ class Run:
         self._rest()
 
     def _start_clients(self) -> None:
+        cluster, history = self.cluster, self.history
+        if self.churn is None:
+            self._add_clients()
+        else:
+            self.clients += [Operator(cluster, "o1", history), *self.churn.clients, *self.churn.members]
+            self.readers += [Reader(cluster, f"r-bank-{each}", history, "bank", each, 1) for each in range(PARTITIONS)]
+        limits = dict(self.plan.steps)
+        for client in (*self.clients, *self.readers):
+            client.limit = limits.get(client.name)
+            client.start()
+
+    def _add_clients(self) -> None:
         cluster, history, several = self.cluster, self.history, len(self.cluster.brokers) >= 3
         self.clients += [Producer(cluster, "p1", history), WideProducer(cluster, "p2", history)]
         self.clients.append(TableWriter(cluster, "k1", self.tables))
@@ -161,10 +198,6 @@ class Run:
                 self.readers.append(Reader(cluster, f"r-{topic}-{partition}", history, topic, partition, isolation))
         if several:
             self.readers[0].group = "g"
-        limits = dict(self.plan.steps)
-        for client in (*self.clients, *self.readers):
-            client.limit = limits.get(client.name)
-            client.start()
 
     def steps(self) -> dict[str, int]:
         """How many each client has begun."""
@@ -187,10 +220,14 @@ class Run:
         self.faults.last()
         cluster.lossy_zookeeper = 0.0
         consumers = [each for each in self.clients if isinstance(each, ConsumerMember)]
-        lasting = [] if self.shares is None else self.shares.members
+        scenario = self.shares or self.churn
+        lasting = [] if scenario is None else scenario.members
         self._end([each for each in self.clients if each not in (*consumers, *lasting)])
         if self.shares is not None:
             self.shares.calm()
+        if self.churn is not None:
+            self.churn.finish(REST_MS)
+            self._end(lasting)
         self._await(
             "consumers",
             lambda: self.consumers.is_owned() or all(each.is_over() for each in consumers),
@@ -199,7 +236,7 @@ class Run:
         self._end(consumers)
         self._await_replicas()
         spare = all(len(self.znodes.replicas("queue", partition)) >= 3 for partition in range(PARTITIONS))
-        if spare and Random(f"{cluster.seed} trial").random() < 0.5:
+        if spare and self.churn is None and Random(f"{cluster.seed} trial").random() < 0.5:
             self._try_without_one()
         self._await("readers", lambda: all(map(self._is_at_end, self.readers)), lambda: self._behind(self.readers))
         again = [
@@ -226,6 +263,8 @@ class Run:
             self.shares.finish(lambda where: max(log.log_end_offset for log in self._logs(*where)), REST_MS)
         self.znodes.check_end()
         self._compare_replicas()
+        if self.plan.has_replays:
+            self.replays.finish(REST_MS)
 
     def _end(self, clients: Sequence[Client]) -> None:
         for client in clients:
@@ -296,7 +335,7 @@ class Run:
         return True
 
     def _await(self, what: str, condition: Callable[[], bool], why: Callable[[], str | None] = lambda: None) -> None:
-        if not self.cluster.runtime.run(condition, REST_MS):
+        if not self.cluster.runtime.poll(condition, REST_MS):
             invariant = Invariant.REPLICAS_RECOVER if what in ("brokers", "replicas") else Invariant.CLIENTS_PROGRESS
             raise InvariantBroken(invariant, f"a minute after the last fault: no rest among the {what}: {why() or ''}")
 
@@ -318,16 +357,28 @@ class Run:
 
 def run(seed: int, plan: Plan | None = None) -> Outcome:
     """Run one seed in a directory of its own, which is gone afterwards. Lines of the log are not written."""
-    plan = plan or Plan()
+    thresholds = gc.get_threshold()
+    gc.set_threshold(500_000)  # frequent collections take a tenth of a run's time
+    try:
+        return _run(seed, plan or Plan())
+    finally:
+        gc.collect()
+        gc.set_threshold(*thresholds)
+
+
+def freeze_modules() -> None:
+    """For a process that only simulates: keep the product's modules out of the collection after each run."""
+    import_handlers()
+    gc.freeze()
+
+
+def _run(seed: int, plan: Plan) -> Outcome:
     directory = Path(tempfile.mkdtemp(prefix="sim-", dir="/dev/shm" if Path("/dev/shm").is_dir() else None))
     disabled = logging.root.manager.disable
     logging.disable(logging.CRITICAL)
     cluster = Cluster(seed, directory, plan.brokers, plan.config)
     one = Run(cluster, plan)
     problem = failure = None
-    gc.collect()  # the previous run; frequent collections take a tenth of a run's time
-    thresholds = gc.get_threshold()
-    gc.set_threshold(500_000)
     try:
         with cluster, watched(cluster.runtime):
             try:
@@ -336,7 +387,6 @@ def run(seed: int, plan: Plan | None = None) -> Outcome:
                 failure, problem = error, f"{type(error).__name__}: {error}"
                 cluster.note(problem)
     finally:
-        gc.set_threshold(*thresholds)
         logging.disable(disabled)
         shutil.rmtree(directory, ignore_errors=True)
     committed = sum(state == "committed" for state in one.history.transactions.values())
@@ -344,4 +394,5 @@ def run(seed: int, plan: Plan | None = None) -> Outcome:
         seed, cluster.trace, problem, one.faults.happened, one.steps(), one.history.acked, committed,
         cluster.runtime.switches, cluster.net.frames, cluster.net.inline_requests, cluster.net.queued_requests, failure,
         cluster.net.grouped_requests, Counter() if one.shares is None else one.shares.counts,
+        Counter() if one.churn is None else one.churn.counts, one.replays.counts,
     )  # fmt: skip
