@@ -40,8 +40,10 @@ def main() -> int:
     scenario.add_argument("--shares", action="store_true", help="run every seed with share groups, and only so")
     scenario.add_argument("--churn", action="store_true", help="run every seed with churn, and only so")
     options = parser.parse_args()
-    if (options.shares or options.churn) and options.brokers < 3:
-        parser.error("--shares and --churn need at least three brokers")
+    if options.shares and options.brokers < 3:
+        parser.error("--shares needs at least three brokers")
+    if options.churn and options.brokers == 2:
+        parser.error("--churn needs one broker, or at least three")
     if options.only == RECREATION and not options.churn:
         parser.error(f"--only {RECREATION} needs --churn")
     plan = replace(ONE_BROKER if options.brokers == 1 else Plan(options.brokers), only=options.only)

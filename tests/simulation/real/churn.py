@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from random import Random
 
+from odradek.broker.groups.migration import Migration
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real import migrants
@@ -59,11 +60,22 @@ class ChurnScenario:
             *(Bookkeeper(cluster, group, history, incarnations, group) for group in GROUPS),
             *(MetadataPoller(cluster, f"poller{each}", history, each, "queue") for each in cluster.brokers),
         ]
+        self._count_calls("upgrades", Migration, "_dismiss")
+        self._count_calls("downgrades", Migration, "_classic")
         (topic_id,) = self._znodes.topic_ids[TOPIC]
         self.members += [
             Migrant(cluster, name, self._commits, topic_id, self.members, self.counts, is_static=name != "dynamic")
             for name in ("static1", "static2", "dynamic")
         ]
+
+    def _count_calls(self, what: str, owner: type, name: str) -> None:
+        method = getattr(owner, name)
+
+        def counted(*arguments: object) -> object:
+            self.counts[what] += 1
+            return method(*arguments)
+
+        self._cluster.patch(owner, name, counted)
 
     def finish(self, limit_ms: int) -> None:
         """The members stay until each partition has exactly one of them, and their offsets are fetched once more."""

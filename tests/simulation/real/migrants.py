@@ -205,14 +205,16 @@ class Migrant(Offsets):
     def _as_consumer(self) -> None:
         self.member_id, self.epoch = f"{self.name}-{self.rng.getrandbits(32):08x}", 0
         assigned: frozenset[tuple[bytes, int]] = frozenset()
+        by_regex = {"subscribed_topic_names": [], "subscribed_topic_regex": "|".join(_TOPICS)}
+        subscription = by_regex if self.rng.random() < 0.3 else {"subscribed_topic_names": _TOPICS}
         while self._stays():
             self.held = {number: at for number, at in self.held.items() if (self._topic_id, number) in assigned}
             sent_ns = self.groups.now()
             response = self._beat(
                 self.epoch,
                 rebalance_timeout_ms=REBALANCE_MS,
-                subscribed_topic_names=_TOPICS,
                 topic_partitions=by_topic(assigned),
+                **subscription,
             )
             self._counts["consumer joins"] += self.epoch == 0
             self.epoch = response.member_epoch

@@ -76,7 +76,14 @@ class Plan:
 ONE_BROKER = Plan(
     1,
     6_000,
-    config={"log.flush.interval.messages": "1", "min.insync.replicas": "1", "default.replication.factor": "1"},
+    config={
+        "log.flush.interval.messages": "1",
+        "min.insync.replicas": "1",
+        "default.replication.factor": "1",
+        "offsets.topic.replication.factor": "1",
+        "transaction.state.log.replication.factor": "1",
+        "transaction.state.log.min.isr": "1",
+    },
 )
 """Alone it keeps what it acknowledged only if it syncs every record."""
 SHARE_GROUPS = Plan(has_shares=True)
@@ -168,7 +175,9 @@ class Run:
         if self.churn is None:
             self._add_clients()
         else:
-            self.clients += [Operator(cluster, "o1", history), *self.churn.clients, *self.churn.members]
+            if len(cluster.brokers) >= 3:
+                self.clients.append(Operator(cluster, "o1", history))
+            self.clients += [*self.churn.clients, *self.churn.members]
             self.readers += [Reader(cluster, f"r-bank-{each}", history, "bank", each, 1) for each in range(PARTITIONS)]
         limits = dict(self.plan.steps)
         for client in (*self.clients, *self.readers):

@@ -113,9 +113,9 @@ def test_share_groups_get_every_record_until_it_is_finished() -> None:
 
 
 def test_groups_and_offsets_stay_right_through_churn() -> None:
-    lines = simulate("0", "2", "--churn").splitlines()
-    assert len(lines) == 2
-    counted = ("classic joins", "consumer joins", "offsets in transactions", "groups deleted", "offsets deleted")
+    lines = (simulate("0", "--churn") + simulate("0", "6", "--churn", "--brokers", "1")).splitlines()
+    assert len(lines) == 7
+    counted = ("upgrades", "downgrades", "offsets in transactions", "groups deleted", "offsets deleted")
     for what in (*counted, "offsets fetched", "recreations", "replayed"):
         assert any(re.search(f", {what}: [1-9]", line) for line in lines), (what, lines)
 
