@@ -89,7 +89,9 @@ class InternalTopic:
         def verdict(errors: Errors) -> None:
             proceed(errors.get(tp, _NONE), append)
 
-        if guard is None:
+        if log is not None and log.producers.has_ended(producer_id, producer_epoch):
+            verdict({tp: ErrorCode.INVALID_PRODUCER_EPOCH})
+        elif guard is None:
             verdict({})
         else:
             self._ask(Question(transactional_id, producer_id, producer_epoch, [tp], verdict))

@@ -29,6 +29,7 @@ SHORT_FORMS = {
     ],
     "benchmarks.timer": ["--quick --plot"],
     "tests.campaign": ["--minutes 0.1 --run-seconds 10"],  # test_production.py runs the other profile
+    "tests.differential": ["--count 6"],
     "tests.fuzz": ["--frames 200 --files 20 --alone 20"],
     "tests.fuzz.connections": ["--count 50"],
     "tests.fuzz.parsers": ["--cases 5"],

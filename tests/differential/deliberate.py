@@ -30,7 +30,7 @@ def _restart_finishes_the_rebalance(scenes):
     """Kafka keeps the old assignment, even if some partitions have no owner in it."""
     now, before = scenes[-1], scenes[-2].kafka["group"]
     ours, kafka = now.ours["group"], now.kafka["group"]
-    if now.options.get("instance") is None:
+    if now.options.get("instance") is None and now.options.get("topics") != "":
         return False
     if now.step == "classic_join":
         states = [group.get("group_state") for group in (before, ours, kafka)]
@@ -146,7 +146,7 @@ VALUES = {
 DIVERGENCES = {
     "A member joins without topics while an assignment is due": _only_subscribers_get_partitions,
     "A join or a reset is refused": _refusal_changes_nothing,
-    "A static member's restart changes the protocol of a rebalancing group": _restart_finishes_the_rebalance,
+    "A static restart or a join without topics migrates a rebalancing group": _restart_finishes_the_rebalance,
     "Share state is deleted or reset while a former member is connected": _deleted_state_is_gone,
     _RANGES: _redelivery_ends_elsewhere,
 }

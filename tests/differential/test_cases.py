@@ -54,6 +54,14 @@ def test_a_gap_in_the_sequence_is_refused_with_the_log_start_offset(session):
     assert (partition["error_code"], partition["log_start_offset"]) == ("OUT_OF_ORDER_SEQUENCE_NUMBER", 0)
 
 
+def test_a_fenced_producer_is_reported_before_an_unknown_member(session):
+    transactions.init_producer(session, "old", 1)
+    transactions.send_offsets(session, "old", slot=None, partitions="x0", offset=1)
+    transactions.init_producer(session, "new", 1)
+    transactions.send_offsets(session, "old", slot="a", partitions="x0", offset=2)
+    assert session.seen[-1]["topics"][0]["partitions"][0]["error_code"] == "INVALID_PRODUCER_EPOCH"
+
+
 def test_a_regex_follows_an_acl_at_the_next_heartbeat(session):
     """The generated sequences leave this out, because Kafka takes at least ten seconds."""
     fields = {"rebalance_timeout_ms": 60_000, "subscribed_topic_regex": f"{session.prefix}.*", "topic_partitions": []}

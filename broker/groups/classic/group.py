@@ -19,6 +19,7 @@ from odradek.broker.groups.classic.states import TABLE, Effect, Event, GroupStat
 from odradek.broker.groups.offsets.committer import Committer
 from odradek.broker.groups.offsets.group_offsets import commit_timestamp
 from odradek.broker.groups.records import keys
+from odradek.broker.java_hash import string_hash
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.consumer_protocol_subscription import ConsumerProtocolSubscription
@@ -318,7 +319,7 @@ class ClassicGroup(GroupBase):
         count = len(self.members)
         candidates = {name for name, supporters in self._supported.items() if supporters == count}
         votes = Counter(member.vote(candidates) for member in self.members.values())
-        return votes.most_common(1)[0][0]
+        return min(votes, key=lambda name: (-votes[name], _hash_order(name), name))
 
     def next_generation(self) -> None:
         """Begin a generation of the members that are there."""
@@ -366,6 +367,12 @@ class ClassicGroup(GroupBase):
     def __repr__(self) -> str:
         state, generation = self._state.value, self.generation_id
         return f"ClassicGroup({self.group_id!r}, {state}, generation={generation}, members={self.size})"
+
+
+def _hash_order(name: str) -> int:
+    """The place of a name in a small Java HashMap. Kafka breaks a tie by it, whatever the order of the members."""
+    value = string_hash(name)
+    return (value ^ value >> 16) & 15
 
 
 def subscription_topics(metadata: bytes) -> list[str]:

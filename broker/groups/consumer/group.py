@@ -249,7 +249,7 @@ class ConsumerGroup(GroupBase, EpochGroup):
             return self.owners.get(by_id) == committer.member_id and current.assigned_at(by_id) <= epoch
 
         epoch = committer.generation_id
-        return 0 <= epoch < current.epoch and all(map(is_held_since, partitions))
+        return epoch < current.epoch and all(map(is_held_since, partitions))
 
     def fetch_error(self, member_id: str | None, member_epoch: int) -> ErrorCode:
         """Without member and epoch anybody may fetch."""

@@ -111,7 +111,7 @@ class OffsetCommits:
         results: Results = {}
         if limit < 0 or any(map(_METADATA, offsets.values())):
             for partition, value in offsets.items():
-                if len(value.metadata) > limit // 2 and _utf16_units(value.metadata) > limit:
+                if self._is_too_long(value.metadata):
                     results[partition] = ErrorCode.OFFSET_METADATA_TOO_LARGE
         accepted = {tp: value for tp, value in offsets.items() if tp not in results} if results else offsets
         if not accepted:
@@ -124,6 +124,14 @@ class OffsetCommits:
                 self._open.setdefault(producer.producer_id, set()).add(group.group_id)
             group.offsets.prepare_txn(producer.producer_id, accepted)
         return group.group_id, accepted, partial(self._on_written, group, accepted, producer, results, on_done)
+
+    def storable(self, offsets: Offsets) -> list[TopicPartition]:
+        """The partitions that `stage` does not refuse for the length of their metadata."""
+        return [partition for partition, value in offsets.items() if not self._is_too_long(value.metadata)]
+
+    def _is_too_long(self, metadata: str) -> bool:
+        limit = self._config.offset_metadata_max_chars
+        return len(metadata) > limit // 2 and _utf16_units(metadata) > limit
 
     def write(self, staged: Sequence[OffsetsWrite], partition: int | None = None) -> None:
         """Append non-transactional commits of groups that one partition keeps; called under all their locks."""

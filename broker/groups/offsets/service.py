@@ -95,7 +95,9 @@ class OffsetService:
                 group = groups[committer[0]]
                 try:
                     error = group.commit_error(committer)
-                    if error and not (error in _WRONG_EPOCH and group.allows_late_commit(committer, offsets)):
+                    if error and not (
+                        error in _WRONG_EPOCH and group.allows_late_commit(committer, self._commits.storable(offsets))
+                    ):
                         refused.append((commit, error))
                         continue
                     if committer.member_id:
@@ -164,7 +166,9 @@ class OffsetService:
             return
         with group.lock:
             error = group.transactional_commit_error(committer)
-            if error is ErrorCode.NONE or (error in _WRONG_EPOCH and group.allows_late_commit(committer, offsets)):
+            if error is ErrorCode.NONE or (
+                error in _WRONG_EPOCH and group.allows_late_commit(committer, self._commits.storable(offsets))
+            ):
                 self._commits.commit(group, offsets, callback, producer, append)
                 self._removal.remove_if_deleted(committer.group_id, offsets)
                 return

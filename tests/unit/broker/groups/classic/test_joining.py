@@ -143,3 +143,11 @@ def test_a_replacement_that_is_not_stored_is_undone(coordinator: Coordinator) ->
     assert group is not None
     assert group.members[member.member_id].protocols == (("range", subscription("t")),)
     assert group.leader_id == member.member_id
+
+
+@pytest.mark.parametrize("names", [("range", "sticky"), ("sticky", "range")])
+def test_a_tied_vote_does_not_depend_on_the_order_of_the_members(names):
+    coordinator = Coordinator()
+    answers = [coordinator.join(protocols=tuple((name, b"") for name in order)) for order in (names, names[::-1])]
+    coordinator.advance(5, 1)
+    assert answers[0].value.protocol_name == "sticky"

@@ -107,3 +107,10 @@ def test_with_kafka4_a_disabled_migration_keeps_classic_members_out():
     Client(coordinator, "a", "t").join()
     assert coordinator.join().value.error is E.INCONSISTENT_GROUP_PROTOCOL
     assert type_of(coordinator) == ["consumer"]
+
+
+def test_metadata_that_is_too_long_is_reported_before_an_old_epoch():
+    coordinator = make()
+    Client(coordinator, "a", "t").join()
+    answer = coordinator.commit({"t-0": 1}, Committer("g", "a", None, 1, knows_epochs=True), metadata="m" * 5000)
+    assert set(answer.value.values()) == {E.OFFSET_METADATA_TOO_LARGE}
