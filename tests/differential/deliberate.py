@@ -51,15 +51,21 @@ def _refusal_changes_nothing(scenes):
 
 
 def _only_subscribers_get_partitions(scenes):
-    """Kafka treats the member as if it had the others' subscription."""
+    """Kafka assigns as if all members had the same subscription: the new member's empty one, or the others'."""
     before, now = scenes[-2:]
 
     def is_misassigned(state):
-        members = state["group"].get("members", ())
-        return any("target_assignment" in each and "subscribed_topic_names" not in each for each in members)
+        owners = [
+            each for each in state["group"].get("members", ()) if {"target_assignment", "has_its_target"} & {*each}
+        ]
+        return not owners or any(
+            not (each.get("subscribed_topic_names") or each.get("subscribed_topic_regex")) for each in owners
+        )
 
-    is_due = before.kafka["group"].get("group_state") == "Assigning"
-    return is_due and "join" in now.step and is_misassigned(now.kafka) and not is_misassigned(now.ours)
+    is_due = now.step == "consumer_restart" or (
+        "join" in now.step and before.kafka["group"].get("group_state") == "Assigning"
+    )
+    return is_due and not now.options.get("topics") and is_misassigned(now.kafka) and not is_misassigned(now.ours)
 
 
 def _targets(group):

@@ -7,7 +7,7 @@ import pytest
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from tests.differential.session import Session
-from tests.differential.steps import classic, cluster, offsets, transactions
+from tests.differential.steps import classic, cluster, offsets, share, transactions
 
 
 @pytest.fixture
@@ -60,6 +60,12 @@ def test_a_fenced_producer_is_reported_before_an_unknown_member(session):
     transactions.init_producer(session, "new", 1)
     transactions.send_offsets(session, "old", slot="a", partitions="x0", offset=2)
     assert session.seen[-1]["topics"][0]["partitions"][0]["error_code"] == "INVALID_PRODUCER_EPOCH"
+
+
+def test_a_reset_of_unknown_partitions_still_needs_a_share_group(session):
+    offsets.commit(session, None, "x0", 1)
+    share.alter_share_offsets(session, "z0")
+    assert session.seen[-1] == {"error_code": "GROUP_ID_NOT_FOUND"}
 
 
 def test_a_regex_follows_an_acl_at_the_next_heartbeat(session):

@@ -113,7 +113,7 @@ class ShareGroupAdmin:
                 refused[each] = ApiError(ErrorCode.INVALID_REQUEST, f"start offset {offset} is invalid")
             else:
                 accepted[ShareKey(group_id, cluster.topic_ids[each.topic], each.partition)] = each
-        if not accepted and self._directory.find(group_id) is None:
+        if not accepted and self._directory.is_unused(group_id):
             on_done(refused)
             return
         group = self._directory.require(group_id, create=True)

@@ -28,6 +28,10 @@ class ShareDirectory:
         self._owned.require_status(group_id)
         return group
 
+    def is_unused(self, group_id: str) -> bool:
+        """Whether no group of any type has the id. Raises ApiError unless this broker coordinates it."""
+        return self.find(group_id) is None and self._owned.find(group_id) is None
+
     def require(self, group_id: str, *, create: bool = False) -> ShareGroup:
         """As `find`, but raises GROUP_ID_NOT_FOUND in place of returning None."""
         self._owned.require_status(group_id)
