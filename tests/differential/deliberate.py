@@ -55,12 +55,11 @@ def _only_subscribers_get_partitions(scenes):
     before, now = scenes[-2:]
 
     def is_misassigned(state):
-        owners = [
-            each for each in state["group"].get("members", ()) if {"target_assignment", "has_its_target"} & {*each}
-        ]
-        return not owners or any(
-            not (each.get("subscribed_topic_names") or each.get("subscribed_topic_regex")) for each in owners
-        )
+        members = state["group"].get("members", ())
+        if "owners" in state["group"]:
+            return not state["group"]["owners"] or not all(each.get("has_its_target", True) for each in members)
+        owners = [each for each in members if "target_assignment" in each]
+        return not owners or not all("subscribed_topic_names" in each for each in owners)
 
     is_due = now.step == "consumer_restart" or (
         "join" in now.step and before.kafka["group"].get("group_state") == "Assigning"

@@ -4,12 +4,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.differential import brokers, recordings
+from tests.differential import brokers
 from tests.differential.comparing import WORKERS, compare, report, shrink
 from tests.differential.running import run
 from tests.differential.sequences import THEMES, generate
 
-_SEEDS = range(len(recordings.SEEDS), 240)
+_SEEDS = range(240)
 
 
 @pytest.fixture(scope="module")
@@ -28,10 +28,3 @@ def test_both_brokers_do_the_same(ours, apache, theme):
         found = dict(zip(sequences, pool.map(differs, sequences.values()), strict=True))
     failed = [seed for seed, difference in found.items() if difference is not None]
     assert not failed, f"seeds {failed}:\n{report(*shrink(sequences[failed[0]], found[failed[0]], differs))}"
-
-
-def test_the_recordings_are_what_kafka_does(apache):
-    sequences, recorded = zip(*map(recordings.load, recordings.SEEDS), strict=True)
-    with ThreadPoolExecutor(WORKERS) as pool:
-        live = list(pool.map(lambda sequence: run(apache, sequence)[0], sequences))
-    assert [seed for seed in recordings.SEEDS if live[seed] != recorded[seed]] == []

@@ -108,11 +108,12 @@ def properties(session, group):
     seen = session.plain(group)
     owners, sizes, subscriptions = Counter(), [], set()
     for member in seen.get("members", ()):
-        topics = {*member.get("subscribed_topic_names", ()), *REGEX_TOPICS * ("subscribed_topic_regex" in member)}
+        matched = REGEX_TOPICS if member.get("subscribed_topic_regex") else ""
+        topics = {*member.get("subscribed_topic_names", ()), *matched}
         assignment = member.pop("assignment", {})
         held = [(t["topic_name"], n) for t in assignment.get("topic_partitions", ()) for n in t.get("partitions", ())]
-        if "target_assignment" in member:
-            member["has_its_target"] = member.pop("target_assignment") == assignment
+        if "member_type" in member:  # Members of share groups have no target.
+            member["has_its_target"] = member.pop("target_assignment", {}) == assignment
         member["has_only_its_topics"] = all(topic in topics for topic, _ in held)
         owners.update(held)
         sizes.append(len(held))
