@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sized
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Protocol
 
 from odradek.broker.groups.consumer.model import TopicMetadata
@@ -16,7 +16,7 @@ class ClusterTopics(Protocol):
     def layout_version(self) -> int: ...
 
     @property
-    def topics(self) -> Mapping[str, Sized]:
+    def topics(self) -> Mapping[str, Collection[int]]:
         """Partitions by the topic's name."""
 
     @property
@@ -34,7 +34,7 @@ class NoTopics:
     """A cluster without topics."""
 
     layout_version = 0
-    topics: Mapping[str, Sized] = {}
+    topics: Mapping[str, Collection[int]] = {}
     topic_ids: Mapping[str, bytes] = {}
     topic_names: Mapping[bytes, str] = {}
 

@@ -1,7 +1,8 @@
 """Decides whether an offset belongs to the topic that now has its name, or to one that was deleted.
 
 The metadata cache can lack a topic that exists, and can be outdated just after an election. Loaded offsets are
-therefore checked against the registry of topics, and the cache only proves a deletion by naming another id.
+therefore checked against the registry of topics. If that does not respond, another id in the cache hides an offset,
+but does not remove it.
 """
 
 from __future__ import annotations
@@ -46,6 +47,8 @@ class TopicIds:
         self._registry = registry
         self._outdated: dict[str, bytes] = {}
         """Ids that the metadata cache had when the registry already had another, by topic name."""
+        self._unverified: dict[str, bytes] = {}
+        """Ids that the metadata cache had when offsets with another were loaded without the registry, by topic name."""
 
     def stale_test(self) -> OffsetTest:
         """A test for offsets that are known to belong to a deleted topic."""
@@ -58,13 +61,27 @@ class TopicIds:
 
         return is_stale
 
-    def unknown_test(self) -> OffsetTest:
-        """A test for offsets that the metadata cache does not show to belong to an existing partition."""
+    def removable_test(self) -> OffsetTest:
+        """A test for stale offsets, except those that may be newer than the metadata cache."""
+        ids, unverified, is_stale = self._topics().topic_ids, self._unverified, self.stale_test()
+        return lambda partition, value: (
+            is_stale(partition, value)
+            and (value.topic_id == _DELETED or ids.get(partition.topic) != unverified.get(partition.topic))
+        )
+
+    def gone_test(self) -> OffsetTest:
+        """A test for offsets whose partition the metadata cache lacks, or has with another topic id."""
         cluster = self._topics()
         ids, topics = cluster.topic_ids, cluster.topics
         return lambda partition, value: (
-            value.topic_id != ids.get(partition.topic) or partition.partition >= len(topics.get(partition.topic, ()))
+            partition.partition not in topics.get(partition.topic, ())
+            or value.topic_id != ids.get(partition.topic, value.topic_id)
         )
+
+    def unknown_test(self) -> OffsetTest:
+        """Like `gone_test`, but also true for a topic without an id, which may have been created again."""
+        ids, is_gone = self._topics().topic_ids, self.gone_test()
+        return lambda partition, value: partition.topic not in ids or is_gone(partition, value)
 
     def review(self, groups: Iterable[Group], partition: int, leader_epoch: int) -> None:
         """Check groups that were read from the log and are not served yet. Blocks while the registry is asked.
@@ -78,18 +95,25 @@ class TopicIds:
         cached = self._topics().topic_ids
         found = self._registry.find(names, partition, leader_epoch)
         if found is None:
+            is_stale = self.stale_test()
+            hidden = {each.topic for offsets in stores for each in offsets.matching(is_stale)}
+            self._unverified.update((name, cached[name]) for name in hidden & cached.keys())
             return
         for name, registered in found.items():
+            self._unverified.pop(name, None)
             if name in cached and cached[name] != registered.topic_id:
                 self._outdated[name] = cached[name]
 
         def id_for(where: TopicPartition, stored: bytes) -> bytes:
             topic = found.get(where.topic)
-            if topic is None or where.partition not in topic.partitions:
+            if topic is None:
                 return _DELETED
-            if topic.topic_id == ZERO_UUID:
-                return stored
-            return topic.topic_id if stored in (topic.topic_id, ZERO_UUID) else _DELETED
+            if ZERO_UUID not in (stored, topic.topic_id):
+                # The same id is enough: a registry from a backup lacks the partitions that were added since.
+                return topic.topic_id if stored == topic.topic_id else _DELETED
+            if where.partition not in topic.partitions:
+                return _DELETED
+            return stored if topic.topic_id == ZERO_UUID else topic.topic_id
 
         for offsets in stores:
             offsets.set_topic_ids(id_for)

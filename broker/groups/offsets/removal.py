@@ -105,11 +105,11 @@ class OffsetRemoval:
 
     def remove_if_deleted(self, group_id: str, offsets: Mapping[TopicPartition, OffsetAndMetadata]) -> None:
         """Call this after a commit during which the topics may have changed: `remove_partitions` may have run first."""
-        unknown_test = self._topic_ids.unknown_test
-        is_unknown = unknown_test()
-        gone = {each for each, value in offsets.items() if value.topic_id != ZERO_UUID and is_unknown(each, value)}
+        gone_test = self._topic_ids.gone_test
+        is_gone = gone_test()
+        gone = {each for each, value in offsets.items() if value.topic_id != ZERO_UUID and is_gone(each, value)}
         if gone and isinstance(group := self._owned.find(group_id), GroupBase):
-            self._remove_offsets([group], lambda _: group.offsets.matching(unknown_test(), gone))
+            self._remove_offsets([group], lambda _: group.offsets.matching(gone_test(), gone))
 
     def stale_test(self) -> OffsetTest:
         """A test for offsets that are known to belong to a deleted topic, and so must not be served."""
@@ -120,7 +120,7 @@ class OffsetRemoval:
 
         def stale(group: GroupBase) -> list[TopicPartition]:
             with group.lock:
-                return group.offsets.matching(self.stale_test())
+                return group.offsets.matching(self._topic_ids.removable_test())
 
         if removed := self._remove_offsets(filter(stale, groups), stale):
             logger.info("removed %d offsets of deleted topics", removed)

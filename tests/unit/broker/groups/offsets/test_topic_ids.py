@@ -112,7 +112,7 @@ def test_outdated_metadata_neither_hides_nor_removes_an_offset_of_the_new_topic(
     assert store.offset() == 3
 
 
-def test_without_the_registry_only_another_id_in_the_metadata_removes_an_offset():
+def test_without_the_registry_only_another_id_in_the_metadata_hides_an_offset():
     store = store_with_offsets()
     assert without_registry(store) == {"t-0": 500, "u-0": 7}
     store.recreate()
@@ -127,3 +127,45 @@ def test_a_commit_that_the_deletion_overtook_is_removed():
     store.running.offsets.commit(Committer("g"), offsets, lambda _: None)
     store.running.core.removal.remove_if_deleted("g", offsets)
     assert without_registry(store) == {}
+
+
+def test_outdated_metadata_removes_nothing_while_the_registry_is_down():
+    store = Store(retention_check_interval_ms=HOUR)
+    outdated = copy.deepcopy(store.topics)
+    store.recreate()
+    store.commit(3)
+    store.registry.is_down = True
+    store.restart(outdated)
+    store.running.advance(HOUR, HOUR)
+    store.running.topics = store.topics
+    store.notify()
+    assert store.running.committed() == without_registry(store) == {"t-0": 3}
+
+
+@pytest.mark.parametrize("producer_id", [None, 1])
+def test_an_offset_is_kept_if_the_metadata_lacks_a_lower_partition(producer_id):
+    """A controller does not describe a partition that has never had a leader."""
+    store = Store()
+    store.topics.topics["t"] = range(1, 2)
+    store.commit(500, producer_id, "t-1")
+    store.end(1, True)
+    store.notify()
+    assert store.running.committed() == {"t-1": 500}
+
+
+def test_a_commit_is_kept_if_the_metadata_has_lost_only_the_id():
+    """A controller with an `inter.broker.protocol.version` below 2.8 sends no ids."""
+    store = Store(has_kafka4=False)
+    offsets = {partition("t-0"): OffsetAndMetadata(500, topic_id=store.topics.topic_ids.pop("t"))}
+    store.running.offsets.commit(Committer("g"), offsets, lambda _: None)
+    store.running.core.removal.remove_if_deleted("g", offsets)
+    assert store.offset() == 500
+
+
+def test_a_load_keeps_the_offset_of_a_partition_that_a_restored_registry_lacks():
+    store = Store()
+    store.commit(500, name="t-1")
+    store.topics.set("t", 1)
+    store.restart()
+    store.topics.set("t", 2)
+    assert store.running.committed() == without_registry(store) == {"t-1": 500}
