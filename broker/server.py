@@ -138,7 +138,7 @@ class BrokerServer:
     ) -> None:
         """`must_stop` is asked while the start waits for others. The factories take the arguments of their defaults.
 
-        `prepare_zookeeper` is called once connected, before the cluster id or any configuration is read.
+        `prepare_zookeeper` is called once connected, before the cluster id is written or a dynamic config is read.
         """
         self.config = config
         self._prepare_zookeeper = prepare_zookeeper
@@ -517,10 +517,7 @@ class BrokerServer:
         context.txn_coordinator, context.transaction_verifier = transactions.coordinator, transactions.verifier
         context.partition_adder = transactions.partition_adder
         context.coordinator_hooks[TRANSACTION_TOPIC] = transactions.coordinator
-        counts: dict[str, Callable[[int], None]] = {
-            OFFSETS_TOPIC: partial(setattr, groups.owned, "partitions"),
-            TRANSACTION_TOPIC: transactions.set_partitions,
-        }
+        counts = {OFFSETS_TOPIC: groups.owned.set_partitions, TRANSACTION_TOPIC: transactions.set_partitions}
         internal_topics = InternalTopicCheck(context, self.scheduler, counts)
         internal_topics.start()
         context.internal_topic_listeners.append(internal_topics.on_topic)

@@ -26,7 +26,6 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
     request, broker = call.request, call.broker
     if is_stale_broker_epoch(call, request.broker_epoch):
         return UpdateMetadataResponse(error_code=ErrorCode.STALE_BROKER_EPOCH)
-    report_internal_topics(broker, request)
     manager = broker.replica_manager
     with manager.partitions.state_change_lock:
         if is_of_older_controller(request, manager.controller_epoch):
@@ -36,6 +35,7 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
         broker.before_metadata_update(request.controller_epoch, request.broker_epoch)
         deleted = cache.update(request, call.version)
         manager.controller_epoch = request.controller_epoch
+    report_internal_topics(broker, request)
     if cache.is_complete:
         broker.start_gate.open()
     if alive - cache.snapshot.brokers.keys():

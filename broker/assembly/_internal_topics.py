@@ -40,23 +40,41 @@ class InternalTopicCheck:
         self._scheduler = scheduler
         self._set_partitions = set_partitions
         self._checked: dict[str, bytes | None] = {}  # lock-free: single reads and writes, and a check may be repeated
+        self._scheduled: set[str] = set()  # likewise; it keeps an outage of ZooKeeper from occupying every thread
 
     def start(self) -> None:
         """Check the topics that exist now."""
         for name in sorted(INTERNAL_TOPICS):
-            self.on_topic(name, ZERO_UUID)
+            self._check(name)
 
-    def on_topic(self, name: str, topic_id: bytes) -> None:
-        """Call this before a controller's request about the topic is applied. Waits for ZooKeeper if it is new."""
+    def on_topic(self, name: str, topic_id: bytes, may_wait: bool) -> None:
+        """A controller has named the topic. A new one is read from ZooKeeper, in the background unless `may_wait`."""
         if name in self._checked and topic_id in (ZERO_UUID, self._checked[name]):
             return
+        if may_wait:
+            self._check(name)
+        elif name not in self._scheduled:
+            self._schedule(name, 0)
+
+    def _schedule(self, name: str, delay_ms: int) -> None:
+        def check() -> None:
+            if not self._check(name) and self._broker.metadata_cache.contains_topic(name):
+                self._schedule(name, RETRY_MS)  # this broker's ZooKeeper server may lag
+            else:
+                self._scheduled.discard(name)
+
+        self._scheduled.add(name)
+        self._scheduler.schedule_once("internal topic", check, delay_ms)
+
+    def _check(self, name: str) -> bool:
+        """Returns whether the topic was found."""
         try:
             znode = self._broker.zk.topic(name)
         except (ZkError, PayloadError) as error:
             logger.warning("cannot read the internal topic %s: %s", name, error)
-            return
+            return False
         if znode is None or not znode.assignment:
-            return
+            return False
         if name in self._set_partitions:
             self._set_partitions[name](len(znode.assignment))
         self._checked[name] = znode.topic_id
@@ -69,6 +87,7 @@ class InternalTopicCheck:
                 name, replicas, configured,
             )  # fmt: skip
         self._scheduler.schedule_once("internal topic configs", partial(self._check_configs, name))
+        return True
 
     def _check_configs(self, name: str) -> None:
         required = required_configs(name, self._broker.config)

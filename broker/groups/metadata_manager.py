@@ -49,6 +49,10 @@ class GroupMetadataManager:
         self._meters = meters
         self._ownership: Ownership[Groups] = Ownership(reloads=False)
 
+    def set_partitions(self, count: int) -> None:
+        """Use the partition count of an offsets topic that was created after the start."""
+        self.partitions = self._writer.partitions = count
+
     # --- whether the group is ours ---
 
     def partition_of(self, group_id: str) -> int:

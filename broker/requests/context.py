@@ -122,8 +122,8 @@ class BrokerContext:
         """By the name of the internal topic."""
         self.partition_deletion_listeners: list[Callable[[list[TopicPartition]], None]] = []
         """Told of partitions that were deleted from the metadata."""
-        self.internal_topic_listeners: list[Callable[[str, bytes], None]] = []
-        """Called with the name and id of each internal topic in a controller's request, before it is applied."""
+        self.internal_topic_listeners: list[Callable[[str, bytes, bool], None]] = []
+        """Called with the name and id of each internal topic in a controller's request, and whether they may wait."""
         self.before_metadata_update: Callable[[int, int], None] = lambda controller_epoch, broker_epoch: None
         """Called with the epochs of each UpdateMetadata request that is about to be applied."""
 

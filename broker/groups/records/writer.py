@@ -46,7 +46,7 @@ class GroupWriter:
         self._log = log
         self._verifying_log = log if isinstance(log, VerifyingLog) else None
         self._has_kafka4 = has_kafka4
-        self._partitions = partitions
+        self.partitions = partitions
         self._clock = clock
         self._config = config
 
@@ -83,7 +83,7 @@ class GroupWriter:
             if error is not ErrorCode.NONE:
                 logger.warning("tombstones of group %s were not stored: %s", group_id, error.name)
 
-        limit = self._log.max_batch_bytes(partition_for(group_id, self._partitions)) - _BATCH_OVERHEAD
+        limit = self._log.max_batch_bytes(partition_for(group_id, self.partitions)) - _BATCH_OVERHEAD
         batches: list[list[Entry]] = []
         size = limit
         for key in gone:
@@ -97,7 +97,7 @@ class GroupWriter:
 
     def is_replicated(self, group_id: str) -> bool:
         """Whether all of the group's partition is below its high watermark."""
-        return self._log.is_committed(partition_for(group_id, self._partitions))
+        return self._log.is_committed(partition_for(group_id, self.partitions))
 
     def verify(
         self,
@@ -109,7 +109,7 @@ class GroupWriter:
         if self._verifying_log is None:
             proceed(ErrorCode.NONE, None)
             return
-        partition = partition_for(group_id, self._partitions)
+        partition = partition_for(group_id, self.partitions)
         self._verifying_log.verify(partition, producer.transactional_id, producer.producer_id, producer.epoch, proceed)
 
     def write_offsets(
@@ -143,7 +143,7 @@ class GroupWriter:
         """`write_offsets` outside a transaction, for groups that one partition of the offsets topic keeps."""
         config = self._config
         if partition is None:
-            partition = partition_for(writes[0][0], self._partitions)
+            partition = partition_for(writes[0][0], self.partitions)
         now, is_local = self._clock.wall_ms(), self._log.is_local(partition)
         version = values.TOPIC_ID_VERSION if self._has_kafka4() else config.versions.offset
         batches: list[Write] = []
@@ -173,7 +173,7 @@ class GroupWriter:
         required_acks: int | None = None,
         append: VerifiedAppend | None = None,
     ) -> None:
-        now, partition = self._clock.wall_ms(), partition_for(group_id, self._partitions)
+        now, partition = self._clock.wall_ms(), partition_for(group_id, self.partitions)
         for key, value in entries:
             builder.append(now, key, value)
         batch = builder.build()

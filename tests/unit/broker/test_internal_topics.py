@@ -1,5 +1,7 @@
 """Internal topics keep their coordinators' state, whoever created them."""
 
+import threading
+
 import pytest
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
@@ -7,7 +9,14 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.heartbeat import HeartbeatRequest
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
+from odradek.network.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.network.protocol.messages.sync_group import SyncGroupRequest
+from odradek.network.protocol.messages.update_metadata import (
+    UpdateMetadataPartitionState,
+    UpdateMetadataRequest,
+    UpdateMetadataTopicState,
+)
 from tests.support.polling import eventually
 from tests.unit.broker.in_process import KAFKA4, in_process_broker
 
@@ -67,3 +76,44 @@ def test_coordinators_use_the_real_partition_count(tmp_path, chroot):
         eventually(lambda: broker.call(heartbeat, 4).error_code == ErrorCode.UNKNOWN_MEMBER_ID, "the group coordinator")
         initialize = InitProducerIdRequest(transactional_id="z", transaction_timeout_ms=1_000)
         eventually(lambda: broker.call(initialize, 4).error_code == ErrorCode.NONE, "the transaction coordinator")
+
+
+@pytest.mark.parametrize(("configured", "real"), [(50, 2), (2, 5)])
+def test_a_group_is_stored_in_the_partition_that_coordinates_it(tmp_path, chroot, configured, real):
+    settings = {"offsets.topic.num.partitions": str(configured), "group.initial.rebalance.delay.ms": "0"}
+    with in_process_broker(tmp_path, chroot, settings) as broker:
+        broker.create(OFFSETS_TOPIC, real)
+        protocols = [JoinGroupRequestProtocol(name="p", metadata=b"")]
+        join = JoinGroupRequest(group_id="z", session_timeout_ms=60_000, protocol_type="t", protocols=protocols)
+        joined = eventually(lambda: not (got := broker.call(join, 0)).error_code and got, "the group coordinator")
+        sync = SyncGroupRequest(group_id="z", generation_id=joined.generation_id, member_id=joined.member_id)
+        assert broker.call(sync, 0).error_code == ErrorCode.NONE
+        logs = [broker.server.log_manager.get_log(TopicPartition(OFFSETS_TOPIC, each)) for each in range(real)]
+        assert [each for each, log in enumerate(logs) if log.log_end_offset] == [ord("z") % real]
+
+
+def test_metadata_updates_do_not_wait_for_zookeeper(tmp_path, chroot, monkeypatch):
+    with in_process_broker(tmp_path, chroot, {"offsets.topic.num.partitions": "50"}) as broker:
+        eventually(lambda: broker.context.is_controller, "the election")
+        is_back, reads, read = threading.Event(), [], broker.context.zk.topic
+
+        def stalled(name):
+            reads.append(name)
+            is_back.wait()
+            return read(name)
+
+        monkeypatch.setattr(broker.context.zk, "topic", stalled)
+        state = UpdateMetadataPartitionState(partition_index=0, leader=7, isr=[7], replicas=[7])
+        update = UpdateMetadataRequest(
+            controller_id=1,
+            controller_epoch=broker.context.zk.controller_epoch()[0],
+            broker_epoch=broker.context.broker_epoch,
+            topic_states=[UpdateMetadataTopicState(topic_name=OFFSETS_TOPIC, partition_states=[state])],
+        )
+        try:
+            assert [broker.call(update, 7).error_code for _ in range(20)] == [ErrorCode.NONE] * 20
+            assert eventually(lambda: reads, "the read") == [OFFSETS_TOPIC]
+            broker.context.zk.create_topic(OFFSETS_TOPIC, None, {0: [7], 1: [7]})
+        finally:
+            is_back.set()
+        eventually(lambda: broker.context.group_coordinator.owned.partitions == 2, "the partition count")
