@@ -16,7 +16,8 @@ from odradek.broker.config.kafka4 import consumer_protocol_switch
 from odradek.broker.groups.consumer.assignors.spec import Partitions
 from odradek.broker.groups.consumer.describe import ConsumerMemberDescription
 from odradek.broker.groups.consumer.model import by_topic
-from odradek.broker.requests.group_checks import _group_operations, may
+from odradek.broker.requests._group_operations import group_operations
+from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
@@ -68,7 +69,7 @@ def _describe(call: Call[ConsumerGroupDescribeRequest], group_id: str) -> Descri
             )
     operations = NOT_ASKED
     if call.request.include_authorized_operations:
-        operations = _group_operations(call, group_id)
+        operations = group_operations(call, group_id)
     names = call.broker.metadata_cache.snapshot.topic_names
     return DescribedGroup(
         group_id=group_id,

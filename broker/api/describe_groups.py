@@ -10,7 +10,8 @@ from __future__ import annotations
 
 from odradek.broker.groups.classic.describe import NO_GROUP
 from odradek.broker.groups.classic.states import GroupState
-from odradek.broker.requests.group_checks import _group_operations, may
+from odradek.broker.requests._group_operations import group_operations
+from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
@@ -50,7 +51,7 @@ def _describe(call: Call[DescribeGroupsRequest], group_id: str) -> DescribedGrou
         )
     operations = NOT_ASKED
     if call.request.include_authorized_operations and found.error is ErrorCode.NONE:
-        operations = _group_operations(call, group_id)
+        operations = group_operations(call, group_id)
     # Kafka 3.9 hides the last assignments during a rebalance.
     shows_assignments = call.broker.features.has_kafka4 or found.state == GroupState.STABLE.value
     return DescribedGroup(

@@ -8,7 +8,7 @@ from typing import Any, Final, TypeVar
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot
 from odradek.broker.requests.registry import Call
-from odradek.broker.security.authorization import Operation, ResourceType, authorized_operations
+from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
@@ -32,15 +32,6 @@ def require_group(call: Call[Any], operation: Operation, group_id: str) -> None:
     """Raises ApiError(GROUP_AUTHORIZATION_FAILED)."""
     if not may(call, operation, _GROUP, group_id):
         raise ApiError(ErrorCode.GROUP_AUTHORIZATION_FAILED)
-
-
-def _group_operations(call: Call[Any], group_id: str) -> int:
-    """The authorized operations of a group. With `kafka4` they include those on its configs."""
-    bits = authorized_operations(call.broker.authorizer, call.connection, _GROUP, group_id)
-    if call.broker.features.has_kafka4:
-        for operation in (Operation.DESCRIBE_CONFIGS, Operation.ALTER_CONFIGS):
-            bits |= may(call, operation, _GROUP, group_id, explicit=False) << operation
-    return bits
 
 
 def require_static_members(call: Call[Any], group_instance_id: str | None) -> None:
