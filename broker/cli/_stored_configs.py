@@ -64,6 +64,8 @@ def _connected(connect: str | None, directory: Path | None, config_file: Path | 
         address, socket_path = connect or _UNUSED_ADDRESS, None
         config = KafkaConfig(read_properties(config_file, {"zookeeper.connect": address}))
         if directory is not None:
+            if (directory / "zookeeper").is_dir():  # the data directory of `odradek dev`
+                directory /= "zookeeper"
             # The server would create a store here, or import the Java server's.
             if not any(snapshots.files(directory, kind) for kind in ("log", "snapshot")):
                 raise CommandError(f"{directory} has no data of the embedded ZooKeeper")

@@ -24,7 +24,7 @@ class StoredConfigError(ConfigError):
         place = ["--zookeeper", connect] if embedded is None else ["--zookeeper-dir", str(embedded)]
         text = f"delete it with `{shlex.join(['odradek', 'configs', 'delete', *place, *self._arguments])}`"
         if embedded is None:
-            return f"{text} (for an embedded ZooKeeper that is not running, use --zookeeper-dir DIRECTORY instead)"
+            return f"{text} (for odradek dev, replace --zookeeper by --zookeeper-dir with the path of its --data-dir)"
         return f"{text}, run as the container's command"
 
 

@@ -8,7 +8,10 @@ import pytest
 
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
+from odradek.broker.dev._socket_zookeeper import SocketZooKeeper
 from odradek.broker.start_failures import explain
+from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.kazoo_session import KazooSession
 from tests.support import commands
 from tests.support.zookeeper import zookeeper_client
 from tests.unit.broker.in_process import in_process_broker
@@ -37,6 +40,19 @@ def test_the_command_in_the_message_lets_the_broker_start(tmp_path, zookeeper, c
     ]
     with in_process_broker(tmp_path, chroot) as broker:
         assert broker.context.config["log.cleaner.backoff.ms"] == 77
+
+
+def test_the_data_directory_of_a_development_cluster_stands_for_its_zookeeper(tmp_path):
+    server = SocketZooKeeper(tmp_path / "zookeeper", AssertionError)
+    session = KazooSession("127.0.0.1:1", socket_path=server.socket_path)
+    try:
+        session.start()
+        ZkClient(session).set_config("brokers/1", STORED, needs_controller=False)
+    finally:
+        session.close()
+        server.stop()
+    done = commands.run("configs", "delete", "config.providers", "--broker=1", "--zookeeper-dir", str(tmp_path))
+    assert (done.code, done.out) == (0, "- config.providers\nChanged broker 1.\n"), done.err
 
 
 def _named(entity):
