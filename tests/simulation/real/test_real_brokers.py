@@ -74,7 +74,7 @@ class Once(Client):
         self.response = self.ask(1, self.request, self.version)
 
 
-def test_requests_that_arrive_during_a_pause_are_handled_in_groups(tmp_path):
+def test_requests_that_arrive_while_the_network_thread_is_busy_are_handled_in_groups(tmp_path):
     commit = OffsetCommitRequest(
         group_id="g", topics=[OffsetCommitRequestTopic(name="queue", partitions=[OffsetCommitRequestPartition()])]
     )
@@ -92,11 +92,11 @@ def test_requests_that_arrive_during_a_pause_are_handled_in_groups(tmp_path):
         for client in clients:
             client.start()
         assert runtime.run(lambda: all(client.is_connected for client in clients), 30_000)
-        runtime.pause(cluster.brokers[1].process)
+        # A pause of the whole process would hold the requests in the network, which then delivers them one by one.
+        cluster.net.links[-1].end.loop.call_soon(runtime.sleep, 300)
         for client in clients:
             client.may_send = True
         assert not runtime.run(lambda: any(client.done for client in clients), 200)
-        runtime.resume(cluster.brokers[1].process)
         assert runtime.run(lambda: all(client.done for client in clients), 30_000)
     assert cluster.net.grouped_requests == {ApiKey.PRODUCE: 2, ApiKey.FETCH: 2, ApiKey.OFFSET_COMMIT: 2}
 
