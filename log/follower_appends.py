@@ -38,13 +38,13 @@ def append_as_follower(log: PartitionLog, records: Buffer) -> LogAppendInfo:
     Raises `UnexpectedAppendOffsetError` if they start below the log end, `CorruptRecordError`,
     `OffsetsOutOfOrderError`, `StorageError`.
     """
-    info = _append_unflushed(log, records)
+    info = append_unflushed(log, records)
     if info.valid_bytes and is_flush_due(log):
         log.flush()
     return info
 
 
-def _append_unflushed(log: PartitionLog, records: Buffer) -> LogAppendInfo:
+def append_unflushed(log: PartitionLog, records: Buffer) -> LogAppendInfo:
     """`append_as_follower` for a caller that holds a lock, and flushes after releasing it."""
     view = memoryview(records)
     size, first, last, max_timestamp, offset_of_max, increase, epochs, produced = scan(view)

@@ -19,7 +19,7 @@ from odradek.broker.replication.partition_environment import PartitionEnvironmen
 from odradek.log._leader_appends import Append, check_appends, flush_appends, is_flush_due, write_appends
 from odradek.log.append_info import LogAppendInfo
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
-from odradek.log.follower_appends import _append_unflushed
+from odradek.log.follower_appends import append_unflushed
 from odradek.log.offset_metadata import LogOffsetMetadata
 from odradek.log.partition_log import PartitionLog
 from odradek.log.producer_entry import VerificationGuard
@@ -347,14 +347,14 @@ class Partition:
             if log is None:
                 return None
             try:
-                info = _append_unflushed(log, records)
+                info = append_unflushed(log, records)
             except UnexpectedAppendOffsetError as error:
                 empty = log.log_end_offset <= max(log.log_start_offset, source_start)
                 if not (empty and error.first_offset < log.log_end_offset <= error.last_offset):
                     raise
                 logger.info("%s: restarting the empty log at offset %d", self.topic_partition, error.first_offset)
                 self.truncate_fully_and_start_at(error.first_offset, is_future=is_future)
-                info = _append_unflushed(log, records)
+                info = append_unflushed(log, records)
         if info.valid_bytes and is_flush_due(log):
             log.flush()
         return info

@@ -23,7 +23,7 @@ SEND: Final = 0
 NO_OP: Final = 1
 CLOSE_CONNECTION: Final = 2
 START_THROTTLING: Final = 3
-_RESUME: Final = 4
+RESUME: Final = 4
 
 _API_VERSIONS: Final = int(ApiKey.API_VERSIONS)
 
@@ -45,7 +45,7 @@ class Responder(Protocol):
     """The monotonic clock."""
 
     def respond(self, request: Request, kind: int, payload: Any) -> None:
-        """SEND: the payload is the encoded parts. START_THROTTLING: milliseconds. _RESUME: a function."""
+        """SEND: the payload is the encoded parts. START_THROTTLING: milliseconds. RESUME: a function."""
         ...
 
     def respond_group(self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...]) -> None:
@@ -206,9 +206,9 @@ class Request:
         self.throttle_time_ms = throttle_time_ms
         self.responder.respond(self, START_THROTTLING, throttle_time_ms)
 
-    def _resume_on_loop(self, work: Callable[[], None]) -> None:
+    def resume_on_loop(self, work: Callable[[], None]) -> None:
         """Continue with the request on its processor's thread, unless that has stopped. `work` must not block."""
-        self.responder.respond(self, _RESUME, work)
+        self.responder.respond(self, RESUME, work)
 
     def __repr__(self) -> str:
         return f"Request({self.header!r}, {self.size} bytes, {self.connection.id})"

@@ -15,7 +15,7 @@ from odradek.network.server import mute
 from odradek.network.server.file_range import FileRange, release_parts
 from odradek.network.server.mute import NOT_MUTED, REFUSED, TRANSITIONS
 from odradek.network.server.outbox import COLD, DONE, ShortFile, read_small_ranges
-from odradek.network.server.request import _RESUME, CLOSE_CONNECTION, NO_OP, SEND, START_THROTTLING
+from odradek.network.server.request import CLOSE_CONNECTION, NO_OP, RESUME, SEND, START_THROTTLING
 from odradek.network.server.server_connection import HOLD_CLOSING, HOLD_OUTPUT, ServerConnection
 
 if TYPE_CHECKING:
@@ -154,7 +154,7 @@ class ResponseWriter:
     def _deliver(self, request: Request, kind: int, payload: Any, taken_ns: int) -> None:
         connection: ServerConnection = request.link
         try:
-            if kind == _RESUME:  # also if the connection has closed, as a request in the handler pool continues
+            if kind == RESUME:  # also if the connection has closed, as a request in the handler pool continues
                 payload()
             elif connection.request is not request:
                 self._drop(request, kind, payload)

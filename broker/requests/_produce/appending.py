@@ -33,7 +33,7 @@ def is_ready(broker: BrokerContext, produce: Produce) -> bool:
 def _resume(broker: BrokerContext, produce: Produce) -> None:
     """A request from the event loop returns there: on another thread, each of its writes would hand over the GIL."""
     if produce.call is None:
-        produce.request._resume_on_loop(partial(_finish_on_loop, broker, produce))
+        produce.request.resume_on_loop(partial(_finish_on_loop, broker, produce))
     else:
         finish_alone(broker, produce)
 
