@@ -222,7 +222,6 @@ def _offset(
     if ends is None or not _has_lag(summary):
         return offset
     if partition not in ends:
-        return offset._replace(
-            error=ApiError(ErrorCode.LEADER_NOT_AVAILABLE, "the leader did not report an end offset")
-        )
+        message = "the leader did not report an end offset: it is offline, or the brokers may not describe the topic"
+        return offset._replace(error=ApiError(ErrorCode.LEADER_NOT_AVAILABLE, message))
     return offset._replace(lag=summary.lag(ends[partition]))
