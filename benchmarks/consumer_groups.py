@@ -19,7 +19,7 @@ import logging
 import statistics
 import tempfile
 import time
-from collections.abc import Mapping, Sized
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -45,7 +45,7 @@ class OneTopic:
     """A cluster with one topic."""
 
     layout_version = 1
-    topics: Mapping[str, Sized] = {"t": range(PARTITIONS)}
+    topics: Mapping[str, Collection[int]] = {"t": range(PARTITIONS)}
     topic_ids: Mapping[str, bytes] = {"t": b"t" * 16}
     topic_names: Mapping[bytes, str] = {b"t" * 16: "t"}
 
