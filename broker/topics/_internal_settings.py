@@ -2,10 +2,32 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC
+
+_KEYS: Final[dict[str, tuple[str, str, str, str | None]]] = {
+    OFFSETS_TOPIC: (
+        "offsets.topic.num.partitions",
+        "offsets.topic.replication.factor",
+        "offsets.topic.segment.bytes",
+        None,
+    ),
+    TRANSACTION_TOPIC: (
+        "transaction.state.log.num.partitions",
+        "transaction.state.log.replication.factor",
+        "transaction.state.log.segment.bytes",
+        "transaction.state.log.min.isr",
+    ),
+    SHARE_TOPIC: (
+        "share.coordinator.state.topic.num.partitions",
+        "share.coordinator.state.topic.replication.factor",
+        "share.coordinator.state.topic.segment.bytes",
+        "share.coordinator.state.topic.min.isr",
+    ),
+}
+"""The broker configs for each topic's partitions, replication factor, segment size and minimum ISR."""
 
 
 class TopicSettings(NamedTuple):
@@ -28,19 +50,13 @@ def required_configs(name: str, config: KafkaConfig) -> dict[str, str]:
 
 def creation_settings(name: str, config: KafkaConfig) -> TopicSettings:
     """The settings with which a topic is created automatically. They do not depend on the cluster's features."""
-    if name == OFFSETS_TOPIC:
-        prefix, configs = "offsets.topic", {"compression.type": "producer"}
-    elif name == TRANSACTION_TOPIC:
-        prefix, configs = "transaction.state.log", {"compression.type": "uncompressed"}
-    elif name == SHARE_TOPIC:
-        prefix, configs = "share.coordinator.state.topic", {"compression.type": "producer"}
-    else:
+    if name not in _KEYS:
         return TopicSettings(-1, -1, {})
-    configs["segment.bytes"] = str(config[f"{prefix}.segment.bytes"])
-    if name != OFFSETS_TOPIC:
-        configs["min.insync.replicas"] = str(config[f"{prefix}.min.isr"])
-    return TopicSettings(
-        config.get_int(f"{prefix}.num.partitions"),
-        config.get_int(f"{prefix}.replication.factor"),
-        required_configs(name, config) | configs,
-    )
+    partitions, replicas, segment_bytes, min_isr = _KEYS[name]
+    configs = {
+        "compression.type": "uncompressed" if name == TRANSACTION_TOPIC else "producer",
+        "segment.bytes": str(config[segment_bytes]),
+    }
+    if min_isr is not None:
+        configs["min.insync.replicas"] = str(config[min_isr])
+    return TopicSettings(config.get_int(partitions), config.get_int(replicas), required_configs(name, config) | configs)

@@ -524,7 +524,20 @@ def test_describing_what_is_not_there(client: Client, ready: Cluster) -> None:
     assert sorted(found.group_id for found in groups) == ["", "none-such"]
     for found in groups:
         assert (found.error_code, found.group_state, found.members) == (0, "Dead", [])
-        assert found.authorized_operations == 1 << 3 | 1 << 6 | 1 << 8
+        of_configs = 1 << 10 | 1 << 11 if ready.brokers[0].kind == "odradek" else 0  # with `kafka4`, as on Kafka 4.4
+        assert found.authorized_operations == 1 << 3 | 1 << 6 | 1 << 8 | of_configs
+
+
+def test_the_operations_of_a_group_without_kafka4(cluster_without_kafka4: Cluster) -> None:
+    request = DescribeGroupsRequest(groups=["none-such"], include_authorized_operations=True)
+
+    def described() -> list[Any]:
+        with cluster_without_kafka4.client() as client:
+            groups = client.call_coordinator("none-such", 0, request, max_version=5).groups
+        return [found for found in groups if not found.error_code]
+
+    (found,) = eventually(described, "a loaded coordinator")
+    assert found.authorized_operations == 1 << 3 | 1 << 6 | 1 << 8
 
 
 @pytest.mark.parametrize("version", range(7))
