@@ -47,6 +47,7 @@ def _readme_section(results: Results) -> str:
         f"Beside a warm Apache Kafka 3.9.1 on {results.machine.processor}, with keyed JSON records, every codec,",
         "TLS and replication (`make bench`; [method and all results](docs/performance.md)).",
         "Kafka can use more cores than two; one Odradek broker cannot.",
+        "The results mark the workloads in which Kafka's JVM was still compiling; those favour Odradek.",
         "",
         *_report.summary_table(rows, targets),
     ]
