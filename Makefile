@@ -78,7 +78,7 @@ lock:
 	{ echo '# The versions that `make test` installs. Written by `make lock`.'; build/lock/bin/python -m pip freeze --all --exclude odradek --exclude pip; } >$(LOCK)
 
 run: $(VENV)/.dev
-	$(BIN)/python -m odradek.broker.dev.demo
+	$(BIN)/python -m odradek.dev.demo
 
 up: $(VENV)/.dev
 	$(BIN)/odradek dev --brokers 3
@@ -146,10 +146,10 @@ wheelhouse: $(VENV)/.dev
 
 cluster-up: wheelhouse
 	$(CLUSTER) up -d --build
-	@$(BIN)/python -m odradek.broker.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
+	@$(BIN)/python -m odradek.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
 
 # BROKERS='0 2' is for these only: a mixed cluster stays.
-ROLLING = $(BIN)/python -m odradek.broker.cli.rolling --bootstrap-server $(BOOTSTRAP) $(BROKERS:%=--broker %)
+ROLLING = $(BIN)/python -m odradek.cli.rolling --bootstrap-server $(BOOTSTRAP) $(BROKERS:%=--broker %)
 
 cluster-upgrade: wheelhouse
 	$(CLUSTER) build broker-0
@@ -157,7 +157,7 @@ cluster-upgrade: wheelhouse
 
 cluster-kafka: $(VENV)/.dev
 	cd docker && $(COMPOSE) -f docker-compose.kafka.yml up -d
-	@$(BIN)/python -m odradek.broker.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
+	@$(BIN)/python -m odradek.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
 
 cluster-migration: wheelhouse
 	$(CLUSTER) build broker-0
@@ -170,7 +170,7 @@ cluster-monitoring: wheelhouse
 cluster-secure: wheelhouse
 	export SECURITY_DIRECTORY=$(CURDIR)/docker/security; $(CLUSTER) -f docker-compose.secure.yml up -d --build
 	rm -rf docker/security && docker cp $$($(CLUSTER) -f docker-compose.secure.yml ps -q broker-0):/security/host docker/security
-	@$(BIN)/python -m odradek.broker.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP) --command-config docker/security/admin.properties
+	@$(BIN)/python -m odradek.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP) --command-config docker/security/admin.properties
 
 cluster-spark:
 	$(CLUSTER) -f docker-compose.spark.yml build spark

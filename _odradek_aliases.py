@@ -19,16 +19,13 @@ PACKAGES = frozenset({"broker", "controller", "log", "network", "spark_jobs", "t
 
 MOVED = {
     "broker.__main__": "__main__",
-    "broker.cli.cures": "broker.admin.cures",
-    "broker.cli.errors": "broker.errors",
-    "broker.cli.group_offsets": "broker.admin.group_offsets",
-    "broker.cli.group_view": "broker.admin.group_view",
+    "broker.cli": "cli",
     "broker.config.admin": "broker.admin.configs",
     "broker.config.reconfiguration": "broker.assembly.reconfiguration",
     "broker.config.wiring": "broker.assembly.configs",
+    "broker.container": "container",
     "broker.coordinator.internal_topic_names": "broker.internal_topic_names",
-    "broker.dev.rolling": "broker.cli.rolling",
-    "broker.dev.wait": "broker.cli.wait",
+    "broker.dev": "dev",
     "broker.fetching.replica_selector": "broker.replication.replica_selector",
     "broker.groups.consumer.timers": "broker.groups.timers",
     "broker.groups.wiring": "broker.assembly.groups",
@@ -49,15 +46,30 @@ MOVED = {
     "broker.telemetry.wiring": "broker.assembly.telemetry",
     "broker.topics.wiring": "broker.assembly.topics",
     "broker.transactions.wiring": "broker.assembly.transactions",
+    "cli.cures": "broker.admin.cures",
+    "cli.errors": "broker.errors",
+    "cli.group_offsets": "broker.admin.group_offsets",
+    "cli.group_view": "broker.admin.group_view",
+    "container_environment": "testing._environment",
+    "container_handle": "testing._handle",
+    "container_listeners": "testing._listeners",
+    "container_waiting": "testing._waiting",
+    "dev.rolling": "cli.rolling",
+    "dev.wait": "cli.wait",
+    "env_file": "testing._env_file",
     "network.oauth.http": "network.http_client",
-    "spark_jobs.schemas.avro_hazards": "network.schemas.avro_hazards",
-    "spark_jobs.schemas.decimals": "network.schemas.decimals",
-    "spark_jobs.schemas.json_references": "network.schemas.json_references",
-    "spark_jobs.schemas.protobuf_files": "network.schemas.protobuf_files",
-    "spark_jobs.schemas.protobuf_imports": "network.schemas.protobuf_imports",
-    "spark_jobs.schemas.registry": "network.schemas.registry",
+    "network.schemas": "schemas",
+    "spark_jobs.schemas.avro_hazards": "schemas.avro_hazards",
+    "spark_jobs.schemas.decimals": "schemas.decimals",
+    "spark_jobs.schemas.json_references": "schemas.json_references",
+    "spark_jobs.schemas.protobuf_files": "schemas.protobuf_files",
+    "spark_jobs.schemas.protobuf_imports": "schemas.protobuf_imports",
+    "spark_jobs.schemas.registry": "schemas.registry",
 }
-"""Released modules and packages that have moved: the earlier name, and the current one below `odradek`."""
+"""Released modules and packages that have moved: the earlier name and the current one, both below `odradek`.
+
+A key begins with the current name of its parent package: `broker.cli.errors` is listed as `cli.errors`.
+"""
 
 # Entries of sys.path whose top-level packages are Odradek's own: a checkout, or the zip for Spark.
 _own_entries: set[str] = set()
@@ -81,10 +93,11 @@ def redirect(name: str, init_file: str) -> None:
 
 def current_name(name: str) -> str:
     """The full name of the module that was released as `name`."""
-    moved = name
-    while moved and moved not in MOVED:
-        moved = moved.rpartition(".")[0]
-    return f"odradek.{MOVED[moved]}{name.removeprefix(moved)}" if moved else f"odradek.{name}"
+    current = ""
+    for part in name.split("."):
+        current = f"{current}.{part}" if current else part
+        current = MOVED.get(current, current)
+    return f"odradek.{current}"
 
 
 class AliasFinder:

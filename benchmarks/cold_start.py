@@ -29,8 +29,8 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from benchmarks.spark_source import fill
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import ZooKeeperServer
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import ZooKeeperServer
 from odradek.spark_jobs.package import build_zip, write_script
 from tests.spark import connector
 from tests.support.cluster import CLOCK, Kind, python_environment, running_cluster

@@ -29,8 +29,8 @@ from rich.console import Console
 from rich.table import Table
 
 from benchmarks.targets import children, cpu_seconds
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import EmbeddedZooKeeper
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import EmbeddedZooKeeper
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,

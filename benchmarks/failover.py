@@ -34,9 +34,9 @@ from benchmarks.clusters import running_comparable
 from benchmarks.machine_load import LoadMeter
 from benchmarks.rounds import Conditions, flagged, log, told
 from benchmarks.targets import cpu_seconds, resident_mb
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import ZooKeeperServer
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import ZooKeeperServer
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster, Kind

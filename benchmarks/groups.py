@@ -29,14 +29,14 @@ from typing import Any
 from benchmarks.async_connection import AsyncConnection
 from benchmarks.charts import replace_section
 from odradek.broker.coordinator.coordinator_log import Batch, Write
-from odradek.broker.dev.cluster import DevCluster
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import ZooKeeperServer
 from odradek.broker.groups.classic.requests import JoinRequest, JoinResult, SyncRequest, SyncResult
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.coordinator import GroupCoordinator, Surroundings
 from odradek.broker.groups.offsets.committer import Committer
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
+from odradek.dev.cluster import DevCluster
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import ZooKeeperServer
 from odradek.log.appends import append_as_leader
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager, LogManagerSettings

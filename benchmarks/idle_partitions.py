@@ -29,7 +29,7 @@ from benchmarks.machine_load import LoadMeter
 from benchmarks.request_path import running_broker
 from benchmarks.rounds import Conditions, flagged, log, told
 from benchmarks.targets import CLOCK, HOST, BrokerTarget, KafkaTarget, OdradekTarget, resident_mb, start_zookeeper
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic

@@ -23,7 +23,7 @@ from rich.console import Console
 from rich.table import Table
 
 from benchmarks.targets import HOST, BrokerTarget, OdradekTarget, cpu_seconds, start_zookeeper
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.processes import free_ports
 from odradek.log.records.record import BatchBuilder
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest

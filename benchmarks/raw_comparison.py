@@ -14,7 +14,7 @@ from benchmarks.clusters import comparable_cluster
 from benchmarks.raw_topic import Brokers
 from benchmarks.rounds import Comparison, Found, log
 from benchmarks.targets import BROKER_SETTINGS, HOST, start_zookeeper
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.processes import free_ports
 from tests.reference.kafka import ReferenceUnavailableError
 from tests.support.certificates import Authority, of_listener, server_settings
 from tests.support.cluster import Cluster, Kind

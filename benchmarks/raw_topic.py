@@ -14,7 +14,7 @@ from typing import Any
 
 from benchmarks.raw_clients import CLIENT_ID, WAIT_S, Committer, Fetcher, Producer, connect, records_in
 from benchmarks.targets import CLOCK, cpu_seconds
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.messages.create_topics import (
     CreatableReplicaAssignment,

@@ -43,12 +43,12 @@ from benchmarks.targets import BROKER_SETTINGS, CLOCK, HOST, start_zookeeper
 from benchmarks.turn_loads import PARTITIONS, TURN_TOPIC, Steps, turn_loads
 from odradek.broker.assembly.inline_apis import inline_rule
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import EmbeddedZooKeeper
 from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.registry import handlers_for
 from odradek.broker.server import BrokerServer
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import EmbeddedZooKeeper
 from odradek.log.records.record import BatchBuilder
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient

@@ -20,7 +20,7 @@ from typing import Any
 import fastavro
 import pyarrow as pa
 
-from odradek.network.schemas.registry import FolderRegistry
+from odradek.schemas.registry import FolderRegistry
 from odradek.spark_jobs.schemas import from_schema_registry
 from odradek.spark_jobs.schemas.apply import NULL, Decode, make_decoder
 

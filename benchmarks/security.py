@@ -46,8 +46,8 @@ from benchmarks.targets import (
     start_zookeeper,
 )
 from odradek.broker.admin.users import new_password
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
 from odradek.log.files.handles import raise_descriptor_limit
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.client.security import client_security

@@ -23,8 +23,8 @@ from typing import Any
 
 from benchmarks.rounds import Found, Workloads, limits_of, parser_of, report, run_rounds
 from benchmarks.targets import CLOCK, HOST, BrokerTarget, KafkaTarget, OdradekTarget, resident_mb, start_zookeeper
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
 from odradek.log.records.record import BatchBuilder
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages import incremental_alter_configs as configs

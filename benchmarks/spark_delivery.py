@@ -21,7 +21,7 @@ from pathlib import Path
 import numpy as np
 import pyarrow as pa
 
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.processes import free_ports
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.spark_jobs import effectively_once as once
 from odradek.spark_jobs.effectively_once import Place

@@ -25,8 +25,8 @@ from typing import Any
 
 from benchmarks.spark_ceiling import Ceiling
 from benchmarks.targets import children
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import ZooKeeperServer
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import ZooKeeperServer
 from tests.spark import connector
 from tests.support.cluster import CLOCK, Cluster, python_environment, running_cluster
 

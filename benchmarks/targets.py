@@ -11,9 +11,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Protocol
 
-from odradek.broker.dev.java import find_java
-from odradek.broker.dev.processes import ManagedProcess, free_ports
-from odradek.broker.dev.zookeeper import ZooKeeperServer
+from odradek.dev.java import find_java
+from odradek.dev.processes import ManagedProcess, free_ports
+from odradek.dev.zookeeper import ZooKeeperServer
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -236,7 +236,7 @@ class OdradekTarget(BrokerTarget):
         }
 
     def prepare(self, environment: dict[str, str]) -> None:
-        program = "import odradek.broker.cli.main, odradek.broker.server as server; server.import_handlers()"
+        program = "import odradek.cli.main, odradek.broker.server as server; server.import_handlers()"
         subprocess.run(
             [self.python, "-c", program], cwd=ROOT, env={**os.environ, **environment}, check=True, timeout=120
         )

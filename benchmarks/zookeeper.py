@@ -21,9 +21,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from benchmarks.failover import controller_failover, known_everywhere, limit_s, wait
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import EmbeddedZooKeeper, ZooKeeperServer
 from odradek.controller.zk.embedded import codes
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import EmbeddedZooKeeper, ZooKeeperServer
 from tests.support import zookeeper_wire as wire
 from tests.support.cluster import running_cluster
 from tests.support.zookeeper_servers import KINDS, ZooKeeperKind, zookeeper_server

@@ -34,7 +34,7 @@ services:
     command:
       - python
       - -m
-      - broker.dev.compose
+      - odradek.dev.compose
       - files
       - --host-bootstrap=localhost:${PORT_0},localhost:${PORT_1},localhost:${PORT_2}
       - --host-directory=${SECURITY_DIRECTORY}
@@ -64,7 +64,7 @@ services:
   users:
     <<: *image
     restart: "no"
-    command: [python, -m, broker.dev.compose, users]
+    command: [python, -m, odradek.dev.compose, users]
     networks: [cluster]
     volumes: ["security:/security"]
     depends_on:

@@ -1,5 +1,5 @@
 #!/opt/odradek/bin/python
-"""The image's entry point; `odradek.broker.container` has the logic, and docs/image.md the rules.
+"""The image's entry point; `odradek.container` has the logic, and docs/image.md the rules.
 
 The image also links this file to the start scripts of the other Kafka images. The functions besides `main` are for
 scripts that build on this file: they translate variables to keys, without the rules of the other images.
@@ -12,9 +12,9 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-from odradek.broker.container import start
-from odradek.broker.container.layout import Layout
-from odradek.broker.container.names import PREFIX, is_key, key_of
+from odradek.container import start
+from odradek.container.layout import Layout
+from odradek.container.names import PREFIX, is_key, key_of
 from odradek.log.files.properties_text import parse_properties
 
 MOUNTED = Path(os.environ.get("ODRADEK_MOUNTED", "/etc/odradek/server.properties"))
@@ -36,8 +36,8 @@ def properties(environment: Mapping[str, str], mounted: str) -> str:
 
 def log_directory(volume: Path) -> Path:
     """The log directory in a volume. Exits if there are two."""
-    from odradek.broker.container import volumes
-    from odradek.broker.container.plan import RefusedError
+    from odradek.container import volumes
+    from odradek.container.plan import RefusedError
 
     try:
         return volumes.log_directory(volume)

@@ -5,14 +5,14 @@ from __future__ import annotations
 
 import sys
 
-from odradek.broker.container.tools import tool_for
+from odradek.container.tools import tool_for
 
 
 def main() -> int:
     """Exit code 0 when healthy; one line says why not."""
     if tool := tool_for(sys.argv[0]):
         return tool(sys.argv[1:])
-    from odradek.broker.container import health
+    from odradek.container import health
 
     return health.main()
 

@@ -17,10 +17,10 @@ def main() -> None:
 
     if problem := unsupported_platform():
         sys.exit(f"odradek: {problem}")
-    from odradek.broker.dev.parent import end_with_parent
+    from odradek.dev.parent import end_with_parent
 
     end_with_parent()
-    from odradek.broker.cli.main import main as run
+    from odradek.cli.main import main as run
 
     run()
 

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, settings
 
-from odradek.broker.dev import processes
+from odradek.dev import processes
 from tests import tiers
 from tests.reference.kafka import cache_folder
 from tests.support.cluster import Cluster, running_cluster

@@ -19,8 +19,8 @@ from benchmarks.raw_comparison import _add_tls_listeners
 from benchmarks.raw_topic import Brokers
 from benchmarks.rounds import log
 from benchmarks.targets import CLOCK, TICKS, children, resident_mb
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
 from odradek.network.protocol.messages import alter_client_quotas as quotas
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest

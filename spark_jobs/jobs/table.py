@@ -141,7 +141,7 @@ def _values(json_schema: Path | None, registry: str | None, message: str | None,
     if registry is None and any([message, *client.values()]):
         raise click.UsageError("--message and the --registry-* options need --registry")
     try:
-        from odradek.network.schemas.registry import RegistryError, open_registry
+        from odradek.schemas.registry import RegistryError, open_registry
         from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError
         from odradek.spark_jobs.tables.decoding import JsonValues, RawValues, RegistryValues
     except ImportError as error:

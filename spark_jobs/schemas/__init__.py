@@ -52,7 +52,7 @@ def from_schema_registry(
     from pyspark.sql import functions as f
     from pyspark.sql.types import StringType, StructField, StructType
 
-    from odradek.network.schemas.registry import open_registry
+    from odradek.schemas.registry import open_registry
     from odradek.spark_jobs.schemas.apply import DEAD_LETTER, ERROR, MODES, Decode, make_decoder, spark_type
     from odradek.spark_jobs.write_options import WriteOptions
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pyarrow as pa
 
-from odradek.network.schemas.registry import AVRO, JSON, PROTOBUF, Registry, Schema, UnknownSchemaError
+from odradek.schemas.registry import AVRO, JSON, PROTOBUF, Registry, Schema, UnknownSchemaError
 from odradek.spark_jobs.schemas.avro import AvroDecoder
 from odradek.spark_jobs.schemas.decoders import Decoder, MissingPackageError, RecordError, UnsupportedSchemaError
 from odradek.spark_jobs.schemas.framing import take_apart

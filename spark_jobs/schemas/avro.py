@@ -12,13 +12,13 @@ from typing import Any
 
 import pyarrow as pa
 
-from odradek.network.schemas.avro import MAX_VALUES_WITHOUT_BYTES as MAX_VALUES_WITHOUT_BYTES
-from odradek.network.schemas.avro import parse_avro, read_payload
-from odradek.network.schemas.avro_hazards import (
+from odradek.schemas.avro import MAX_VALUES_WITHOUT_BYTES as MAX_VALUES_WITHOUT_BYTES
+from odradek.schemas.avro import parse_avro, read_payload
+from odradek.schemas.avro_hazards import (
     endless,
     expanded_size,
 )
-from odradek.network.schemas.registry import Schema
+from odradek.schemas.registry import Schema
 from odradek.spark_jobs.schemas.avro_resolution import Plan, resolve
 from odradek.spark_jobs.schemas.avro_types import avro_type, column_type
 from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError, remembered

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pyarrow as pa
 
-from odradek.network.schemas.avro_tree import NO_DEFAULT, AvroType, Field, avro_type
+from odradek.schemas.avro_tree import NO_DEFAULT, AvroType, Field, avro_type
 
 __all__ = ["NO_DEFAULT", "SCALARS", "TIMESTAMPS", "AvroType", "Field", "avro_type", "column_type", "single_type"]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from odradek.network.schemas.decimals import unscaled_decimal
+from odradek.schemas.decimals import unscaled_decimal
 from odradek.spark_jobs.schemas.avro_types import NO_DEFAULT, TIMESTAMPS, AvroType, single_type
 
 Convert = Callable[[Any], Any]

@@ -7,9 +7,9 @@ from typing import Any, Protocol
 
 import pyarrow as pa
 
-from odradek.network.schemas.cache import MAX_WRITERS, remembered
-from odradek.network.schemas.errors import MissingPackageError, RecordError, UnsupportedSchemaError, missing
-from odradek.network.schemas.registry import Schema
+from odradek.schemas.cache import MAX_WRITERS, remembered
+from odradek.schemas.errors import MissingPackageError, RecordError, UnsupportedSchemaError, missing
+from odradek.schemas.registry import Schema
 
 __all__ = [
     "MAX_WRITERS", "Decoder", "MissingPackageError", "RecordError", "UnsupportedSchemaError", "missing", "remembered",

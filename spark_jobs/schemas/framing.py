@@ -8,7 +8,7 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from odradek.network.schemas.framing import HEAD, MAX_DEPTH, FrameError, message_path
+from odradek.schemas.framing import HEAD, MAX_DEPTH, FrameError, message_path
 from odradek.timer.plurals import counted
 
 __all__ = ["HEAD", "MAX_DEPTH", "FrameError", "Framed", "message_path", "take_apart"]

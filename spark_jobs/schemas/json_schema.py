@@ -14,8 +14,8 @@ from urllib.parse import unquote
 
 import pyarrow as pa
 
-from odradek.network.schemas.json_schema import ONLY_LOCAL, parse_json_schema, validator
-from odradek.network.schemas.registry import Schema
+from odradek.schemas.json_schema import ONLY_LOCAL, parse_json_schema, validator
+from odradek.schemas.registry import Schema
 from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 
 Reader = Callable[[Any], Any]

@@ -14,9 +14,9 @@ from typing import Any
 
 import pyarrow as pa
 
-from odradek.network.schemas.protobuf import chosen_message, message_paths
-from odradek.network.schemas.protobuf import compile_schema as _compile
-from odradek.network.schemas.registry import Schema
+from odradek.schemas.protobuf import chosen_message, message_paths
+from odradek.schemas.protobuf import compile_schema as _compile
+from odradek.schemas.registry import Schema
 from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 from odradek.spark_jobs.schemas.framing import FrameError, message_path
 from odradek.spark_jobs.schemas.protobuf_decimal import decimal_converter, decimal_type, is_decimal

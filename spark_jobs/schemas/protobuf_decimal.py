@@ -12,8 +12,8 @@ from typing import Any
 
 import pyarrow as pa
 
-from odradek.network.schemas.decimals import MAX_PRECISION, decimal_text, unscaled_decimal
-from odradek.network.schemas.protobuf_imports import DECIMAL_FILE
+from odradek.schemas.decimals import MAX_PRECISION, decimal_text, unscaled_decimal
+from odradek.schemas.protobuf_imports import DECIMAL_FILE
 from odradek.spark_jobs.schemas.decoders import RecordError
 
 

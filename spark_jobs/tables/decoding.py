@@ -13,7 +13,7 @@ from typing import Any, NamedTuple, Protocol
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
-from odradek.network.schemas.registry import JSON, PROTOBUF, FolderRegistry, Registry, Schema, UnknownSchemaError
+from odradek.schemas.registry import JSON, PROTOBUF, FolderRegistry, Registry, Schema, UnknownSchemaError
 from odradek.spark_jobs.schemas.apply import ERROR, NULL, Decode, make_decoder, spark_type
 from odradek.spark_jobs.schemas.decoders import MissingPackageError, UnsupportedSchemaError
 from odradek.spark_jobs.schemas.framing import HEAD

@@ -11,7 +11,7 @@ from typing import Any
 import click
 from pyspark.sql import functions as f
 
-from odradek.network.schemas.registry import RegistryError
+from odradek.schemas.registry import RegistryError
 from odradek.spark_jobs.jobs.checkpoint import Checkpoint
 from odradek.spark_jobs.jobs.session import Files
 from odradek.spark_jobs.schemas.apply import ERROR

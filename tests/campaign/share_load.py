@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import random
 
-from odradek.broker.dev.polling import wait_until
 from odradek.broker.share.persister import ShareKey
 from odradek.broker.share.state.keys import state_partition
+from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsRequestGroup,

@@ -5,8 +5,8 @@ import sys
 
 import pytest
 
-from odradek.broker.dev import processes
-from odradek.broker.dev.polling import wait_until
+from odradek.dev import processes
+from odradek.dev.polling import wait_until
 from tests.support.cluster import CLOCK, python_environment
 
 OPTIONS = "--profile production --minutes 0 --topics 500 --groups 50 --rate 50 --limit-seconds 240"
@@ -16,7 +16,7 @@ OPTIONS = "--profile production --minutes 0 --topics 500 --groups 50 --rate 50 -
 def test_a_large_secured_cluster_stays_available_and_loses_nothing(tmp_path):
     # It keeps to this worker's ports, or another worker could take the port of a killed server.
     program = (
-        f"import runpy; from odradek.broker.dev import processes; processes.PORTS = {processes.PORTS}; "
+        f"import runpy; from odradek.dev import processes; processes.PORTS = {processes.PORTS}; "
         "runpy.run_module('tests.campaign', run_name='__main__')"
     )
     command = [sys.executable, "-c", program, *OPTIONS.split()]

@@ -6,7 +6,7 @@ import random
 import threading
 from typing import Any
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ApiError, ErrorCode

@@ -11,7 +11,7 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from tests.campaign import java_client
 from tests.campaign.asyncio_load import AsyncioLoad

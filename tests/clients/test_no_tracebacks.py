@@ -19,11 +19,11 @@ import click
 import pytest
 
 from odradek import Cluster
-from odradek.broker.cli import client
+from odradek.cli import client
 from odradek.spark_jobs.jobs import JOBS, session
 from tests.support.cluster import HOST, python_environment
 from tests.support.commands import Done, run
-from tests.unit.broker.cli.test_command_reference import COMMANDS
+from tests.unit.cli.test_command_reference import COMMANDS
 
 TOPIC = "walk"
 PLAN = {"version": 1, "partitions": [{"topic": TOPIC, "partition": 0, "replicas": [0]}]}

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.broker.cli.offsets_csv import read_csv, to_csv
+from odradek.cli.offsets_csv import read_csv, to_csv
 from odradek.log.topic_partition import TopicPartition
 from tests.clients.group_harness import Members, group_name, produce
 from tests.clients.offsets import committed_offsets, wait_committed

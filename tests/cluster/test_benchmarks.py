@@ -12,8 +12,8 @@ from benchmarks.raw_clients import CLASSIC, MODERN, Versions
 from benchmarks.raw_comparison import Workload
 from benchmarks.rounds import Workloads
 from benchmarks.targets import OdradekTarget
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
 from tests.support.cluster import CLOCK
 from tests.support.zookeeper_servers import zookeeper_server
 

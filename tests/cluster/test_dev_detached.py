@@ -16,9 +16,9 @@ from urllib.request import urlopen
 
 import pytest
 
-from odradek.broker.dev.console_sockets import bind_consoles
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.running import notes_directory, running_clusters
+from odradek.dev.console_sockets import bind_consoles
+from odradek.dev.processes import free_ports
+from odradek.dev.running import notes_directory, running_clusters
 from tests.support.cluster import HOST, ROOT
 from tests.support.commands import Done, run
 from tests.support.dev_command import Command, processes_below

@@ -10,9 +10,9 @@ import pytest
 from click.testing import CliRunner
 from confluent_kafka import Producer
 
-from odradek.broker.cli.main import odradek
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
+from odradek.cli.main import odradek
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster
 from tests.support.kdc import REALM, Kdc, running_kdc

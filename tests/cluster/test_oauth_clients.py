@@ -11,9 +11,9 @@ import pytest
 from click.testing import CliRunner
 from confluent_kafka import Producer
 
-from odradek.broker.cli.main import odradek
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
+from odradek.cli.main import odradek
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
 from odradek.log.files.properties_text import format_properties
 from tests.cluster.test_reauthentication import metric
 from tests.support import wire

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from odradek import Cluster, ClusterError
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from tests.support.cluster import CLOCK, ROOT
 
 SHADOWS = ("log.py", "timer.py", "network.py", "controller.py", "broker/__init__.py", "spark_jobs/__init__.py")

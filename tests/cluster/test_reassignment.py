@@ -13,10 +13,10 @@ import pytest
 from click.testing import CliRunner
 from confluent_kafka import Producer
 
-from odradek.broker.cli.main import odradek
-from odradek.broker.cli.reassignment_files import to_json
-from odradek.broker.cli.reassignments import ongoing
-from odradek.broker.dev.polling import wait_until
+from odradek.cli.main import odradek
+from odradek.cli.reassignment_files import to_json
+from odradek.cli.reassignments import ongoing
+from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.configs import TOPIC as TOPIC_CONFIGS

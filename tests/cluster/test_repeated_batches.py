@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from tests.reference import kafka

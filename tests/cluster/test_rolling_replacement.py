@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.sasl.scram_credential import MECHANISMS, credential_of, salted_password
 from tests.reference import kafka
 from tests.support.cluster import CLOCK, Broker, Kind

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,

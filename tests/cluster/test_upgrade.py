@@ -13,7 +13,7 @@ from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 import odradek
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.processes import free_ports
 from odradek.log.files.properties_text import parse_properties
 from odradek.log.records.record import iter_records
 from tests.support import release_data as data

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from kazoo.exceptions import ConnectionDropped, NoAuthError
 
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import ZooKeeperServer
 from odradek.broker.metrics import MetricsRegistry
 from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.ops import SetData
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import ZooKeeperServer
 from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.sasl import PLAIN_MODULE

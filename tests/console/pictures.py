@@ -17,7 +17,7 @@ from confluent_kafka import Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient, NewTopic
 from playwright.sync_api import Browser, Page
 
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.processes import free_ports
 from tests.console.running import console_of, running_browser, running_console
 from tests.console.visit import LAPTOP, PHONE, Visit
 from tests.support.cluster import CLOCK, Cluster

@@ -12,10 +12,10 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource
 
-from odradek.broker.container.zookeeper import EmbeddedZooKeeper
-from odradek.broker.dev.processes import ODRADEK, ManagedProcess, free_ports, is_listening
+from odradek.container.zookeeper import EmbeddedZooKeeper
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.dev.processes import ODRADEK, ManagedProcess, free_ports, is_listening
 from tests.support import wire
 from tests.support.certificates import PASSWORD, Authority
 from tests.support.container import Container

@@ -15,8 +15,8 @@ from typing import NamedTuple
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages import alter_configs

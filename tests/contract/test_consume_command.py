@@ -8,7 +8,7 @@ import subprocess
 import pytest
 from confluent_kafka import Consumer
 
-from odradek.broker.cli.consume import EARLIEST, Reader
+from odradek.cli.consume import EARLIEST, Reader
 from odradek.log.records.record import BatchBuilder
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic

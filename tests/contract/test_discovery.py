@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_cluster import DescribeClusterRequest

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.log.records.record import Record
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from odradek.broker.cli.main import odradek
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports, is_listening
 from odradek.broker.security.sasl.peer_logins import PeerLogins
+from odradek.cli.main import odradek
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports, is_listening
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode

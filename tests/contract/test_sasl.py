@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Request

@@ -16,8 +16,8 @@ from click.testing import CliRunner
 from confluent_kafka import Consumer, KafkaException, Producer
 from confluent_kafka.admin import AdminClient
 
-from odradek.broker.cli.main import odradek
-from odradek.broker.dev.polling import wait_until
+from odradek.cli.main import odradek
+from odradek.dev.polling import wait_until
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.sink import write_batches

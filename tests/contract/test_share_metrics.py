@@ -7,7 +7,7 @@ import re
 import pytest
 
 from odradek.broker.admin.share_offsets import set_start_offsets
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.processes import free_ports
 from odradek.log.topic_partition import TopicPartition
 from tests.support import wire
 from tests.support.cluster import running_cluster

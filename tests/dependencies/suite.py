@@ -25,7 +25,7 @@ SUITE = {
     "pure-sasl": [_SMOKE],
     "cryptography": [
         "tests/unit/broker/config/test_stored_passwords.py",
-        "tests/unit/broker/dev/test_security.py",
+        "tests/unit/dev/test_security.py",
         "tests/unit/network/tls/test_stores.py::test_key_stores_hold_the_same_key",
         "tests/unit/network/tls/test_stores.py::test_trust_stores_hold_the_same_certificate",
     ],

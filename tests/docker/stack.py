@@ -15,7 +15,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.processes import free_ports
 from tests.docker.engine import Engine, compose_command
 from tests.support.cluster import ROOT, python_environment
 from tests.support.replication import IdempotentLoad, Reader
@@ -89,7 +89,7 @@ class Stack:
             [
                 sys.executable,
                 "-m",
-                "odradek.broker.cli.wait",
+                "odradek.cli.wait",
                 "--brokers",
                 str(brokers),
                 "--bootstrap-server",
@@ -114,7 +114,7 @@ class Stack:
         self.compose("build", "broker-0")
         files = [item for name in self.files for item in ("-f", str(ROOT / "docker" / name))]
         with _environment(self.engine, {**self.variables, **python_environment()}):
-            rolling = [sys.executable, "-m", "odradek.broker.cli.rolling", "-b", self.bootstrap, *options]
+            rolling = [sys.executable, "-m", "odradek.cli.rolling", "-b", self.bootstrap, *options]
             self.engine.run(*rolling, "--", *compose_command(), *files)
 
     def inspect(self, service: str) -> dict[str, Any]:

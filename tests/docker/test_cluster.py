@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
 from tests.docker.engine import BASE_TAG, Engine
 from tests.docker.stack import SERVICES, Load, Stack, busy
 from tests.support.cluster import CLOCK

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, encode_request

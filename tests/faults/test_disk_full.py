@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.log.records.record import Record
 from odradek.log.tools.verify import Severity, Verifier
 from odradek.network.client.cluster_client import ClusterClient

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from odradek.broker.dev.polling import wait_until
 from odradek.broker.registration import MARGIN_MS
+from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster

@@ -14,7 +14,7 @@ from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from kafka import KafkaProducer
 
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.processes import free_ports
 from tests.reference import kafka as reference
 from tests.support.cluster import HOST, Cluster
 from tests.support.faulty_proxy import FaultyProxy, Mishap

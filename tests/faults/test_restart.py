@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster

@@ -7,8 +7,8 @@ import sys
 
 import pytest
 
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
 from tests.support import wire
 from tests.support.cluster import CLOCK, HOST, Cluster
 from tests.support.proxy import Proxy

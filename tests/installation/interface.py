@@ -8,13 +8,13 @@ from pathlib import Path
 
 import click
 
-from odradek.broker.cli.main import odradek
 from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.client_metrics_keys import CLIENT_METRICS_KEYS
 from odradek.broker.config.group_keys import GROUP_KEYS
 from odradek.broker.config.topic_keys import TOPIC_KEYS
 from odradek.broker.console.api.changes import CHANGES
 from odradek.broker.console.room import READERS
+from odradek.cli.main import odradek
 from odradek.spark_jobs.option_table import TABLE, Taken
 from tests.support.house import PACKAGES
 from tests.support.paths import ROOT

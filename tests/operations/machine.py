@@ -13,9 +13,9 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from odradek.broker.dev.cluster import small_cluster_settings
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import EmbeddedZooKeeper
+from odradek.dev.cluster import small_cluster_settings
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import EmbeddedZooKeeper
 from tests.support.cluster import CLOCK, KAFKA4, ROOT, SETTINGS, Broker, python_environment
 
 PAGES = ROOT / "docs" / "operations"

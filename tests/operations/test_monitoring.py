@@ -17,8 +17,8 @@ import yaml
 from confluent_kafka import Consumer, KafkaError, Producer
 
 from odradek.broker.admin.share_offsets import set_start_offsets
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import ManagedProcess, free_ports
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import ManagedProcess, free_ports
 from odradek.log.topic_partition import TopicPartition
 from tests.support import wire
 from tests.support.cluster import CLOCK, ROOT, Cluster, running_cluster

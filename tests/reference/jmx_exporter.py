@@ -6,7 +6,7 @@
 import json
 import subprocess
 
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.processes import free_ports
 from tests.reference.kafka import FETCH_TIMEOUT_S, cache_folder
 from tests.support.fetched import fetched_once
 from tests.support.prerequisites import require

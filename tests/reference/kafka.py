@@ -12,8 +12,8 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from odradek.broker.dev.java import find_java
 from odradek.broker.errors import MissingPrerequisiteError
+from odradek.dev.java import find_java
 from tests import tiers
 from tests.support.fetched import fetched_once
 from tests.support.prerequisites import unavailable

@@ -12,7 +12,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.topic_partition import TopicPartition as LogPartition
 from tests.reference.kafka import require

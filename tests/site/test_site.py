@@ -14,7 +14,7 @@ from pathlib import Path
 import click
 import pytest
 
-from odradek.broker.cli.main import odradek
+from odradek.cli.main import odradek
 from tests.site.generated import WRITTEN
 from tests.support.paths import ROOT
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from odradek import Cluster
-from odradek.broker.dev.processes import ManagedProcess
+from odradek.dev.processes import ManagedProcess
 from tests.cluster.test_pytest_plugin import run_pytest
 from tests.support.cluster import ROOT, python_environment
 from tests.support.polling import eventually

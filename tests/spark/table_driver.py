@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from click.testing import CliRunner
 
-from odradek.broker.cli.spark import command
+from odradek.cli.spark import command
 from tests.reference.kafka import cache_folder
 from tests.spark import releases
 from tests.support.cluster import python_environment

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.spark_jobs.jobs import archive as archive_job
 from odradek.spark_jobs.jobs import restore as restore_job
 from odradek.spark_jobs.jobs.archive import Archive

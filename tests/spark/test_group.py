@@ -8,8 +8,8 @@ from typing import Any
 from click.testing import CliRunner
 from confluent_kafka import Consumer, TopicPartition
 
-from odradek.broker.cli.groups import command as groups_command
-from odradek.broker.dev.polling import wait_until
+from odradek.cli.groups import command as groups_command
+from odradek.dev.polling import wait_until
 from odradek.spark_jobs.lag import LagListener, described
 from odradek.spark_jobs.lag_metrics import prometheus_text
 from tests.spark.test_stream import read_back, run_available_now, stream

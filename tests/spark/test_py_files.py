@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from odradek.broker.cli.spark import command as spark_command
+from odradek.cli.spark import command as spark_command
 from tests.spark.standalone import standalone
 from tests.spark.topics import fill, make_topic
 from tests.support.cluster import ROOT, Cluster

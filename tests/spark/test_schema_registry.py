@@ -17,7 +17,7 @@ from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from odradek.network.schemas.registry import PROTOBUF, HttpRegistry, Schema, UnknownSchemaError
+from odradek.schemas.registry import PROTOBUF, HttpRegistry, Schema, UnknownSchemaError
 from odradek.spark_jobs.schemas import METRICS, from_schema_registry
 from odradek.spark_jobs.schemas.protobuf import _compile
 from tests.spark.apicurio import apicurio

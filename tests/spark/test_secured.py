@@ -16,7 +16,7 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from odradek.broker.cli.spark import command as odradek_spark
+from odradek.cli.spark import command as odradek_spark
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.connection import Connection
 from odradek.network.client.security import client_security

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Producer
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.spark_jobs.lag import described
 from odradek.spark_jobs.planning import from_json, to_json
 from odradek.spark_jobs.topic_pattern import PatternError, compile_java

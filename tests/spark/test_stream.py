@@ -15,7 +15,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.spark_jobs.lag import Lag, LagListener
 from odradek.spark_jobs.position import Position
 from tests.spark.topics import add_partitions, fill, make_topic

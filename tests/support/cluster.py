@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Literal
 
-from odradek.broker.dev.cluster import small_cluster_settings
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import ManagedProcess, free_ports, is_listening
+from odradek.dev.cluster import small_cluster_settings
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import ManagedProcess, free_ports, is_listening
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import SystemClock

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 from unittest import mock
 
-from odradek.broker.cli.main import main
+from odradek.cli.main import main
 
 
 class Done(NamedTuple):

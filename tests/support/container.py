@@ -5,10 +5,10 @@ import subprocess
 import sys
 import tempfile
 
-from odradek.broker.container import health
-from odradek.broker.container.layout import ROOT_VARIABLE, Layout
-from odradek.broker.container.planning import make_plan
-from odradek.broker.dev.processes import STOP_TIMEOUT_S
+from odradek.container import health
+from odradek.container.layout import ROOT_VARIABLE, Layout
+from odradek.container.planning import make_plan
+from odradek.dev.processes import STOP_TIMEOUT_S
 from odradek.timer.clock import SystemClock
 from tests.support.cluster import python_environment
 from tests.support.paths import ROOT

@@ -9,7 +9,7 @@ from collections.abc import Collection
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoNodeError
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Literal
 
-from odradek.broker.dev.polling import wait_until
 from odradek.broker.internal_topic_names import partition_for
+from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest

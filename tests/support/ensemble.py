@@ -8,10 +8,10 @@ import socket
 import sys
 from pathlib import Path
 
-from odradek.broker.dev import parent
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import ManagedProcess, free_ports
-from odradek.broker.dev.zookeeper import java_command
+from odradek.dev import parent
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import ManagedProcess, free_ports
+from odradek.dev.zookeeper import java_command
 from tests.support.cluster import CLOCK, HOST, START_TIMEOUT_MS
 from tests.support.suspend import suspend
 

@@ -46,10 +46,6 @@ class Module:
     def __post_init__(self) -> None:
         self.nodes = list(ast.walk(self.tree))
 
-    @property
-    def package(self) -> str:
-        return self.name.split(".")[0]
-
 
 def parse(sources: Iterable[tuple[str, str]]) -> dict[str, Module]:
     """Modules from (path below the root, text), named by their path: `log.segment` is `odradek.log.segment`."""

@@ -15,8 +15,8 @@ from pathlib import Path
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
 from tests.support.cluster import CLOCK
 from tests.support.releases import FIXTURES, serving, source_of
 from tests.support.workload import CODECS

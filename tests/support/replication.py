@@ -15,7 +15,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, Topi
 from confluent_kafka.admin import AdminClient, NewTopic
 from kafka import KafkaProducer
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.tools.verify import Severity, Verifier
 from odradek.log.topic_partition import TopicPartition as LogPartition

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_user_scram_credentials import (

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.processes import free_ports
 from odradek.network.client.connection import Connection, SocketWrapper
 from odradek.network.sasl.clients import client_mechanism
 from odradek.network.sasl.login import log_in

@@ -5,7 +5,7 @@ import sys
 import threading
 from pathlib import Path
 
-from odradek.broker.cli.main import main
+from odradek.cli.main import main
 
 if __name__ == "__main__":
     target, trigger = sys.argv[1:3]

@@ -6,7 +6,7 @@ import os
 import signal
 from pathlib import Path
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.timer.clock import SystemClock
 
 # "Z": a thread that has ended.

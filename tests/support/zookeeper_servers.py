@@ -8,8 +8,8 @@ from typing import Literal
 
 import pytest
 
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import EmbeddedZooKeeper, ZooKeeperServer
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import EmbeddedZooKeeper, ZooKeeperServer
 from odradek.timer.clock import SystemClock
 
 ZooKeeperKind = Literal["embedded", "java"]

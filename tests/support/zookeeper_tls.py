@@ -5,9 +5,9 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from odradek.broker.dev import parent
-from odradek.broker.dev.processes import ManagedProcess, free_ports
-from odradek.broker.dev.zookeeper import ZooKeeperServer, java_command
+from odradek.dev import parent
+from odradek.dev.processes import ManagedProcess, free_ports
+from odradek.dev.zookeeper import ZooKeeperServer, java_command
 from tests.support.certificates import PASSWORD, Authority
 from tests.support.cluster import HOST
 

@@ -16,28 +16,31 @@ from odradek.broker.requests.registry import HANDLERS
 from odradek.network.protocol.api import API
 from tests.support.house import ROOT, Module, calls, circles, long_functions, parse, private_uses, product
 
+_LIBRARIES = ("timer", "network", "log", "odradek.client", "odradek.schemas")
+_DAEMON = (*_LIBRARIES, "controller", "broker")
+
 BELOW: dict[str, tuple[str, ...]] = {
     "timer": (),
     "network": ("timer",),
     "log": ("timer",),
     "controller": ("timer", "network", "log.topic_partition"),
-    "broker": ("timer", "network", "log", "controller"),
-    "spark_jobs": ("timer", "network", "log"),
-    "odradek": ("timer", "network", "log", "controller", "broker", "spark_jobs"),
+    "odradek.client": ("timer", "network", "log"),
+    "odradek.schemas": ("timer", "network"),
+    "broker": (*_LIBRARIES, "controller"),
+    "spark_jobs": _LIBRARIES,
+    "odradek.dev": _DAEMON,
+    "odradek.cli": (*_DAEMON, "spark_jobs", "odradek.dev"),
+    "odradek.container": (*_DAEMON, "odradek.dev", "odradek.cli"),
+    "odradek": (*_DAEMON, "odradek.dev", "odradek.cli"),
+    "odradek.testing": (*_DAEMON, "odradek.dev", "odradek.container", "odradek"),
 }
-"""What each package may import besides itself."""
-
-SIDEWAYS = {
-    ("broker.cli.spark", "spark_jobs.jobs"),
-    ("broker.cli.spark", "spark_jobs.package"),
-}
-"""The command line starts the jobs, which run without a broker's code."""
+"""The layers and modules that each layer may import. `odradek` is the modules directly in that folder."""
 
 BROKER_ORDER = """
     errors java_hash linear_regex internal_topic_names gauge_family metrics registration stopping stop_signals watchdog
     config logging cluster security quotas replication coordinator fetching share groups transactions topics http
     telemetry admin requests api turns server_settings server_gauges descriptor_budget start_failures
-    assembly console server server_process dev cli container
+    assembly console server server_process
 """
 """The subpackages and modules of `broker`: each imports only those before it."""
 
@@ -48,7 +51,7 @@ PRIVATE = {
     "network/protocol/errors.py: member._value_",  # how `enum` wants a member with attributes to be made
     "broker/server.py: os._exit",
     "broker/watchdog.py: sys._current_frames",  # documented, despite its name
-    "broker/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
+    "odradek/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
     "spark_jobs/jobs/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
     "controller/zk/kazoo_handle.py: client._call",  # kazoo has no public call for a request of one's own
     # Nor does it have hooks in its connection loop.
@@ -59,7 +62,7 @@ PRIVATE = {
 THREADS = {
     # Where threads live: every loop around a step, the loops of the network (those of an acceptor and a processor are
     # event loops, those of the handler pool count their idle time and end one by one), and pools.
-    "broker/dev/parent.py": 1,  # a child watches the pipe of its parent before anything else of ours is imported
+    "odradek/dev/parent.py": 1,  # a child watches the pipe of its parent before anything else of ours is imported
     "timer/worker.py": 1,
     "network/server/acceptor.py": 1,
     "network/server/handler_pool.py": 1,
@@ -81,8 +84,8 @@ CHANCE = {
 SOURCES = {
     # Where processes begin: from here on it is handed in.
     "broker/server.py": 1,
-    "broker/cli/sender.py": 1,  # the first partition for records without a key
-    "broker/dev/processes.py": 1,  # free ports
+    "odradek/cli/sender.py": 1,  # the first partition for records without a key
+    "odradek/dev/processes.py": 1,  # free ports
     "controller/zk/embedded/service.py": 1,
     "spark_jobs/sink.py": 1,  # an executor's task
     # A sequence of its own, so that a sample disturbs nobody's draws.
@@ -100,14 +103,17 @@ LONG = {
 }
 
 
+def layer(name: str) -> str:
+    return max((each for each in BELOW if f"{name}.".startswith(f"{each}.")), key=len)
+
+
 def outside_floors(modules: dict[str, Module]) -> set[tuple[str, str]]:
-    """(importer, imported) of every import that leaves its package for another than those below."""
+    """(importer, imported) of every import that leaves its layer for another than those below."""
     return {
-        (module.name, target)
-        for module in modules.values()
+        (name, target)
+        for name, module in modules.items()
         for target in module.imports
-        if target.split(".")[0] != module.package
-        and not any(target == allowed or target.startswith(f"{allowed}.") for allowed in BELOW[module.package])
+        if {target, layer(target)}.isdisjoint({layer(name), *BELOW[layer(name)]})
     }
 
 
@@ -128,7 +134,7 @@ def used(modules: dict[str, Module], kind: str) -> Counter[str]:
 
 class TestProduct:
     def test_no_import_leaves_its_floor_but_downwards(self) -> None:
-        assert outside_floors(product()) == SIDEWAYS
+        assert outside_floors(product()) == set()
 
     def test_the_subpackages_of_the_broker_import_in_one_direction(self) -> None:
         assert against_broker_order(product()) == set()
@@ -214,14 +220,33 @@ class TestRules:
             ("controller.b", "log.segment"),
         }
 
+    @pytest.mark.parametrize(
+        ("importer", "target"),
+        [
+            ("broker.a", "odradek.cli.b"),
+            ("broker.a", "spark_jobs.b"),
+            ("network.a", "odradek.schemas.b"),
+            ("spark_jobs.a", "odradek.dev.b"),
+            ("odradek.client.a", "broker.b"),
+            ("odradek.dev.a", "odradek.cli.b"),
+            ("odradek.cli.a", "odradek.cluster"),
+            ("odradek.container.a", "odradek.testing.b"),
+            ("odradek.cluster", "odradek.testing.b"),
+        ],
+    )
+    def test_the_subpackages_of_odradek_are_layers(self, importer: str, target: str) -> None:
+        source = f"import odradek.{target.removeprefix('odradek.')}"
+        modules = parse([(f"{importer.replace('.', '/')}.py", source), (f"{target.replace('.', '/')}.py", "")])
+        assert outside_floors(modules) == {(importer, target)}
+
     def test_an_import_against_the_order_of_the_broker_is_found(self) -> None:
         modules = parse(
             [
-                ("broker/cli/a.py", "from odradek.broker.console import b"),
-                ("broker/console/b.py", "if TYPE_CHECKING:\n    from odradek.broker.cli.a import A"),
+                ("broker/server.py", "from odradek.broker.console import b"),
+                ("broker/console/b.py", "if TYPE_CHECKING:\n    from odradek.broker.server import A"),
             ]
         )
-        assert against_broker_order(modules) == {("broker.console.b", "broker.cli.a")}
+        assert against_broker_order(modules) == {("broker.console.b", "broker.server")}
 
     def test_circles_are_found_whole_and_apart(self) -> None:
         modules = parse(

@@ -9,9 +9,9 @@ from typing import Protocol
 
 import pytest
 
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import ManagedProcess, free_ports
-from odradek.broker.dev.zookeeper import EmbeddedZooKeeper, ZooKeeperServer, is_serving
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import ManagedProcess, free_ports
+from odradek.dev.zookeeper import EmbeddedZooKeeper, ZooKeeperServer, is_serving
 from tests.support.cluster import CLOCK, HOST, ROOT
 
 # Nodes with a time to live are off by default in ZooKeeper.

@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import EmbeddedZooKeeper
 from odradek.controller.zk.embedded import codes
 from odradek.controller.zk.embedded.jute import boolean_bytes, buffer_bytes, int_bytes, text_bytes, vector_bytes
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import EmbeddedZooKeeper
 from tests.support import zookeeper_wire as wire
 from tests.support.cluster import CLOCK
 from tests.support.zookeeper_wire import WireClient

@@ -10,14 +10,14 @@ from functools import partial
 import pytest
 from kazoo.exceptions import ConnectionDropped
 
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import ZooKeeperServer
 from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.ops import Check, Create, Exists, GetData, Multi, SetData
 from odradek.controller.zk.session import DataHandler, RequestTooLargeError, SessionExpiredError
 from odradek.controller.zk.size_limit import DEFAULT_MAX_BUFFER
 from odradek.controller.zk.watches import SetWatches
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import ZooKeeperServer
 from tests.support.cluster import CLOCK
 from tests.support.ensemble import Ensemble
 from tests.support.proxy import Proxy

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.console.records.schema_worker import SchemaWorker
-from odradek.network.schemas.registry import RegistryError, open_registry
+from odradek.schemas.registry import RegistryError, open_registry
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig

@@ -6,11 +6,11 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.records.values import AUTO, Decoder, as_json
-from odradek.network.schemas.framing import NOT_FRAMED, is_framed, schema_id
+from odradek.schemas.framing import NOT_FRAMED, is_framed, schema_id
 
 if TYPE_CHECKING:
     from odradek.broker.console.records.schema_worker import SchemaWorker
-    from odradek.network.schemas.values import Decoded
+    from odradek.schemas.values import Decoded
 
 REGISTRY = "registry"
 

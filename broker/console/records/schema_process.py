@@ -17,9 +17,9 @@ from enum import IntEnum
 from typing import BinaryIO, NamedTuple
 
 from odradek.log.helper_process import leave_signals_to_the_broker
-from odradek.network.schemas.depth import MAX_DEPTH, TOO_DEEP, measure
-from odradek.network.schemas.registry import open_registry
-from odradek.network.schemas.values import RegistryError, SchemaError, ValueDecoder
+from odradek.schemas.depth import MAX_DEPTH, TOO_DEEP, measure
+from odradek.schemas.registry import open_registry
+from odradek.schemas.values import RegistryError, SchemaError, ValueDecoder
 
 MEMORY_BYTES = 512 << 20
 MAX_RESULT_BYTES = 1 << 20

@@ -21,8 +21,8 @@ from odradek.broker.console.records.schema_process import (
     Settings,
 )
 from odradek.log.helper_process import reap, start_helper
-from odradek.network.schemas.framing import HEAD, NOT_FRAMED, is_framed
-from odradek.network.schemas.values import Decoded
+from odradek.schemas.framing import HEAD, NOT_FRAMED, is_framed
+from odradek.schemas.values import Decoded
 from odradek.timer.clock import SystemClock
 
 DEADLINE_MS = 5_000

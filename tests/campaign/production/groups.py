@@ -10,7 +10,7 @@ from typing import Any
 
 from confluent_kafka import Consumer, TopicPartition
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest
 from tests.campaign.checker import History, Place, Position
 from tests.campaign.production.checks import Row

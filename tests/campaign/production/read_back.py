@@ -6,8 +6,8 @@ import json
 import sys
 from pathlib import Path
 
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import ManagedProcess
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import ManagedProcess
 from odradek.spark_jobs.jobs.session import open_session, security_options
 from tests.campaign.production.checks import Row
 from tests.campaign.production.deployment import READER, Deployment

@@ -30,7 +30,7 @@ from tests.simulation.real.network import Net, socket_module
 from tests.simulation.real.runtime import Runtime, activate
 from tests.simulation.real.server import install_event_loop
 
-PRODUCT = tuple(f"odradek.{name}." for name in ("timer", "network", "log", "controller", "broker"))
+PRODUCT = tuple(f"odradek.{name}." for name in ("timer", "network", "log", "controller", "client", "schemas", "broker"))
 Patch = Callable[[Any, str, Any], None]
 
 
@@ -69,11 +69,7 @@ def installed(owner: Runtime, net: Net, disk: Disk) -> Iterator[Patch]:
 
 
 def product_modules() -> list[Any]:
-    return [
-        module
-        for name, module in sorted(sys.modules.items())
-        if name.startswith(PRODUCT) and not name.startswith("odradek.broker.cli") and module is not None
-    ]
+    return [module for name, module in sorted(sys.modules.items()) if name.startswith(PRODUCT) and module is not None]
 
 
 SERVER: Any = server

@@ -90,7 +90,8 @@ def is_topic_key_read(name: str, reads: Reads) -> bool:
     field = name.replace(".", "_")
     if field in LogConfig.__dataclass_fields__:
         return reads.attributes[field] > 0
-    return name in reads.strings
+    # The replication throttle puts the side in front of the rest of the name.
+    return name.removeprefix("leader").removeprefix("follower") in reads.strings
 
 
 def is_read(name: str, reads: Reads) -> bool:

@@ -3,10 +3,10 @@
 import contextlib
 import threading
 
-from odradek.broker.dev.polling import wait_until
 from odradek.broker.watchdog import WATCH_MS, Watchdog, zookeeper_progress
 from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.ops import Exists
+from odradek.dev.polling import wait_until
 from odradek.timer.worker import Worker, Workers
 from tests.support.cluster import CLOCK
 from tests.support.proxy import Proxy

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import EmbeddedZooKeeper
 from odradek.controller.zk.kazoo_log import KazooLog, ServerNews
 from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import EmbeddedZooKeeper
 from odradek.timer.clock import ManualClock, SystemClock
 
 CLOCK = SystemClock()

@@ -6,16 +6,16 @@ import shutil
 
 import pytest
 
-from odradek.broker.cli.produce import lines
-from odradek.broker.cli.reassignment_files import read_reassignment, read_topics
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.errors import CommandError
+from odradek.cli.produce import lines
+from odradek.cli.reassignment_files import read_reassignment, read_topics
 from odradek.log.topic_partition import TopicPartition
 from odradek.network import text_files
 from odradek.network.sasl.jaas import parse_single
 from odradek.network.sasl.java_options import JaasFile
-from odradek.network.schemas.registry import FolderRegistry
 from odradek.network.text_files import TextError, decode, read_text
+from odradek.schemas.registry import FolderRegistry
 from odradek.spark_jobs.jobs.session import security_options
 from tests.support.cluster import ROOT
 

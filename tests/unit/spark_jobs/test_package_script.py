@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from odradek.broker.cli.spark import command
+from odradek.cli.spark import command
 from odradek.spark_jobs.package import python_with_folder
 
 ZIPS = "/spark/python/lib/pyspark.zip:/spark/python/lib/py4j-0.10.9.9-src.zip:"

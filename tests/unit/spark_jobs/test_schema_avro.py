@@ -18,7 +18,7 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from odradek.network.schemas.registry import AVRO, Schema
+from odradek.schemas.registry import AVRO, Schema
 from tests.unit.spark_jobs.test_schema_decoders import decode, framed, record
 
 CREATED = record("Created", ("id", "long"))

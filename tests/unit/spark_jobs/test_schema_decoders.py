@@ -16,8 +16,8 @@ pytest.importorskip("pyspark.sql.datasource")
 import fastavro
 import pyarrow as pa
 
-from odradek.network.schemas.avro_hazards import endless, has_items_without_bytes
-from odradek.network.schemas.registry import AVRO, JSON, PROTOBUF, FolderRegistry, Schema, UnknownSchemaError
+from odradek.schemas.avro_hazards import endless, has_items_without_bytes
+from odradek.schemas.registry import AVRO, JSON, PROTOBUF, FolderRegistry, Schema, UnknownSchemaError
 from odradek.spark_jobs.schemas import apply, protobuf
 from odradek.spark_jobs.schemas.apply import Decode, make_decoder
 from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError

@@ -13,7 +13,7 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from odradek.network.schemas.registry import JSON, Schema
+from odradek.schemas.registry import JSON, Schema
 from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError
 from tests.unit.spark_jobs.test_schema_decoders import decode, framed
 

@@ -17,9 +17,9 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from google.type import date_pb2, money_pb2
 
-from odradek.network.schemas.protobuf_files import files_of
-from odradek.network.schemas.protobuf_imports import DECIMAL_FILE, built_in
-from odradek.network.schemas.registry import PROTOBUF, Schema
+from odradek.schemas.protobuf_files import files_of
+from odradek.schemas.protobuf_imports import DECIMAL_FILE, built_in
+from odradek.schemas.registry import PROTOBUF, Schema
 from tests.unit.spark_jobs.test_schema_decoders import decode, framed
 
 PAYMENT = """syntax = "proto3"; package built_in_imports;

@@ -11,8 +11,8 @@ pytest.importorskip("pyspark.sql.datasource")
 
 from google.protobuf import descriptor_pb2
 
-from odradek.network.schemas.protobuf_files import files_of
-from odradek.network.schemas.registry import PROTOBUF, Schema
+from odradek.schemas.protobuf_files import files_of
+from odradek.schemas.registry import PROTOBUF, Schema
 from odradek.spark_jobs.schemas.decoders import MissingPackageError, UnsupportedSchemaError
 from tests.unit.spark_jobs.test_schema_decoders import decode, framed
 

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from odradek.network.schemas.registry import (
+from odradek.schemas.registry import (
     AVRO,
     PROTOBUF,
     HttpRegistry,

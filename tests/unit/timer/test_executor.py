@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.timer.clock import SystemClock
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.worker import Workers

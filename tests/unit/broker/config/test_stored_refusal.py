@@ -8,10 +8,10 @@ import pytest
 
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
-from odradek.broker.dev._socket_zookeeper import SocketZooKeeper
 from odradek.broker.start_failures import explain
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.dev._socket_zookeeper import SocketZooKeeper
 from tests.support import commands
 from tests.support.zookeeper import zookeeper_client
 from tests.unit.broker.in_process import in_process_broker

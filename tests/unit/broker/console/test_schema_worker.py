@@ -14,7 +14,7 @@ from confluent_kafka.schema_registry import Schema
 
 from odradek.broker.console.records.schema_worker import MAX_INPUT_BYTES, SchemaWorker
 from odradek.network.http_client import basic_credentials
-from odradek.network.schemas.values import Decoded
+from odradek.schemas.values import Decoded
 from tests.support.avro_schemas import doubling, record
 from tests.support.cluster import python_environment
 from tests.support.polling import eventually

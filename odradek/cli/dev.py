@@ -1,0 +1,244 @@
+"""``odradek dev``: a local cluster of real processes in the foreground or detached."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import click
+
+from odradek.broker.config.honoured import unknown_keys
+from odradek.broker.errors import CommandError
+from odradek.cli.dev_running import logs, status, stop
+from odradek.cli.option_types import Milliseconds
+from odradek.cli.output import warn
+from odradek.cli.server import LOG_LEVELS
+from odradek.dev.cluster import READY_TIMEOUT_MS
+from odradek.dev.console_sockets import FIRST_PORT, bind_consoles
+from odradek.dev.detach import READY, DetachedOutput, start_detached
+from odradek.dev.processes import free_ports
+from odradek.dev.running import TEMPORARY_PREFIX, RunningCluster, is_asked_to_stop, noted, running_clusters
+from odradek.dev.stop_request import StopRequest
+from odradek.dev.supervisor import DEFAULT, JAVA, PLAINTEXT, PROTOCOLS, SECURE, Plan, Supervisor
+from odradek.dev.topics import InitialTopic
+from odradek.timer.clock import SystemClock
+from odradek.timer.plurals import counted
+
+TOKEN = "ODRADEK_CONTROL_TOKEN"
+_LOOK_MS = 500
+
+
+@click.group("dev", invoke_without_command=True, subcommand_metavar="[COMMAND [ARGS]...]")
+@click.option("--brokers", default=3, show_default=True, type=click.IntRange(1, 32), help="Number of brokers.")
+@click.option(
+    "--port",
+    default=9092,
+    show_default=True,
+    type=click.IntRange(0, 65535),
+    help="Port of the first broker; 0 selects free ports.",
+)
+@click.option(
+    "--data-dir",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="Directory for persistent data. Default: a temporary directory.",
+)
+@click.option("--zookeeper", metavar="HOST:PORT", help="Use this ZooKeeper instead of starting one.")
+@click.option("--java", is_flag=True, help="Run Apache ZooKeeper instead of the embedded server.")
+@click.option("--restart", is_flag=True, help="Restart a broker that exits.")
+@click.option("--secure", is_flag=True, help=f"{SECURE} with users admin, alice and bob, and ACLs.")
+@click.option(
+    "--security",
+    default=PLAINTEXT,
+    show_default=True,
+    type=click.Choice(PROTOCOLS),
+    help="Use this security protocol. With SASL, the users and ACLs are those of --secure.",
+)
+@click.option("--override", multiple=True, metavar="KEY=VALUE", help="Set a broker config on all brokers. Repeatable.")
+@click.option(
+    "--log-level",
+    default="INFO",
+    show_default=True,
+    type=click.Choice(LOG_LEVELS, case_sensitive=False),
+    help="Log level of the brokers.",
+)
+@click.option(
+    "--topic", multiple=True, metavar="NAME[:PARTITIONS[:RF]]", help="Create this topic at the start. Repeatable."
+)
+@click.option("--detach", "-d", is_flag=True, help="Run in the background, and return when the cluster is ready.")
+@click.option("--detached", is_flag=True, hidden=True)
+@click.option("--control", is_flag=True, hidden=True)
+@click.option("--ready-timeout-ms", default=READY_TIMEOUT_MS, type=Milliseconds(0), hidden=True)
+@click.pass_context
+def command(context: click.Context, /, detach: bool, **options: Any) -> None:
+    """Run a local cluster until Ctrl-C, SIGTERM or `odradek dev stop`. A `ready:` line is printed once it is up."""
+    if context.invoked_subcommand is not None:
+        if _arguments(context) or detach:
+            raise CommandError(f"options go after `dev {context.invoked_subcommand}`, not before it", exit_code=2)
+    elif detach:
+        code, output, errors = start_detached(_arguments(context))
+        click.echo(errors, nl=False, err=True)
+        click.echo(output, nl=False)
+        if code:
+            sys.exit(code)
+        if sys.stdout.isatty():
+            click.echo("Running in the background: see `odradek dev status`, `dev logs` and `dev stop`.")
+    else:
+        _start(**options)
+
+
+for _each in (status, logs, stop):
+    command.add_command(_each)
+
+
+def _arguments(context: click.Context) -> list[str]:
+    """The options that were given, without --detach."""
+    found = []
+    for option in context.command.params:
+        name = str(option.name)
+        if name != "detach" and context.get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE:
+            value = context.params[name]
+            values = value if isinstance(value, tuple) else [value]
+            found += [option.opts[0] if each is True else f"{option.opts[0]}={each}" for each in values]
+    return found
+
+
+def _start(
+    brokers: int,
+    port: int,
+    data_dir: Path | None,
+    zookeeper: str | None,
+    java: bool,
+    restart: bool,
+    secure: bool,
+    security: str,
+    override: tuple[str, ...],
+    log_level: str,
+    topic: tuple[str, ...],
+    detached: bool,
+    control: bool,
+    ready_timeout_ms: int,
+) -> None:
+    if zookeeper and java:
+        raise CommandError("--zookeeper cannot be combined with --java", exit_code=2)
+    if secure and security not in (PLAINTEXT, SECURE):
+        raise CommandError(
+            f"--secure means {SECURE}, which conflicts with {security}; omit it to use {security}", exit_code=2
+        )
+    if port + brokers > 65_536:
+        raise CommandError(
+            f"--port {port} is too high for {counted(brokers, 'broker')}: the highest port is 65535", exit_code=2
+        )
+    settings, topics = _settings(override), [InitialTopic.parse(each, brokers) for each in topic]
+    running_clusters()  # what others have left behind is removed
+    # `dev stop` returns when the note in `outermost` is gone, so the temporary directory is removed first.
+    with contextlib.ExitStack() as outermost, contextlib.ExitStack() as stack:
+        temporary = stack.enter_context(
+            tempfile.TemporaryDirectory(prefix=TEMPORARY_PREFIX, ignore_cleanup_errors=True)
+        )
+        ports = [port + n for n in range(brokers)] if port else free_ports(brokers)
+        consoles = [] if control else bind_consoles(ports, settings, FIRST_PORT if port else None)
+        plan = Plan(
+            ports=ports,
+            directory=data_dir or Path(temporary),
+            zookeeper=zookeeper or (JAVA if java else DEFAULT),
+            keeps_data=data_dir is not None,
+            restarts=restart,
+            settings=settings,
+            log_level=log_level.upper(),
+            security=SECURE if secure else security,
+            ready_timeout_ms=ready_timeout_ms,
+            consoles=[stack.enter_context(each) for each in consoles],
+            topics=topics,
+        )
+        if control:
+            from odradek.dev.controlled import ControlledCluster
+
+            ControlledCluster(plan, SystemClock(), os.environ.pop(TOKEN), _tell).run()
+        else:
+            for line in unknown_keys(settings):
+                warn(f"--override {line}")
+            _run(plan, temporary, outermost, stack.enter_context(DetachedOutput()) if detached else None)
+
+
+def console_ports(brokers: int, port: int, settings: Mapping[str, str]) -> list[int]:
+    """Ports for `Plan.console_ports` that are free now. `bind_consoles` also keeps other processes from taking them."""
+    with contextlib.ExitStack() as stack:
+        sockets = bind_consoles([port + n for n in range(brokers)], settings, FIRST_PORT if port else None)
+        return [stack.enter_context(each).getsockname()[1] for each in sockets]
+
+
+def _settings(overrides: tuple[str, ...]) -> dict[str, str]:
+    settings = {}
+    for item in overrides:
+        key, equals, value = item.partition("=")
+        if not equals or not key.strip():
+            raise CommandError(f"--override {item!r} is not KEY=VALUE", exit_code=2)
+        settings[key.strip()] = value
+    return settings
+
+
+def _tell(text: str) -> None:
+    click.echo(f"odradek: {text}", err=True)
+
+
+def _more(supervisor: Supervisor, *, shows_console: bool) -> str:
+    """What else is told of a cluster that serves; where the console is only to a person: programs read one line."""
+    shows = supervisor.cluster.consoles and shows_console
+    console = f"console: {supervisor.cluster.consoles[0]}\n" if shows else ""
+    if supervisor.security is None:
+        return console
+    from odradek.dev.client_texts import client_texts
+
+    return console + client_texts(supervisor.security, supervisor.cluster.bootstrap)
+
+
+def run(plan: Plan, temporary: str) -> None:
+    """Start, say so, look after it until the stop, stop everything in order. Raises CommandError."""
+    with contextlib.ExitStack() as notes:
+        _run(plan, temporary, notes, None)
+
+
+def _run(plan: Plan, temporary: str, notes: contextlib.ExitStack, detached: DetachedOutput | None) -> None:
+    request = StopRequest()
+
+    def goes_on() -> bool:
+        request.wait(0)
+        return not request.is_set
+
+    supervisor = Supervisor(plan, SystemClock(), _tell)
+    try:
+        if not supervisor.start(goes_on):
+            return
+        note = _note(plan, supervisor, temporary, is_detached=detached is not None)
+        notes.enter_context(noted(note))
+        more = _more(supervisor, shows_console=detached is not None or sys.stdout.isatty())
+        click.echo(f"{READY}bootstrap.servers={note.bootstrap} zookeeper.connect={note.zookeeper}\n{more}", nl=False)
+        if detached is not None:
+            detached.redirect()
+        while not request.is_set and not is_asked_to_stop(note.pid):
+            request.wait(_LOOK_MS)
+            supervisor.look()
+            if supervisor.is_over:
+                raise CommandError("all brokers have exited")
+    finally:
+        supervisor.stop()
+
+
+def _note(plan: Plan, supervisor: Supervisor, temporary: str, *, is_detached: bool) -> RunningCluster:
+    security, zookeeper_log = supervisor.security, supervisor.zookeeper_log
+    return RunningCluster(
+        os.getpid(),
+        supervisor.cluster.bootstrap,
+        supervisor.zookeeper_connect,
+        temporary="" if plan.keeps_data else temporary,
+        client_config=str(security.files(security.names[0]).java) if security else "",
+        directory=str(plan.directory.absolute()),
+        zookeeper_log=str(zookeeper_log.absolute()) if zookeeper_log else "",
+        console=next(iter(supervisor.cluster.consoles), ""),
+        detached=is_detached,
+    )

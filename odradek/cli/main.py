@@ -1,0 +1,141 @@
+"""The command ``odradek``. Command groups are imported when asked for, so that a broker starts quickly."""
+
+from __future__ import annotations
+
+import importlib
+import importlib.util
+import re
+import sys
+
+import click
+
+from odradek.cli.table import escaped
+from odradek.network.version import VERSION
+
+# name -> (module, one line for --help); the module's `command` is the click command.
+COMMANDS = {
+    "acls": ("odradek.cli.acls", "List, add and remove access control lists."),
+    "api-versions": ("odradek.cli.api_versions", "Show the APIs and versions that the brokers support."),
+    "bench": ("odradek.cli.bench", "Measure produce and consume throughput and latency."),
+    "brokers": ("odradek.cli.brokers", "List brokers, or move all replicas off one."),
+    "cluster": ("odradek.cli.cluster", "Describe the cluster and check its health."),
+    "completion": ("odradek.cli.completion", "Print the completion script of a shell."),
+    "configs": ("odradek.cli.configs", "Show and change broker, topic and group configs and quotas."),
+    "consume": ("odradek.cli.consume", "Print the records of topics."),
+    "delete-records": ("odradek.cli.delete_records", "Delete records before an offset."),
+    "dev": ("odradek.cli.dev", "Run a local cluster of real processes."),
+    "elect-leaders": ("odradek.cli.elect_leaders", "Elect preferred (or unclean) leaders."),
+    "features": ("odradek.cli.features", "Show and enable the features of Kafka 4."),
+    "get-offsets": ("odradek.cli.get_offsets", "Show the earliest or latest offsets, or those at a time."),
+    "groups": ("odradek.cli.groups", "Inspect consumer groups and change their offsets."),
+    "log": ("odradek.cli.log", "Dump and verify files of a data directory."),
+    "log-dirs": ("odradek.cli.log_dirs", "Show log directories, their replicas and their disks."),
+    "produce": ("odradek.cli.produce", "Send lines of standard input or of files to a topic."),
+    "profile": ("odradek.cli.profile", "Manage named connection profiles."),
+    "reassign": ("odradek.cli.reassign", "Move replicas between brokers."),
+    "server": ("odradek.cli.server", "Run one broker."),
+    "spark": ("odradek.cli.spark", "Run the Spark jobs, or package them."),
+    "topics": ("odradek.cli.topics", "Create, list, describe, alter and delete topics."),
+    "transactions": ("odradek.cli.transactions", "Inspect transactions and abort hanging ones."),
+    "users": ("odradek.cli.users", "List, set and delete SCRAM users."),
+    "zookeeper": ("odradek.cli.zookeeper", "Run a ZooKeeper server for development."),
+}
+
+
+class LazyGroup(click.Group):
+    """Lists all commands but imports only the one that is run."""
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return sorted(name for name, (module, _) in COMMANDS.items() if importlib.util.find_spec(module))
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        if cmd_name not in COMMANDS:
+            return None
+        module, _ = COMMANDS[cmd_name]
+        if importlib.util.find_spec(module) is None:
+            return None
+        command: click.Command = importlib.import_module(module).command
+        return command
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        rows = [(name, COMMANDS[name][1]) for name in self.list_commands(ctx)]
+        with formatter.section("Commands"):
+            formatter.write_dl(rows)
+
+
+FIRST_STEPS = """\
+Odradek: a Kafka-compatible message broker. To get started:
+
+  odradek dev                                 run three brokers until Ctrl-C
+  odradek produce TOPIC                       send the lines that you type
+  odradek consume TOPIC --from-beginning      print them
+
+odradek --help lists all commands.
+"""
+
+
+@click.group(cls=LazyGroup, invoke_without_command=True, context_settings={"help_option_names": ["-h", "--help"]})
+@click.version_option(VERSION, prog_name="odradek")
+@click.pass_context
+def odradek(context: click.Context) -> None:
+    """Odradek: a Kafka-compatible message broker."""
+    if context.invoked_subcommand is None:
+        click.echo(FIRST_STEPS, nl=False)
+
+
+def main() -> None:
+    """Entry point: errors that a person can cure end in one line and exit code 1."""
+    from odradek.broker.errors import CommandError
+
+    try:
+        odradek.main(prog_name="odradek", standalone_mode=False)
+    except CommandError as error:
+        click.echo(escaped(f"odradek: {error}", keep="\n\t"), err=True)
+        sys.exit(error.exit_code)
+    except click.exceptions.Abort:
+        sys.exit(130)
+    except click.ClickException as error:
+        _show(error)
+        sys.exit(error.exit_code)
+    except click.exceptions.Exit as done:
+        sys.exit(done.exit_code)
+    except BrokenPipeError:
+        # The reader of the output has gone; nothing is left to be said.
+        sys.stderr.close()
+        sys.exit(1)
+    except OSError as error:
+        reason = str(error) if error.filename is None else f"{error.filename!r}: {error.strerror}"
+        click.echo(escaped(f"odradek: {reason}"), err=True)
+        sys.exit(1)
+    except UnicodeEncodeError as error:
+        # An argument that is not UTF-8, or a name that the locale cannot show. The rest may be a password.
+        click.echo(
+            f"odradek: {error.object[error.start : error.end]!a} cannot be encoded as {error.encoding}", err=True
+        )
+        sys.exit(1)
+
+
+def _show(error: click.ClickException) -> None:
+    """One line on a command line that is wrong; a group without a command shows its help."""
+    if isinstance(error, click.exceptions.NoArgsIsHelpError):
+        error.show()
+        return
+    text = " ".join(error.format_message().split()).rstrip(".")
+    context = error.ctx if isinstance(error, click.UsageError) else None
+    if context is not None and (unknown := re.match(r"No such command (['\"])(.*?)\1", text)):
+        text = unknown[0] + _suggestion(unknown[2], context)
+    text = re.sub(r"\. Did you mean ('[^']*')\?$", r" (did you mean \1?)", text)
+    where = f"; see `{context.command_path} --help`" if context is not None else ""
+    click.echo(f"odradek: {text}{where}", err=True)
+
+
+def _suggestion(typed: str, context: click.Context) -> str:
+    from odradek.cli.suggestions import similar_command
+
+    group = context.command
+    name = similar_command(typed, group.list_commands(context)) if isinstance(group, click.Group) else None
+    if name is not None:
+        return f" (did you mean `{context.command_path} {name}`?)"
+    if context.parent is not None and typed in COMMANDS:  # rpk has `topic produce` and `topic consume`
+        return f" (did you mean `odradek {typed}`?)"
+    return ""

@@ -1,0 +1,103 @@
+"""What a container writes to ZooKeeper: the cluster id, SCRAM credentials and topics. It needs no client login."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Mapping
+from contextlib import suppress
+
+from odradek.broker.admin.users import new_password
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.security import scram_changes
+from odradek.container.plan import Plan, Topic
+from odradek.container.topics import VARIABLE
+from odradek.controller.replica_placement import assign_replicas
+from odradek.controller.zk import paths
+from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.payloads import encode_cluster_id
+from odradek.controller.zk.session import SessionExpiredError
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.sasl.scram_credential import MECHANISMS
+
+_ITERATIONS = 8192
+
+
+def say(line: str) -> None:
+    print(f"odradek: {line}", file=sys.stderr, flush=True)
+
+
+class _EarlyWriter:
+    """Writes configs before there is a controller, which may itself need the credentials to reach the brokers."""
+
+    def __init__(self, zk: ZkClient) -> None:
+        self._zk = zk
+
+    def change_configs(self, entity_path: str, config: Mapping[str, str]) -> None:
+        self._zk.set_config(entity_path, config, needs_controller=False)
+        self._zk.create_config_change(entity_path)
+
+
+def prepare_zookeeper(plan: Plan, zk: ZkClient) -> None:
+    """Users are written at every start, as Bitnami's image does in ZooKeeper mode. In KRaft mode it writes them only
+    once, so on the embedded ZooKeeper a changed password or a deleted user stays that way."""
+    stored_id = zk.cluster_id()
+    if stored_id is None or not plan.embedded:
+        credentials = [
+            new_password(user, mechanism, password, _ITERATIONS)
+            for user, password in plan.scram_users.items()
+            for mechanism in MECHANISMS
+        ]
+        for user, error, text in scram_changes.alter(zk, _EarlyWriter(zk), [], credentials):
+            if error is not ErrorCode.NONE:
+                raise ApiError(error, f"the SCRAM user {user!r} cannot be created: {text}")
+    elif plan.scram_users:
+        say(
+            "SCRAM users were created at the first start and do not follow KAFKA_CLIENT_USERS or "
+            "KAFKA_CLIENT_PASSWORDS; change or delete them with `odradek users`"
+        )
+    if plan.cluster_id is not None and stored_id is None:
+        # The containers of a new cluster start together.
+        zk.create_recursive(paths.CLUSTER_ID, encode_cluster_id(plan.cluster_id), fail_if_exists=False)
+    elif plan.cluster_id not in (None, stored_id):
+        say(f"the configured cluster id has no effect: the volume belongs to cluster {stored_id}")
+
+
+class TopicCreator:
+    """Creates each missing topic as soon as there are enough brokers for its replicas."""
+
+    def __init__(self, topics: list[Topic], context: BrokerContext) -> None:
+        self._context = context
+        self._waiting = list(topics)
+        self._created: list[str] = []
+        self._announced: set[str] = set()
+
+    def step(self) -> str | None:
+        """Returns a problem for the health check while a created topic is not yet in the metadata.
+
+        A topic that waits for other brokers is no problem: their containers may be waiting for this one's health.
+        """
+        with suppress(SessionExpiredError):  # the next step has a new session, unless the broker is stopping
+            self._waiting = [topic for topic in self._waiting if not self._is_done(topic)]
+        self._created = [name for name in self._created if not self._context.metadata_cache.contains_topic(name)]
+        return f"topic {self._created[0]} is being created" if self._created else None
+
+    def _is_done(self, topic: Topic) -> bool:
+        context = self._context
+        if context.zk.topic_exists(topic.name):
+            return True
+        racks = {number: broker.rack for number, broker in context.metadata_cache.snapshot.brokers.items()}
+        if len(racks) < topic.replicas:
+            if topic.name not in self._announced:
+                self._announced.add(topic.name)
+                say(f"{VARIABLE}: topic {topic.name} will be created when {topic.replicas} brokers are running")
+            return False
+        try:
+            assignment = assign_replicas(racks, topic.partitions, topic.replicas, chance=context.chance)
+            context.zk_admin.create_topic(topic.name, assignment, topic.config)
+        except ApiError as error:
+            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+                say(f"{VARIABLE}: topic {topic.name} cannot be created: {error}")
+        else:
+            self._created.append(topic.name)
+            say(f"created topic {topic.name}")
+        return True

@@ -1,0 +1,96 @@
+"""The running container: the broker in this process, its ZooKeeper if it is embedded, and the status it reports."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.server import BrokerServer
+from odradek.broker.server_process import run_server
+from odradek.container import health, volumes
+from odradek.container.plan import Plan
+from odradek.container.provisioning import TopicCreator, prepare_zookeeper, say
+from odradek.container.zookeeper import EmbeddedZooKeeper
+from odradek.controller.zk.kazoo_session import KazooSession
+from odradek.timer.worker import Worker
+
+_STARTING_MS = 100
+_RUNNING_MS = 1_000
+_ALONE_MS = 30_000
+_OFFSETS_REPLICAS = "offsets.topic.replication.factor"
+_WILDCARDS = {"": "127.0.0.1", "0.0.0.0": "127.0.0.1", "::": "::1"}
+
+
+class Service:
+    def __init__(self, plan: Plan) -> None:
+        self._plan = plan
+        self._zookeeper: EmbeddedZooKeeper | None = None
+        self._monitor: Worker | None = None
+        self._count_brokers_at_ms: float = 0
+
+    def run(self) -> int:
+        """Serves until SIGTERM or SIGINT, and returns the exit status. Raises `RefusedError`."""
+        try:
+            return run_server(self._plan.layout.effective, make_server=self._make_server)
+        finally:
+            if self._monitor is not None:
+                self._monitor.stop()
+            if self._zookeeper is not None:
+                self._zookeeper.stop()
+
+    def _make_server(self, config: KafkaConfig, must_stop: Callable[[], bool]) -> BrokerServer:
+        """The volumes are checked only now, when placeholders in `log.dirs` have been resolved."""
+        directories = [Path(each) for each in config.log_dirs]
+        volumes.check_not_kraft(directories)
+        for problem in volumes.check_writable(directories):
+            say(problem)
+        embedded = volumes.zookeeper_directory(directories) if self._plan.embedded else None
+        if embedded is not None:
+            self._zookeeper = EmbeddedZooKeeper(embedded)
+        socket_path = self._zookeeper.socket_path if self._zookeeper else None
+        server = BrokerServer(
+            config,
+            must_stop=must_stop,
+            make_session=partial(KazooSession, socket_path=socket_path, must_stop=must_stop),
+            prepare_zookeeper=partial(prepare_zookeeper, self._plan),
+        )
+        server.zookeeper_directory = embedded
+        self._count_brokers_at_ms = server.clock.monotonic_ms() + _ALONE_MS
+        topics = TopicCreator(self._plan.topics, server.context)
+        self._monitor = Worker("container-monitor", partial(self._step, server, topics), server.clock)
+        self._monitor.start()
+        return server
+
+    def _step(self, server: BrokerServer, topics: TopicCreator) -> float:
+        if self._zookeeper is not None and not self._zookeeper.is_running:
+            # A controlled shutdown would wait for ZooKeeper. The logs are recovered at the next start.
+            say("the embedded ZooKeeper has exited; halting the broker")
+            server.halt()
+        problems = (f"{name}: {text}" for name, text in server.health.problems().items() if text is not None)
+        problem = next(problems, None) or topics.step()
+        health.report(self._plan.layout.status, server.clock, problem, None if problem else _plaintext(server))
+        if problem is not None:
+            return _STARTING_MS
+        if server.clock.monotonic_ms() >= self._count_brokers_at_ms:
+            self._count_brokers_at_ms = float("inf")
+            _warn_of_too_few_brokers(server)
+        return _RUNNING_MS
+
+
+def _plaintext(server: BrokerServer) -> tuple[str, int] | None:
+    for endpoint in server.config.listeners:
+        if endpoint.security_protocol == "PLAINTEXT":
+            return _WILDCARDS.get(endpoint.host, endpoint.host), server.bound_port(endpoint.listener_name)
+    return None
+
+
+def _warn_of_too_few_brokers(server: BrokerServer) -> None:
+    """A Bitnami or wurstmeister service that is not recognised as one gets Kafka's default of 3, not 1."""
+    config, brokers = server.config, len(server.context.metadata_cache.snapshot.brokers)
+    if _OFFSETS_REPLICAS not in config.originals and brokers < config.get_int(_OFFSETS_REPLICAS):
+        say(
+            f"consumer groups need {config[_OFFSETS_REPLICAS]} brokers and the cluster has {brokers}; if no more will "
+            f"join, set KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR={brokers}"
+        )

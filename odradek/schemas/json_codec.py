@@ -1,0 +1,66 @@
+"""JSON payloads, validated against their schema in both directions."""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import Any
+
+from odradek.network.json_text import RoundedFloat, parse_json
+from odradek.schemas.depth import MAX_DEPTH, TOO_DEEP, measure
+from odradek.schemas.errors import RecordError
+from odradek.schemas.json_schema import validator
+from odradek.schemas.registry import Schema
+
+_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+
+
+class JsonCodec:
+    """For one schema. Raises UnsupportedSchemaError."""
+
+    def __init__(self, schema: Schema) -> None:
+        self._id = schema.id
+        self._validate = validator(schema)
+
+    def decode(self, payload: bytes) -> Any:
+        """Raises RecordError."""
+        try:
+            value = parse_json(payload)
+        except ValueError as error:
+            raise RecordError(f"schema {self._id}: the value is not valid JSON: {error}") from None
+        try:
+            self.encode(value)  # Python's parser also accepts NaN and lone surrogates
+        except RecordError as error:
+            raise RecordError(f"schema {self._id}: {error}") from None
+        return value
+
+    def encode(self, value: Any) -> bytes:
+        """Raises RecordError."""
+        try:
+            payload = _ENCODER.encode(value).encode()
+            if payload.count(b"[") + payload.count(b"{") > MAX_DEPTH and measure(value)[0] > MAX_DEPTH:
+                raise ValueError(TOO_DEEP)
+            self._validate(value)
+        except (ValueError, TypeError, ArithmeticError, RecursionError) as error:
+            raise RecordError(_reason(str(error))) from None
+        return _with_all_digits(value).encode() if _has_rounded(value) else payload
+
+
+def _reason(text: str) -> str:
+    """The validator calls the value ``data``, and its fields ``data.name``."""
+    return re.sub(r"^data\b\.?", lambda found: "field " if found[0].endswith(".") else "the value", text)
+
+
+def _has_rounded(value: Any) -> bool:
+    if isinstance(value, dict | list):
+        return any(map(_has_rounded, value.values() if isinstance(value, dict) else value))
+    return isinstance(value, RoundedFloat)
+
+
+def _with_all_digits(value: Any) -> str:
+    """The standard encoder has no hook for the text of a number."""
+    if isinstance(value, dict):
+        return "{" + ",".join(f"{_ENCODER.encode(key)}:{_with_all_digits(each)}" for key, each in value.items()) + "}"
+    if isinstance(value, list):
+        return "[" + ",".join(map(_with_all_digits, value)) + "]"
+    return value.text if isinstance(value, RoundedFloat) else _ENCODER.encode(value)

@@ -1,0 +1,95 @@
+"""The file descriptors of a Protobuf schema and of everything it imports.
+
+The schema and each of its references is either source text, which protoc compiles, or a descriptor in base64.
+"""
+
+from __future__ import annotations
+
+import base64
+import re
+import tempfile
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+from odradek.schemas.errors import UnsupportedSchemaError, missing
+from odradek.schemas.protobuf_imports import built_in
+from odradek.schemas.registry import Schema
+
+MAIN = "odradek_main.proto"
+_BASE64 = re.compile(r"[A-Za-z0-9+/]+={0,2}")
+_QUOTED_FILE = re.compile(r"""["']([\w/]+\.proto)["']""")
+
+
+def is_descriptor(text: str) -> bool:
+    """Whether it is a FileDescriptorProto in base64, which Confluent's serializers for Python and Go register."""
+    return _BASE64.fullmatch(text) is not None
+
+
+def files_of(schema: Schema) -> Iterable[Any]:
+    """FileDescriptorProtos, each after those it imports; the schema's own is MAIN. Raises UnsupportedSchemaError."""
+    texts = {**dict(schema.references), MAIN: schema.text}
+    sources = {name: text for name, text in texts.items() if not is_descriptor(text)}
+    compiled: dict[str, Any] = {}
+    seen: set[str] = set()
+
+    def add(name: str, *, required: bool) -> None:
+        if name in seen:
+            return
+        if name in sources:
+            seen.add(name)
+            # More than the imports may match. protoc decides what is imported, and reports what is missing.
+            for each in _QUOTED_FILE.findall(sources[name]):
+                add(each, required=False)
+            return
+        file = _parsed(schema, name, texts[name]) if name in texts else built_in(name)
+        if file is not None:
+            seen.add(name)
+            for each in file.dependency:
+                add(each, required=True)
+            compiled[name] = file
+        elif required:
+            raise UnsupportedSchemaError(
+                f"schema {schema.id} imports {name}, but has no schema reference with that name"
+            )
+
+    for name in texts:
+        add(name, required=True)
+    return _by_protoc(schema, sources, compiled.values()) if sources else compiled.values()
+
+
+def _parsed(schema: Schema, name: str, text: str) -> Any:
+    from google.protobuf import descriptor_pb2, message
+
+    try:
+        file = descriptor_pb2.FileDescriptorProto.FromString(base64.b64decode(text))
+    except (ValueError, message.DecodeError) as error:
+        raise UnsupportedSchemaError(f"schema {schema.id} is not a valid Protobuf file: {error}") from None
+    file.name = name
+    return file
+
+
+def _by_protoc(schema: Schema, sources: dict[str, str], compiled: Iterable[Any]) -> Iterable[Any]:
+    try:
+        from google.protobuf import descriptor_pb2
+        from grpc_tools import protoc
+    except ImportError:
+        raise missing("grpcio-tools") from None
+    with tempfile.TemporaryDirectory() as folder:
+        root = Path(folder).resolve() / "sources"
+        for name, text in sources.items():
+            place = (root / name).resolve()
+            if not place.is_relative_to(root):
+                raise UnsupportedSchemaError(f"schema {schema.id} refers to {name}, which is outside its folder")
+            place.parent.mkdir(parents=True, exist_ok=True)
+            place.write_text(text)
+        given, target = root.with_name("given.bin"), root.with_name("set.bin")
+        given.write_bytes(descriptor_pb2.FileDescriptorSet(file=compiled).SerializeToString())
+        known = Path(protoc.__file__).parent / "_proto"
+        inputs = [f"-I{root}", f"-I{known}", f"--descriptor_set_in={given}"]
+        if protoc.main(["protoc", *inputs, "--include_imports", f"--descriptor_set_out={target}", MAIN]) != 0:
+            raise UnsupportedSchemaError(
+                f"schema {schema.id} is not a valid Protobuf file; see protoc's output on standard error"
+            )
+        files: Iterable[Any] = descriptor_pb2.FileDescriptorSet.FromString(target.read_bytes()).file
+        return files

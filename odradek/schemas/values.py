@@ -1,0 +1,117 @@
+"""Keys and values in Confluent's wire format, to and from JSON values. docs/schemas.md describes the JSON form."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple, Protocol
+
+from odradek.schemas.avro_codec import AvroCodec
+from odradek.schemas.cache import remembered
+from odradek.schemas.errors import (
+    MissingPackageError,
+    RecordError,
+    RegistryError,
+    SchemaError,
+    UnknownSchemaError,
+    UnsupportedSchemaError,
+)
+from odradek.schemas.framing import HEAD, MAX_SCHEMA_ID, frame_head, is_framed, schema_id
+from odradek.schemas.json_codec import JsonCodec
+from odradek.schemas.protobuf_codec import ProtobufCodec
+from odradek.schemas.registry import AVRO, JSON, PROTOBUF, Registry, Schema
+
+__all__ = [
+    "Decoded", "MissingPackageError", "RecordError", "RegistryError", "SchemaError", "UnsupportedSchemaError",
+    "ValueDecoder", "ValueEncoder", "is_framed",
+]  # fmt: skip
+
+
+class Decoded(NamedTuple):
+    """A value that ``json.dumps`` accepts with ``allow_nan=False``, and the schema that it was written with."""
+
+    value: Any
+    schema_id: int
+    kind: str
+    """AVRO, PROTOBUF or JSON."""
+
+
+class _Codec(Protocol):
+    def decode(self, payload: bytes) -> Any: ...
+
+    def encode(self, value: Any) -> bytes: ...
+
+
+class ValueDecoder:
+    """Decodes each value by the schema that its frame names. Not thread-safe, and not bounded in time or memory."""
+
+    is_framed = staticmethod(is_framed)
+
+    def __init__(self, registry: Registry) -> None:
+        self._registry = registry
+        self._codecs: dict[int, _Codec | str] = {}
+
+    def decode(self, data: bytes) -> Decoded:
+        """Raises RecordError (also for an id that the registry lacks), RegistryError and UnsupportedSchemaError."""
+        number = schema_id(data)
+        try:
+            schema = self._registry.by_id(number)
+        except UnknownSchemaError:
+            raise RecordError(f"the registry has no schema {number}") from None
+        codec = remembered(self._codecs, schema, _codec_or_reason)
+        if isinstance(codec, str):
+            raise UnsupportedSchemaError(codec)
+        return Decoded(codec.decode(bytes(data[HEAD:])), number, schema.kind)
+
+
+class ValueEncoder:
+    """Encodes values with one registered schema. Raises RegistryError and UnsupportedSchemaError.
+
+    `schema` is a Schema, an id, or ``SUBJECT[:VERSION]``. `message` is the full name of a Protobuf message; the default
+    is the first of the file.
+    """
+
+    def __init__(self, registry: Registry, schema: Schema | int | str, message: str | None = None) -> None:
+        if isinstance(schema, int):
+            schema = registry.by_id(schema)
+        elif isinstance(schema, str):
+            schema = registry.by_subject(*subject_and_version(schema))
+        if not 0 <= schema.id <= MAX_SCHEMA_ID:
+            raise UnsupportedSchemaError(f"the schema id {schema.id} does not fit in four bytes")
+        self.schema = schema
+        self._codec = _codec(schema, message)
+        self._head = frame_head(schema.id)
+
+    def encode(self, value: Any) -> bytes:
+        """The frame and the payload. Raises RecordError, whose message starts with "does not match schema N"."""
+        try:
+            return self._head + self._codec.encode(value)
+        except RecordError as error:
+            raise RecordError(f"does not match schema {self.schema.id}: {error}") from None
+
+
+def subject_and_version(text: str) -> tuple[str, str]:
+    """The parts of ``SUBJECT[:VERSION]``. A subject may contain colons itself, as in ``:.eu:orders-value``."""
+    subject, _, version = text.rpartition(":")
+    is_version = version == "latest" or (version.isascii() and version.isdigit() and len(version) <= 10)
+    return (subject, version) if subject and is_version else (text, "latest")
+
+
+def _codec(schema: Schema, message: str | None) -> _Codec:
+    if schema.kind == PROTOBUF:
+        return ProtobufCodec(schema, message)
+    if message is not None:
+        raise UnsupportedSchemaError(f"a message was named, but schema {schema.id} is {schema.kind}, not Protobuf")
+    if schema.kind == AVRO:
+        return AvroCodec(schema)
+    if schema.kind == JSON:
+        return JsonCodec(schema)
+    raise UnsupportedSchemaError(f"schema {schema.id} has the unknown type {schema.kind}")
+
+
+def _codec_or_reason(schema: Schema) -> _Codec | str:
+    """A failure is cached too, so that a bad schema is not compiled again for every record."""
+    try:
+        return _codec(schema, None)
+    except MissingPackageError:
+        raise
+    except UnsupportedSchemaError as error:
+        return str(error)
