@@ -23,7 +23,7 @@ from pathlib import Path
 
 from benchmarks.rounds import Found, Workloads, limits_of, parser_of, report, run_rounds
 from benchmarks.targets import CLOCK, ROOT, OdradekTarget, start_zookeeper
-from odradek.broker.admin.group_offsets import end_offsets
+from odradek.client.group_offsets import end_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 

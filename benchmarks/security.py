@@ -45,7 +45,7 @@ from benchmarks.targets import (
     resident_mb,
     start_zookeeper,
 )
-from odradek.broker.admin.users import new_password
+from odradek.client.users import new_password
 from odradek.dev.polling import wait_until
 from odradek.dev.processes import free_ports
 from odradek.log.files.handles import raise_descriptor_limit

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import lru_cache
 
-from odradek.broker.java_hash import absolute, string_hash
+from odradek.client.java_hash import absolute, string_hash
 
 OFFSETS_TOPIC = "__consumer_offsets"
 TRANSACTION_TOPIC = "__transaction_state"

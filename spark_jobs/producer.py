@@ -13,6 +13,7 @@ from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from odradek.client.transaction import Transaction
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import Connection
 from odradek.network.client.connection_pool import choose_version
@@ -28,7 +29,6 @@ from odradek.network.protocol.messages.produce import (
 from odradek.spark_jobs.connection import ClientSettings, socket_wrapper
 from odradek.spark_jobs.encode.encoder import Batch
 from odradek.spark_jobs.options import Partition
-from odradek.spark_jobs.transaction import Transaction
 from odradek.spark_jobs.write_options import WriteOptions
 from odradek.timer.clock import Clock
 

@@ -28,6 +28,7 @@ from pyspark.sql.types import (
     TimestampType,
 )
 
+from odradek.client.transaction import TransactionError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs import effectively_once as once
@@ -37,7 +38,6 @@ from odradek.spark_jobs.encode import records as enc
 from odradek.spark_jobs.encode.encoder import Columns, Headers, RowError, Slices, encode_batches
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.producer import Producer
-from odradek.spark_jobs.transaction import TransactionError
 from odradek.spark_jobs.worker import task
 from odradek.spark_jobs.write_options import WriteOptions
 from odradek.timer.chance import SystemChance

@@ -1,1 +1,1 @@
-"""Administrative operations that the request handlers, the command line and the console share."""
+"""The administration of configs, which the request handlers, the command line and the console share."""

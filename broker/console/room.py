@@ -15,8 +15,8 @@ from odradek.broker.console.api import acls, brokers, consumers, groups, quotas,
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.sessions import Failures, Session, Sessions, cookie_name, cookie_of, set_cookie
 from odradek.broker.console.static_files import StaticFiles
-from odradek.broker.errors import CommandError
 from odradek.broker.http.messages import JSON, HttpRequest, HttpResponse, text_response
+from odradek.client.errors import CommandError
 from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError

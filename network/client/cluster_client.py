@@ -90,6 +90,7 @@ class ClusterClient:
         metadata_max_age_ms: int = 300_000,
         topic_patience_ms: int = 1_000,
         wrap: SocketWrapper | None = None,
+        receive_buffer_bytes: int = -1,
     ) -> None:
         """`bootstrap` is `host:port,host:port` or a list. `topic_patience_ms` is how long a topic that a broker does
         not know is asked for again, as it may have been made a moment ago. Raises ValueError for an address that is
@@ -101,7 +102,14 @@ class ClusterClient:
         self._backoff_max_ms = retry_backoff_max_ms
         self._max_age_ms = metadata_max_age_ms
         self._patience_ms = topic_patience_ms
-        self._pool = ConnectionPool(client_id, clock, connect_timeout_ms=connect_timeout_ms, wrap=wrap)
+        self._pool = ConnectionPool(
+            client_id,
+            clock,
+            connect_timeout_ms=connect_timeout_ms,
+            wrap=wrap,
+            send_timeout_ms=request_timeout_ms,
+            receive_buffer_bytes=receive_buffer_bytes,
+        )
         self._condition = threading.Condition()
         self._closed = False
         self._brokers: dict[int, BrokerAddress] = {}
@@ -110,6 +118,14 @@ class ClusterClient:
         self._topics: dict[str, tuple[TopicMetadata, int]] = {}  # with the time it was read
         self._coordinators: dict[tuple[int, str], BrokerAddress] = {}
         self._turn = 0
+
+    @property
+    def clock(self) -> Clock:
+        return self._clock
+
+    @property
+    def retry_backoff_ms(self) -> int:
+        return self._backoff_ms
 
     @property
     def request_timeout_ms(self) -> int:
@@ -175,6 +191,12 @@ class ClusterClient:
             if code not in _NOT_YET or left <= 0:
                 raise ApiError(code, name)
             self._pause(min(self._backoff_ms, left))
+
+    def known_topics(self) -> dict[str, TopicMetadata]:
+        """The topics whose metadata is in memory and fresh. Sends no request."""
+        oldest = self._clock.monotonic_ms() - self._max_age_ms
+        with self._condition:
+            return {name: topic for name, (topic, read) in self._topics.items() if read > oldest}
 
     def brokers(self) -> dict[int, BrokerAddress]:
         """The live brokers as last heard of; asks if nothing has been heard."""
@@ -242,9 +264,12 @@ class ClusterClient:
         """
         return self._pool.borrowed(self._leader(topic, partition), self._deadline(None))
 
-    def broker_connection(self, broker_id: int) -> contextlib.AbstractContextManager[tuple[Connection, Versions]]:
-        """Like `leader_connection`, to one broker."""
-        return self._pool.borrowed(self._address(broker_id), self._deadline(None))
+    def broker_connection(
+        self, broker_id: int | BrokerAddress, timeout_ms: int | None = None
+    ) -> contextlib.AbstractContextManager[tuple[Connection, Versions]]:
+        """Like `leader_connection`, to one broker. An address needs no metadata."""
+        address = broker_id if isinstance(broker_id, BrokerAddress) else self._address(broker_id)
+        return self._pool.borrowed(address, self._deadline(timeout_ms))
 
     def coordinator(self, key: str, key_type: int = GROUP_COORDINATOR, *, refresh: bool = False) -> BrokerAddress:
         """The broker that coordinates a group or a transactional id. Raises `ApiError` when the answer is an error

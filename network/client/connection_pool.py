@@ -6,6 +6,7 @@ import contextlib
 import threading
 from collections import OrderedDict
 from collections.abc import Iterator
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from odradek.network.client.cluster_metadata import BrokerAddress
@@ -52,12 +53,25 @@ class ConnectionPool:
     """
 
     def __init__(
-        self, client_id: str, clock: Clock, *, connect_timeout_ms: int, wrap: SocketWrapper | None = None
+        self,
+        client_id: str,
+        clock: Clock,
+        *,
+        connect_timeout_ms: int,
+        wrap: SocketWrapper | None = None,
+        send_timeout_ms: int = 30_000,
+        receive_buffer_bytes: int = -1,
     ) -> None:
-        self._client_id = client_id
+        self._open_connection = partial(
+            Connection,
+            client_id=client_id,
+            clock=clock,
+            socket_timeout_ms=send_timeout_ms,
+            wrap=wrap,
+            receive_buffer_bytes=receive_buffer_bytes,
+        )
         self._clock = clock
         self._connect_timeout_ms = connect_timeout_ms
-        self._wrap = wrap
         self._condition = threading.Condition()
         self._idle: dict[tuple[str, int], list[Connection]] = {}
         self._open: dict[tuple[str, int], int] = {}
@@ -147,7 +161,7 @@ class ConnectionPool:
 
     def _connect(self, broker: BrokerAddress, deadline_ms: int) -> Connection:
         timeout = min(self._connect_timeout_ms, self._left(deadline_ms))
-        connection = Connection(broker.host, broker.port, self._client_id, self._clock, timeout, wrap=self._wrap)
+        connection = self._open_connection(broker.host, broker.port, connect_timeout_ms=timeout)
         with self._condition:
             self._busy.add(connection)
             if self._closed:

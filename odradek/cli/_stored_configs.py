@@ -9,10 +9,10 @@ from pathlib import Path
 from odradek.broker.admin.configs import BROKER_RESOURCE
 from odradek.broker.config.kafka_config import KafkaConfig, read_properties
 from odradek.broker.config.keys import ConfigError
-from odradek.broker.errors import CommandError
 from odradek.broker.security._zookeeper_options import session_options
 from odradek.cli.config_entities import Entity
 from odradek.cli.output import line, say
+from odradek.client.errors import CommandError
 from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.embedded import snapshots

@@ -8,12 +8,12 @@ from typing import Any, TypeVar
 
 import click
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
 from odradek.broker.security.acls import ALL_OPERATIONS, ALLOW, ANY, DENY, LITERAL, MATCH, PREFIXED
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.output import line, listing, say
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from odradek.network.protocol.messages.describe_acls import DescribeAclsRequest

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import click
 
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.output import rows
 from odradek.cli.presence import no_brokers
+from odradek.client.errors import CommandError
 from odradek.network.client.connection_pool import Versions
 from odradek.network.protocol.api import API
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import click
 
-from odradek.broker.errors import CommandError
 from odradek.cli.bench_consume import ConsumeLoad
 from odradek.cli.bench_produce import ProduceLoad
 from odradek.cli.client import bootstrap_option, cluster
@@ -15,6 +14,7 @@ from odradek.cli.config_texts import add_config
 from odradek.cli.option_types import Milliseconds, Seconds
 from odradek.cli.output import document, line
 from odradek.cli.produce import CODECS
+from odradek.client.errors import CommandError
 from odradek.network.client.connection_pool import CONNECTIONS_PER_BROKER
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted

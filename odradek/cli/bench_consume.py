@@ -6,11 +6,11 @@ import contextlib
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.admin.group_offsets import EARLIEST, LATEST, list_offsets
-from odradek.broker.errors import CommandError
-from odradek.cli.consuming.batches import MAX_FETCH_VERSION
 from odradek.cli.latencies import Latencies
+from odradek.client.batches import MAX_FETCH_VERSION
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
+from odradek.client.group_offsets import EARLIEST, LATEST, list_offsets
 from odradek.log.errors import LogError
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.topic_partition import TopicPartition

@@ -6,10 +6,10 @@ import threading
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
 from odradek.cli.latencies import Latencies
 from odradek.cli.pipeline import Pipeline
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.log.records.compression import codec_named
 from odradek.log.records.record import BatchBuilder
 from odradek.network.client.cluster_client import ClusterClient

@@ -5,7 +5,6 @@ from __future__ import annotations
 import click
 from rich.filesize import decimal
 
-from odradek.broker.errors import CommandError
 from odradek.cli import reassignment_throttles as throttles
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.output import is_for_people, rows, say
@@ -13,8 +12,9 @@ from odradek.cli.reassign import start, throttle_option, watch
 from odradek.cli.reassignment_files import names, to_json
 from odradek.cli.reassignments import Ongoing, Replicas, ongoing, replicas_of, settled_replicas
 from odradek.cli.replica_sizes import Sizes, all_sizes, largest_sizes
+from odradek.client.cluster_balance import Broker, Placement, Plan, PlanError, drain_plan
+from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.cluster_balance import Broker, Placement, Plan, PlanError, drain_plan
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.timer.clock import SystemClock

@@ -10,13 +10,13 @@ from typing import Any, TypeVar
 
 import click
 
-from odradek.broker.admin.cures import CURES, describe, unreachable
-from odradek.broker.errors import CommandError
 from odradek.cli.client_keys import BOOTSTRAP
 from odradek.cli.client_settings import ClientSettings, parse_settings, read_settings
 from odradek.cli.option_types import MAX_TIMEOUT_MS, Milliseconds
 from odradek.cli.output import output_option, prefer, warn
 from odradek.cli.profiles import SERVERS, Found, find
+from odradek.client.cures import CURES, describe, unreachable
+from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import SocketWrapper
 from odradek.network.client.connection_pool import UnsupportedVersion

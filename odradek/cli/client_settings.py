@@ -13,10 +13,10 @@ from pathlib import Path
 
 import click
 
-from odradek.broker.errors import CommandError
 from odradek.cli import client_keys as keys
 from odradek.cli.option_types import MAX_TIMEOUT_MS, Milliseconds
 from odradek.cli.output import warn
+from odradek.client.errors import CommandError
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.connection import SocketWrapper
 from odradek.network.client.librdkafka_keys import overlay, parse_client_file, with_java_keys

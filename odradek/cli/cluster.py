@@ -10,12 +10,12 @@ from typing import Any
 import click
 from rich.filesize import decimal
 
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.health import Finding, Limits, Picture, Severity, findings, look
 from odradek.cli.option_types import Milliseconds
 from odradek.cli.output import document
 from odradek.cli.table import escaped, print_table
+from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from odradek.broker.admin.configs import BROKER_RESOURCE, DELETE, LOGGER_RESOURCE, SET
-from odradek.broker.admin.cures import describe
 from odradek.broker.config.view import Source
-from odradek.broker.errors import CommandError
 from odradek.cli.config_entities import Entity
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Request

@@ -10,8 +10,8 @@ from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.group_keys import ALL_GROUP_KEYS
 from odradek.broker.config.keys import ConfigKey
 from odradek.broker.config.topic_keys import TOPIC_KEYS
-from odradek.broker.errors import CommandError
 from odradek.cli.config_entities import chosen
+from odradek.client.errors import CommandError
 
 _KEYS: dict[str, Mapping[str, ConfigKey]] = {"topics": TOPIC_KEYS, "groups": ALL_GROUP_KEYS, "brokers": BROKER_KEYS}
 

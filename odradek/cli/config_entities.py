@@ -20,7 +20,7 @@ from odradek.broker.admin.configs import (
     TOPIC_RESOURCE,
 )
 from odradek.broker.config.view import Source
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
 
 F = TypeVar("F", bound=Callable[..., Any])
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from odradek.broker.admin.times import parse_duration
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
+from odradek.client.times import parse_duration
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.text_files import read_text
 

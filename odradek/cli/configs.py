@@ -15,8 +15,6 @@ from odradek.broker.admin.configs import (
     LOGGER_RESOURCE,
     TOPIC_RESOURCE,
 )
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, cluster, instead_of_brokers
 from odradek.cli.config_changes import HIDDEN, Value, change, configs_of, quotas_of
 from odradek.cli.config_completion import complete_assignment, complete_key
@@ -24,6 +22,8 @@ from odradek.cli.config_entities import Entity, chosen, entity_options
 from odradek.cli.config_texts import add_config, config_value, key_value, properties
 from odradek.cli.output import line, listing, say
 from odradek.cli.table import escaped
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.messages.list_client_metrics_resources import ListClientMetricsResourcesRequest

@@ -13,11 +13,7 @@ from typing import Any
 
 import click
 
-from odradek.broker.admin.group_offsets import EARLIEST, LATEST
-from odradek.broker.admin.times import timestamp_ms
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, cluster
-from odradek.cli.consuming.batches import MAX_FETCH_VERSION, MAX_WAIT_MS, PARTITION_BYTES
 from odradek.cli.consuming.formats import Fields, literal, parse_format
 from odradek.cli.consuming.member import GroupMember
 from odradek.cli.consuming.printer import Printer
@@ -28,6 +24,10 @@ from odradek.cli.option_types import Milliseconds, Offset
 from odradek.cli.output import is_for_people, item_format, prefer, warn
 from odradek.cli.schema_options import decoders, decoding_options
 from odradek.cli.signals import Interrupts
+from odradek.client.batches import MAX_FETCH_VERSION, MAX_WAIT_MS, PARTITION_BYTES
+from odradek.client.errors import CommandError
+from odradek.client.group_offsets import EARLIEST, LATEST
+from odradek.client.times import timestamp_ms
 from odradek.log.records.record import Record
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.timer.clock import SystemClock

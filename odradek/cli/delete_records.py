@@ -6,13 +6,13 @@ import re
 
 import click
 
-from odradek.broker.admin.cures import describe, out_of_range
-from odradek.broker.admin.group_offsets import EARLIEST, LATEST, list_offsets
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.output import note, rows
 from odradek.cli.reassignment_files import by_topic, read_offsets
 from odradek.cli.reassignments import current_replicas
+from odradek.client.cures import describe, out_of_range
+from odradek.client.errors import CommandError
+from odradek.client.group_offsets import EARLIEST, LATEST, list_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode

@@ -13,11 +13,11 @@ from typing import Any
 import click
 
 from odradek.broker.config.honoured import unknown_keys
-from odradek.broker.errors import CommandError
 from odradek.cli.dev_running import logs, status, stop
 from odradek.cli.option_types import Milliseconds
 from odradek.cli.output import warn
 from odradek.cli.server import LOG_LEVELS
+from odradek.client.errors import CommandError
 from odradek.dev.cluster import READY_TIMEOUT_MS
 from odradek.dev.console_sockets import FIRST_PORT, bind_consoles
 from odradek.dev.detach import READY, DetachedOutput, start_detached

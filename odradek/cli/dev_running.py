@@ -8,10 +8,10 @@ from pathlib import Path
 
 import click
 
-from odradek.broker.errors import CommandError
 from odradek.cli.option_types import Milliseconds
 from odradek.cli.output import note, output_option, rows, say
 from odradek.cli.table import escaped
+from odradek.client.errors import CommandError
 from odradek.dev.cluster import HOST
 from odradek.dev.log_tail import LogTail
 from odradek.dev.processes import is_listening

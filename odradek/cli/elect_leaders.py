@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import click
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.option_types import MAX_TIMEOUT_MS, Milliseconds
 from odradek.cli.output import say
 from odradek.cli.reassignment_files import by_topic, names, read_partitions
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions

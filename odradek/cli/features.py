@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import click
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.output import listing, say, warn
 from odradek.cli.table import print_table
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.controller.feature_levels import KAFKA4, lacking_message
 from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import ClusterClient

@@ -7,11 +7,11 @@ from collections.abc import Iterable
 
 import click
 
-from odradek.broker.admin.group_offsets import list_offsets
-from odradek.broker.admin.times import timestamp_ms
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.output import rows
+from odradek.client.errors import CommandError
+from odradek.client.group_offsets import list_offsets
+from odradek.client.times import timestamp_ms
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.timer.clock import SystemClock

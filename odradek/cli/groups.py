@@ -7,8 +7,15 @@ from typing import Any
 
 import click
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.admin.group_offsets import (
+from odradek.cli import share_groups
+from odradek.cli.client import bootstrap_option, cluster
+from odradek.cli.offset_import import offsets_of_file, within_logs
+from odradek.cli.offsets_csv import Offsets, source_name, to_csv
+from odradek.cli.output import is_for_people, note, prefer, rows, say, warn
+from odradek.cli.table import escaped
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
+from odradek.client.group_offsets import (
     Target,
     as_partitions,
     commit_offsets,
@@ -17,15 +24,8 @@ from odradek.broker.admin.group_offsets import (
     new_offsets,
     parse_target,
 )
-from odradek.broker.admin.group_view import SHARE, GroupView, view
-from odradek.broker.admin.share_offsets import set_start_offsets
-from odradek.broker.errors import CommandError
-from odradek.cli import share_groups
-from odradek.cli.client import bootstrap_option, cluster
-from odradek.cli.offset_import import offsets_of_file, within_logs
-from odradek.cli.offsets_csv import Offsets, source_name, to_csv
-from odradek.cli.output import is_for_people, note, prefer, rows, say, warn
-from odradek.cli.table import escaped
+from odradek.client.group_view import SHARE, GroupView, view
+from odradek.client.share_offsets import set_start_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode

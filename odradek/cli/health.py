@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 
 from odradek.broker.admin.configs import TOPIC_RESOURCE
-from odradek.broker.errors import CommandError
 from odradek.cli.log_dirs import directories_of
 from odradek.cli.reassignments import ongoing
+from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import click
 
-from odradek.broker.errors import CommandError
 from odradek.cli.log_decoders import offsets_decoder, share_state_decoder, transaction_log_decoder
 from odradek.cli.output import is_for_people, item, line, output_option
+from odradek.client.errors import CommandError
 from odradek.log.errors import LogError
 from odradek.log.tools.dump import DumpOptions, dump_file, format_item
 from odradek.log.tools.verify import Severity, Verifier, is_log_directory, log_bytes

@@ -7,12 +7,12 @@ from collections.abc import Collection
 import click
 from rich.filesize import decimal
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.output import listing
 from odradek.cli.presence import no_brokers, no_topics
 from odradek.cli.table import print_table
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.messages.describe_log_dirs import (

@@ -85,7 +85,7 @@ def odradek(context: click.Context) -> None:
 
 def main() -> None:
     """Entry point: errors that a person can cure end in one line and exit code 1."""
-    from odradek.broker.errors import CommandError
+    from odradek.client.errors import CommandError
 
     try:
         odradek.main(prog_name="odradek", standalone_mode=False)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from odradek.broker.admin.group_offsets import Target, as_partitions, new_offsets
-from odradek.broker.errors import CommandError
 from odradek.cli.offsets_csv import Offsets, read_csv, source_name
 from odradek.cli.output import warn
+from odradek.client.errors import CommandError
+from odradek.client.group_offsets import Target, as_partitions, new_offsets
 from odradek.network.client.cluster_client import ClusterClient
 
 

@@ -11,7 +11,7 @@ import re
 import sys
 from collections.abc import Iterator, Mapping
 
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.text_files import TextError, decode, read_text
 

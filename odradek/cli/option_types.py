@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from odradek.broker.admin.times import MAX_MS, parse_duration
+from odradek.client.times import MAX_MS, parse_duration
 
 MAX_TIMEOUT_MS = 2**31 - 1
 """The largest timeout that fits in a request."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from odradek.broker.admin.cures import CURES
-from odradek.broker.errors import CommandError
+from odradek.client.cures import CURES
+from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 

@@ -13,8 +13,6 @@ from typing import BinaryIO
 
 import click
 
-from odradek.broker.admin.times import timestamp_ms
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.option_types import Milliseconds
 from odradek.cli.output import is_for_people, say
@@ -32,6 +30,8 @@ from odradek.cli.produce_input import (
 from odradek.cli.schema_options import encoders, encoding_options
 from odradek.cli.sender import CREATION_TIMEOUT_MS, MAX_BATCH_BYTES, Sender, murmur2, partitions_of
 from odradek.cli.signals import Interrupts
+from odradek.client.errors import CommandError
+from odradek.client.times import timestamp_ms
 from odradek.log.records.compression import codec_named
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted

@@ -11,7 +11,7 @@ import stat
 from collections.abc import Callable
 from typing import Any, BinaryIO, NamedTuple
 
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
 from odradek.network.json_text import parse_number
 from odradek.network.text_files import marked_encoding
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import click
 
-from odradek.broker.errors import CommandError
 from odradek.cli.output import FORMS, output_option, rows, say
 from odradek.cli.profiles import CONFIG, DEFAULT, OUTPUT, SERVER, checked, names, profile_file, read
+from odradek.client.errors import CommandError
 from odradek.log.files.checkpoint import replace_file
 from odradek.network.client.cluster_client import parse_bootstrap
 

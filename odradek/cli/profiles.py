@@ -24,9 +24,9 @@ from typing import NamedTuple
 
 import click
 
-from odradek.broker.errors import CommandError
 from odradek.cli.output import FORMS
 from odradek.cli.table import escaped
+from odradek.client.errors import CommandError
 from odradek.network.text_files import TextError, read_text
 
 SERVERS = "ODRADEK_BOOTSTRAP_SERVERS"

@@ -7,7 +7,6 @@ import json
 import click
 from rich.filesize import decimal
 
-from odradek.broker.errors import CommandError
 from odradek.cli import reassignment_throttles as throttles
 from odradek.cli import replica_directories as directories
 from odradek.cli.client import bootstrap_option, cluster, servers_option
@@ -32,9 +31,10 @@ from odradek.cli.reassignments import (
     wait_until_done,
 )
 from odradek.cli.replica_sizes import largest_sizes
+from odradek.client.cluster_balance import Broker, Placement, PlanError, make_plan
+from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.cluster_balance import Broker, Placement, PlanError, make_plan
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted

@@ -13,9 +13,9 @@ from typing import Any
 import click
 
 from odradek.broker.admin.configs import BROKER_RESOURCE, DELETE, SET, TOPIC_RESOURCE
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
 from odradek.cli.reassignments import Ongoing
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient

@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
 from odradek.cli.reassignment_files import ANY_DIRECTORY, Reassignment, by_topic
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode

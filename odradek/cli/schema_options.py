@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 from click.core import ParameterSource
 
-from odradek.broker.errors import CommandError
 from odradek.cli.produce_input import BadLine, Encode
+from odradek.client.errors import CommandError
 
 if TYPE_CHECKING:
     from odradek.schemas.registry import Registry

@@ -9,11 +9,11 @@ from typing import Any
 
 import click
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
-from odradek.broker.java_hash import murmur2 as murmur2
-from odradek.broker.java_hash import partition_of_key
 from odradek.cli.produce_input import Headers
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
+from odradek.client.java_hash import murmur2 as murmur2
+from odradek.client.java_hash import partition_of_key
 from odradek.dev.polling import wait_until
 from odradek.log.records.batch import HEADER_SIZE, NO_SEQUENCE, increment_sequence
 from odradek.log.records.record import BatchBuilder, encode_record

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 
-from odradek.broker.admin.group_offsets import Target, as_partitions, end_offsets
-from odradek.broker.admin.group_view import GroupView
-from odradek.broker.admin.share_offsets import Progress, delete_start_offsets, new_start_offsets, progress_of
-from odradek.broker.errors import CommandError
 from odradek.cli.offsets_csv import Offsets
 from odradek.cli.output import note, rows, warn
 from odradek.cli.table import escaped
+from odradek.client.errors import CommandError
+from odradek.client.group_offsets import Target, as_partitions, end_offsets
+from odradek.client.group_view import GroupView
+from odradek.client.share_offsets import Progress, delete_start_offsets, new_start_offsets, progress_of
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 

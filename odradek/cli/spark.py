@@ -8,8 +8,8 @@ from pathlib import Path
 
 import click
 
-from odradek.broker.errors import CommandError
 from odradek.cli.profiles import find
+from odradek.client.errors import CommandError
 from odradek.spark_jobs.jobs import JOBS, RUNNING_CLUSTER, require_spark
 from odradek.timer.plurals import counted
 

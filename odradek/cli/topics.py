@@ -7,12 +7,12 @@ import re
 import click
 
 from odradek.broker.admin.configs import DELETE, SET
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.config_texts import config_value
 from odradek.cli.output import say
 from odradek.cli.presence import check_targets, no_topics
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata, TopicMetadata
 from odradek.network.protocol.errors import ErrorCode

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import click
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.option_types import Milliseconds
 from odradek.cli.output import rows, say
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_producers import (

@@ -6,11 +6,11 @@ from typing import BinaryIO
 
 import click
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.admin.users import new_password
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.output import rows, say
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
+from odradek.client.users import new_password
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.alter_user_scram_credentials import (

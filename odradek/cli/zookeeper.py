@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
 
 
 @click.command("zookeeper")

@@ -6,9 +6,9 @@ import sys
 from collections.abc import Mapping
 from contextlib import suppress
 
-from odradek.broker.admin.users import new_password
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.security import scram_changes
+from odradek.client.users import new_password
 from odradek.container.plan import Plan, Topic
 from odradek.container.topics import VARIABLE
 from odradek.controller.replica_placement import assign_replicas

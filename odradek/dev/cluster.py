@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from odradek.broker.errors import CommandError
 from odradek.broker.http.inherited import LISTENER_FD
+from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
 from odradek.dev.private_files import write_private
 from odradek.dev.processes import ODRADEK, ManagedProcess, is_listening

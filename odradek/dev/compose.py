@@ -13,7 +13,7 @@ from pathlib import Path
 
 import click
 
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
 from odradek.dev.client_access import ClientFiles
 from odradek.dev.private_files import write_private
 from odradek.dev.security import BROKER, DevSecurity, prepare

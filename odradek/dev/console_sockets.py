@@ -8,7 +8,7 @@ from __future__ import annotations
 import socket
 from collections.abc import Mapping
 
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
 from odradek.dev.cluster import HOST
 from odradek.network.addresses import listen_on
 

@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from odradek.broker.config.honoured import unknown_keys
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
 from odradek.dev import topics
 from odradek.dev.control import FIRST_CONNECTION_MS, ControlServer
 from odradek.dev.stop_request import StopRequest

@@ -6,7 +6,7 @@ import re
 import tempfile
 from pathlib import Path
 
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
 
 _BROKER = re.compile(r"broker-([0-9]+)")
 _PARTITION = re.compile(r".+-[0-9]+")

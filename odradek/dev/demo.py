@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from odradek.broker.errors import CommandError, MissingPrerequisiteError
+from odradek.client.errors import CommandError, MissingPrerequisiteError
 from odradek.dev.cluster import REPLICATION_FACTOR, DevCluster
 from odradek.dev.processes import free_ports
 from odradek.dev.zookeeper import EmbeddedZooKeeper

@@ -7,7 +7,7 @@ import subprocess
 import sys
 from collections.abc import Sequence
 
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
 from odradek.dev.processes import ODRADEK
 from odradek.dev.running import close_log, log_file, notes_directory
 

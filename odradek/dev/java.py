@@ -7,7 +7,7 @@ import os
 import shutil
 from pathlib import Path
 
-from odradek.broker.errors import MissingPrerequisiteError
+from odradek.client.errors import MissingPrerequisiteError
 
 
 def find_java() -> str:

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
 from odradek.dev.parent import tie
 from odradek.timer.chance import SystemChance
 from odradek.timer.plurals import counted

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from odradek.broker.errors import MissingPrerequisiteError
+from odradek.client.errors import MissingPrerequisiteError
 from odradek.dev.client_access import ClientAccess, ClientFiles, login_module
 from odradek.dev.private_files import write_private
 from odradek.log.files.properties_text import format_properties, parse_properties

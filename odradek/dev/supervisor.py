@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
 from odradek.dev.cluster import HOST, READY_TIMEOUT_MS, DevBroker, DevCluster
 from odradek.dev.data_directory import prepare_directory
 from odradek.dev.polling import wait_until

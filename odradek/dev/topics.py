@@ -6,8 +6,8 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.controller.topic_names import topic_name_fault
 from odradek.dev.cluster import DevCluster
 from odradek.dev.polling import wait_until

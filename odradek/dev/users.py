@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.admin.users import new_password
-from odradek.broker.errors import CommandError
 from odradek.broker.security.acls import ALLOW, ANY, LITERAL, WILDCARD
 from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
+from odradek.client.users import new_password
 from odradek.dev.cluster import DevBroker, DevCluster
 from odradek.dev.security import MECHANISM, USERS, DevSecurity
 from odradek.network.client.cluster_client import ClusterClient

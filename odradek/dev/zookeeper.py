@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 from typing import NoReturn, Protocol
 
-from odradek.broker.errors import CommandError, MissingPrerequisiteError
+from odradek.client.errors import CommandError, MissingPrerequisiteError
 from odradek.dev import java_attendant, parent
 from odradek.dev.java import find_java
 from odradek.dev.polling import wait_until

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 import click
 
-from odradek.network.client.cluster_balance import Broker, Placement, Plan, PlanError, make_plan
+from odradek.client.cluster_balance import Broker, Placement, Plan, PlanError, make_plan
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest

@@ -16,11 +16,11 @@ from confluent_kafka import Consumer, Producer
 from confluent_kafka import TopicPartition as Position
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
-from odradek.broker.errors import CommandError
 from odradek.cli.main import odradek
 from odradek.cli.reassignment_files import to_json
 from odradek.cli.replica_directories import Place, Replica, places
 from odradek.cli.replica_sizes import sizes_on
+from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from odradek.broker.admin.group_offsets import commit_offsets
+from odradek.client.group_offsets import commit_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.spark_jobs.mirror.groups import groups_of
 from tests.reference import kafka, kraft

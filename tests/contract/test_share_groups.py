@@ -8,9 +8,9 @@ from collections import Counter
 
 import pytest
 
-from odradek.broker.admin import group_view
 from odradek.broker.groups.records import loader
 from odradek.broker.internal_topic_names import partition_for
+from odradek.client import group_view
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages import incremental_alter_configs as configs
 from odradek.network.protocol.messages import offset_commit, offset_delete, offset_fetch

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from odradek.broker.admin.share_offsets import set_start_offsets
+from odradek.client.share_offsets import set_start_offsets
 from odradek.dev.processes import free_ports
 from odradek.log.topic_partition import TopicPartition
 from tests.support import wire

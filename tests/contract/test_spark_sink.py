@@ -11,11 +11,11 @@ import pyarrow as pa
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
+from odradek.client.transaction import Transaction, TransactionFencedError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.spark_jobs import effectively_once as once
 from odradek.spark_jobs.effectively_once import Place, Prepared, ReplayError
 from odradek.spark_jobs.sink import Written, write_once
-from odradek.spark_jobs.transaction import Transaction, TransactionFencedError
 from odradek.spark_jobs.write_options import WriteOptions
 from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster

@@ -36,7 +36,7 @@ from concurrent.futures import ThreadPoolExecutor
 STATEMENTS = [
     "import broker.cli.errors as module",
     "from broker.cli import errors as module",
-    "import odradek.broker.errors as module",
+    "import odradek.client.errors as module",
     "import timer.scheduler; from broker import errors as module",
     "from odradek import Cluster; import odradek.timer.scheduler, broker.cli.errors as module",
 ]
@@ -52,7 +52,7 @@ faulthandler.dump_traceback_later(120, exit=True)
 sys.setswitchinterval(1e-5)
 with ThreadPoolExecutor(len(STATEMENTS)) as pool:
     [module] = set(pool.map(run, STATEMENTS))
-print(module.__spec__.name == "odradek.broker.errors")
+print(module.__spec__.name == "odradek.client.errors")
 """
 
 

@@ -16,7 +16,7 @@ import pytest
 import yaml
 from confluent_kafka import Consumer, KafkaError, Producer
 
-from odradek.broker.admin.share_offsets import set_start_offsets
+from odradek.client.share_offsets import set_start_offsets
 from odradek.dev.polling import wait_until
 from odradek.dev.processes import ManagedProcess, free_ports
 from odradek.log.topic_partition import TopicPartition

@@ -12,7 +12,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from odradek.broker.errors import MissingPrerequisiteError
+from odradek.client.errors import MissingPrerequisiteError
 from odradek.dev.java import find_java
 from tests import tiers
 from tests.support.fetched import fetched_once

@@ -37,7 +37,7 @@ BELOW: dict[str, tuple[str, ...]] = {
 """The layers and modules that each layer may import. `odradek` is the modules directly in that folder."""
 
 BROKER_ORDER = """
-    errors java_hash linear_regex internal_topic_names gauge_family metrics registration stopping stop_signals watchdog
+    linear_regex internal_topic_names gauge_family metrics registration stopping stop_signals watchdog
     config logging cluster security quotas replication coordinator fetching share groups transactions topics http
     telemetry admin requests api turns server_settings server_gauges descriptor_budget start_failures
     assembly console server server_process

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.admin.configs import DELETE, SET, TOPIC_RESOURCE
-from odradek.broker.admin.group_offsets import Target, commit_offsets, committed_offsets, new_offsets
-from odradek.broker.admin.group_view import view
-from odradek.broker.admin.share_offsets import progress_of, set_start_offsets, start_offsets
 from odradek.broker.console.api.question import Question, cluster_refused, refused
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
+from odradek.client.group_offsets import Target, commit_offsets, committed_offsets, new_offsets
+from odradek.client.group_view import view
+from odradek.client.share_offsets import progress_of, set_start_offsets, start_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode

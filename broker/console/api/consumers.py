@@ -9,11 +9,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from odradek.broker.admin.group_view import SHARE, views_at
-from odradek.broker.admin.share_offsets import GroupProgress, progress_at, start_offsets, total_lag
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import LATEST, ask_each, offsets
 from odradek.broker.console.api.topics import visible_topic
+from odradek.client.group_view import SHARE, views_at
+from odradek.client.share_offsets import GroupProgress, progress_at, start_offsets, total_lag
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata

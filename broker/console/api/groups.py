@@ -6,13 +6,13 @@ from collections import Counter
 from http import HTTPStatus
 from typing import Any
 
-from odradek.broker.admin.group_offsets import committed_offsets
-from odradek.broker.admin.group_view import GroupView, view
-from odradek.broker.admin.share_offsets import GroupProgress, Progress, progress_of, total_lag
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import LATEST, ask_each, offsets
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
+from odradek.client.group_offsets import committed_offsets
+from odradek.client.group_view import GroupView, view
+from odradek.client.share_offsets import GroupProgress, Progress, progress_of, total_lag
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed

@@ -9,7 +9,7 @@ from odradek.broker.console.access import Problem
 from odradek.broker.console.api.question import Question, cluster_refused, refused
 from odradek.broker.console.api.topics import visible_topic
 from odradek.broker.http.server import MAX_BODY_BYTES
-from odradek.broker.java_hash import partition_of_key
+from odradek.client.java_hash import partition_of_key
 from odradek.log.records.record import BatchBuilder
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.client.connection_pool import choose_version

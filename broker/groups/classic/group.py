@@ -19,7 +19,7 @@ from odradek.broker.groups.classic.states import TABLE, Effect, Event, GroupStat
 from odradek.broker.groups.offsets.committer import Committer
 from odradek.broker.groups.offsets.group_offsets import commit_timestamp
 from odradek.broker.groups.records import keys
-from odradek.broker.java_hash import string_hash
+from odradek.client.java_hash import string_hash
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.consumer_protocol_subscription import ConsumerProtocolSubscription

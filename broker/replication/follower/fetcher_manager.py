@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
 from odradek.broker.cluster.metadata_cache import Node
-from odradek.broker.java_hash import absolute, string_hash
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, ReplicaFetcher
 from odradek.broker.replication.follower.fetcher_metrics import fetcher_meter
+from odradek.client.java_hash import absolute, string_hash
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.metrics import Metrics
 

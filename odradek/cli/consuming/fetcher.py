@@ -8,10 +8,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
-from odradek.cli.consuming.batches import MAX_FETCH_VERSION, Fetched, fetch_request, fetched
 from odradek.cli.consuming.subscription import Leaders
+from odradek.client.batches import MAX_FETCH_VERSION, Fetched, fetch_request, fetched
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import AuthenticationFailed, Connection, ConnectionFailed

@@ -12,9 +12,9 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
-from odradek.broker.errors import CommandError
 from odradek.cli.schema_options import Decode
 from odradek.cli.table import escaped, escaped_json
+from odradek.client.errors import CommandError
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
 

@@ -6,10 +6,10 @@ import contextlib
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, TypeVar
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.admin.group_view import view
-from odradek.broker.errors import CommandError
 from odradek.cli.consuming.assignors import ASSIGNORS
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
+from odradek.client.group_view import view
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient

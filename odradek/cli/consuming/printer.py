@@ -7,9 +7,9 @@ import select
 import stat
 from typing import BinaryIO
 
-from odradek.broker.errors import CommandError
-from odradek.cli.consuming.batches import Batch, Fetched, reading
 from odradek.cli.consuming.formats import Format
+from odradek.client.batches import Batch, Fetched, reading
+from odradek.client.errors import CommandError
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record_values import record_values
 

@@ -9,10 +9,10 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from operator import itemgetter
 
-from odradek.broker.admin.cures import describe, out_of_range
-from odradek.broker.admin.group_offsets import EARLIEST, LATEST, list_offsets
-from odradek.broker.errors import CommandError
-from odradek.cli.consuming.batches import MAX_FETCH_VERSION, fetch_request, fetched
+from odradek.client.batches import MAX_FETCH_VERSION, fetch_request, fetched
+from odradek.client.cures import describe, out_of_range
+from odradek.client.errors import CommandError
+from odradek.client.group_offsets import EARLIEST, LATEST, list_offsets
 from odradek.dev.polling import wait_until
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition

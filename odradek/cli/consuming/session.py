@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
 
-from odradek.broker.admin.group_offsets import EARLIEST
-from odradek.broker.errors import CommandError
-from odradek.cli.consuming.batches import MAX_WAIT_MS, Fetched
 from odradek.cli.consuming.fetcher import Fetcher
 from odradek.cli.consuming.member import GroupMember
 from odradek.cli.consuming.ranges import OffsetFinder, Offsets, Range
 from odradek.cli.consuming.subscription import Leaders, Subscription
+from odradek.client.batches import MAX_WAIT_MS, Fetched
+from odradek.client.errors import CommandError
+from odradek.client.group_offsets import EARLIEST
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient

@@ -2,8 +2,8 @@
 
 import pytest
 
-from odradek.broker.admin.times import parse_duration, timestamp_ms
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
+from odradek.client.times import parse_duration, timestamp_ms
 
 
 @pytest.mark.parametrize(

@@ -8,10 +8,10 @@ from typing import cast
 import click
 import pytest
 
-from odradek.broker.errors import CommandError
 from odradek.cli import health
 from odradek.cli.health import Disk, Finding, Lag, Limits, Picture, Severity, findings
 from odradek.cli.main import odradek
+from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetadata, PartitionMetadata, TopicMetadata

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker.errors import CommandError
 from odradek.cli import delete_records
 from odradek.cli.offset_import import offsets_of_file
+from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.plurals import counted

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.broker.errors import CommandError
 from odradek.cli.config_texts import add_config, key_value
 from odradek.cli.latencies import Latencies
+from odradek.client.errors import CommandError
 
 
 @given(st.lists(st.integers(0, 10**8), min_size=1), st.integers(1, 100))

@@ -13,9 +13,9 @@ from click.testing import CliRunner, Result
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.broker.errors import CommandError
 from odradek.cli import output
 from odradek.cli.yaml_text import to_yaml
+from odradek.client.errors import CommandError
 
 PLAIN = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | st.text(),

@@ -9,10 +9,10 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from odradek.broker.errors import CommandError
 from odradek.cli.client import bootstrap_option, command_security
 from odradek.cli.output import say
 from odradek.cli.profiles import Found, bootstrap_server, find
+from odradek.client.errors import CommandError
 from odradek.dev.running import RunningCluster, noted
 from tests.support.commands import Done, run
 

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from odradek.broker.errors import CommandError
 from odradek.cli.reassignment_files import (
     WantedReplicas,
     by_topic,
@@ -16,6 +15,7 @@ from odradek.cli.reassignment_files import (
     read_topics,
     to_json,
 )
+from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 
 

@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from odradek.broker.errors import CommandError
 from odradek.cli import reassignment_throttles
 from odradek.cli.reassignment_throttles import (
     FOLLOWER_REPLICAS,
@@ -18,6 +17,7 @@ from odradek.cli.reassignment_throttles import (
     throttled_replicas,
 )
 from odradek.cli.reassignments import Ongoing, Watch, submit, wait_until_done
+from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.messages.alter_partition_reassignments import (

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 
-from odradek.broker.errors import MissingPrerequisiteError
+from odradek.client.errors import MissingPrerequisiteError
 from odradek.dev.authority import AUTHORITY_DAYS, BROKER_DAYS, LEFT_DAYS, Authority
 from odradek.dev.security import BROKER, USERS, DevSecurity, prepare
 from odradek.log.files.properties_text import parse_properties

@@ -7,9 +7,9 @@ import shutil
 import pytest
 
 from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.broker.errors import CommandError
 from odradek.cli.produce import lines
 from odradek.cli.reassignment_files import read_reassignment, read_topics
+from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network import text_files
 from odradek.network.sasl.jaas import parse_single

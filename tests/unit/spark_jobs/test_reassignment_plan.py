@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from odradek.network.client.cluster_balance import Broker, Placement, make_plan
+from odradek.client.cluster_balance import Broker, Placement, make_plan
 from odradek.spark_jobs.jobs.reassignment_plan import report
 
 

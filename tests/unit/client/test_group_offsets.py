@@ -7,8 +7,8 @@ from typing import Any, cast
 
 import pytest
 
-from odradek.broker.admin.group_offsets import LATEST, Target, list_offsets, parse_target
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
+from odradek.client.group_offsets import LATEST, Target, list_offsets, parse_target
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.protocol.errors import ErrorCode

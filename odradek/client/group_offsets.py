@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.admin.times import duration_ms, parse_datetime
-from odradek.broker.errors import CommandError
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
+from odradek.client.times import duration_ms, parse_datetime
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client import group_offsets
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable

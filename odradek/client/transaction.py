@@ -23,10 +23,11 @@ from odradek.network.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
-from odradek.spark_jobs.options import Partition
 from odradek.timer.clock import Clock
 
 logger = logging.getLogger("spark_jobs.transaction")
+
+Partition = tuple[str, int]
 
 _BACKOFF_MS = 20
 # The last versions in which the client enlists partitions and offsets itself, on brokers of every age.

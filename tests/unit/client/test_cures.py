@@ -6,7 +6,7 @@ import ssl
 
 import pytest
 
-from odradek.broker.admin.cures import describe, unreachable
+from odradek.client.cures import describe, unreachable
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 

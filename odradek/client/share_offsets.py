@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.admin.group_offsets import Target, new_offsets
-from odradek.broker.errors import CommandError
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
+from odradek.client.group_offsets import Target, new_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode

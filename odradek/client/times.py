@@ -6,7 +6,7 @@ import contextlib
 import re
 from datetime import UTC, datetime
 
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
 
 MAX_MS = 2**63 - 1
 

@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple, cast
 
-from odradek.broker.errors import CommandError
+from odradek.client.errors import CommandError
 from odradek.log.errors import LogError
 from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from odradek.broker.admin.cures import describe
-from odradek.broker.errors import CommandError
+from odradek.client.cures import describe
+from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
