@@ -40,6 +40,11 @@ markdown_extensions:
   - pymdownx.superfences
 exclude_docs: |
   hooks.py
+# Messages of release 0.1.1 cite these paths. Each page only links to its successor.
+not_in_nav: |
+  /configuration.md
+  /console.md
+  /logging.md
 validation:
   links:
     anchors: warn
@@ -47,6 +52,7 @@ validation:
     absolute_links: warn
   nav:
     omitted_files: warn
+# The page index, one folder for each section. `python -m tests.site.generated` copies it to README.md and docs/README.md.
 nav:
   - Home: README.md
   - Getting started:
@@ -58,11 +64,11 @@ nav:
       - Docker Compose: start/compose.md
       - Spark: start/spark.md
   - Command line:
-      - Producing and consuming: produce-and-consume.md
-      - Schema registries: schemas.md
-      - Coming from kcat and rpk: kcat-and-rpk.md
+      - Producing and consuming: command-line/produce-and-consume.md
+      - Schema registries: command-line/schemas.md
+      - Coming from kcat and rpk: command-line/kcat-and-rpk.md
   - Concepts:
-      - concepts/README.md
+      - Overview: concepts/README.md
       - Request handling: concepts/requests.md
       - The log: concepts/log.md
       - Timers and purgatories: concepts/timers.md
@@ -71,78 +77,80 @@ nav:
       - Consumer groups: concepts/groups.md
       - Share groups: concepts/share-groups.md
       - Transactions: concepts/transactions.md
-      - Durability and delivery: reliability.md
-      - Code tour: tour.md
-      - Architecture: architecture.md
+      - Durability and delivery: concepts/reliability.md
   - Operations:
-      - operations/README.md
-      - Production checklist: production.md
-      - Troubleshooting: troubleshooting.md
-      - Container image: image.md
-      - Upgrading: operations/upgrading.md
-      - Rolling restart and upgrade: operations/rolling-restart.md
-      - Replacing a broker or its data: operations/replacing-a-broker.md
-      - Replacing a disk: operations/replacing-a-disk.md
-      - Adding and removing brokers: operations/growing-and-shrinking.md
-      - Reassigning partitions: operations/moving-partitions.md
-      - Recovering from an unclean shutdown: operations/unclean-shutdown.md
-      - ZooKeeper outage or data loss: operations/lost-zookeeper.md
-      - Backup and restore: operations/backup-and-restore.md
-      - Storage recovery: storage-recovery.md
-      - Health checks: health.md
-      - Web console: console.md
-      - Logging: logging.md
-      - Metrics: metrics.md
-      - Dashboards: dashboards.md
-      - Client metrics: client-telemetry.md
-      - Error messages: errors.md
-      - Embedded ZooKeeper: zookeeper.md
+      - Production checklist: operations/production.md
+      - Troubleshooting: operations/troubleshooting.md
+      - Container image: operations/image.md
+      - Embedded ZooKeeper: operations/zookeeper.md
+      - Storage recovery: operations/storage-recovery.md
+      - Runbooks:
+          - Overview: operations/README.md
+          - Rolling restart and upgrade: operations/rolling-restart.md
+          - Upgrading: operations/upgrading.md
+          - Replacing a broker or its data: operations/replacing-a-broker.md
+          - Replacing a disk: operations/replacing-a-disk.md
+          - Adding and removing brokers: operations/growing-and-shrinking.md
+          - Reassigning partitions: operations/moving-partitions.md
+          - Recovering from an unclean shutdown: operations/unclean-shutdown.md
+          - ZooKeeper outage or data loss: operations/lost-zookeeper.md
+          - Backup and restore: operations/backup-and-restore.md
+  - Monitoring:
+      - Health checks: monitoring/health.md
+      - Web console: monitoring/console.md
+      - Metrics: monitoring/metrics.md
+      - Dashboards: monitoring/dashboards.md
+      - Client metrics: monitoring/client-telemetry.md
+      - Logging: monitoring/logging.md
   - Security:
-      - Overview: security.md
+      - Overview: security/README.md
       - TLS: security/tls.md
       - SASL: security/sasl.md
       - Kerberos: security/kerberos.md
       - OAuth: security/oauth.md
       - ZooKeeper: security/zookeeper.md
-      - Enabling security on a running cluster: security/running-cluster.md
+      - Securing a running cluster: security/running-cluster.md
       - Configuration files and secrets: security/configuration-files.md
       - ACLs: security/acls.md
       - Quotas: security/quotas.md
-  - Kafka compatibility:
-      - Kafka 4 features: kafka-4.md
-      - Limitations: limitations.md
-      - Migration: migration.md
-      - Differences: differences.md
-      - Client compatibility: compatibility.md
+  - Kafka:
+      - Kafka 4 features: kafka/kafka-4.md
+      - Limitations: kafka/limitations.md
+      - Migration: kafka/migration.md
+      - Differences: kafka/differences.md
+      - Client compatibility: kafka/compatibility.md
   - Spark:
-      - spark.md
-      - spark-reading.md
-      - spark-writing.md
-      - spark-connector.md
-      - spark-schemas.md
-      - spark-jobs.md
-      - spark-tables.md
-      - spark-archive.md
-      - spark-mirror.md
-      - spark-cluster.md
-      - spark-performance.md
-      - Options: spark-options.md
+      - Overview: spark/README.md
+      - Reading: spark/reading.md
+      - Writing: spark/writing.md
+      - Coming from the Kafka connector: spark/connector.md
+      - Schemas: spark/schemas.md
+      - Built-in jobs: spark/jobs.md
+      - Delta and Iceberg tables: spark/tables.md
+      - Archives: spark/archive.md
+      - Mirroring: spark/mirror.md
+      - Deployment: spark/cluster.md
+      - Performance: spark/performance.md
+      - Options: spark/options.md
   - Reference:
-      - Configuration: configuration.md
-      - Commands: commands.md
-      - Kafka APIs: apis.md
-      - Python API: python.md
-      - Moving from testcontainers: testcontainers.md
+      - Configuration: reference/configuration.md
+      - Commands: reference/commands.md
+      - Error messages: reference/errors.md
+      - Kafka APIs: reference/apis.md
+      - Python API: reference/python.md
+      - Moving from testcontainers: reference/testcontainers.md
+      - Changelog: reference/changelog.md
   - Performance:
-      - Results: performance.md
-      - Tuning: tuning.md
+      - Results: performance/README.md
+      - Tuning: performance/tuning.md
   - Development:
-      - Contributing: contributing.md
-      - Running the tests: testing.md
-      - Simulation: simulation.md
-      - Fault campaign: campaign.md
-      - Fuzzing: fuzzing.md
-      - Microbenchmarks: microbenchmarks.md
-      - Soak and connection tests: soak.md
-      - Changelog: changelog.md
-      - Reporting a vulnerability: reporting.md
+      - Architecture: development/architecture.md
+      - Code tour: development/tour.md
+      - Contributing: development/contributing.md
+      - Running the tests: development/testing.md
+      - Simulation: development/simulation.md
+      - Fault campaign: development/campaign.md
+      - Fuzzing: development/fuzzing.md
+      - Microbenchmarks: development/microbenchmarks.md
+      - Soak and connection tests: development/soak.md
+      - Reporting a vulnerability: development/reporting.md

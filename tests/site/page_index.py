@@ -1,0 +1,35 @@
+"""The page index: `nav` in mkdocs.yml, and the table that README.md and docs/README.md derive from it."""
+
+import os
+import re
+import runpy
+
+import yaml
+
+from tests.support.paths import ROOT
+
+COPIES = (ROOT / "README.md", ROOT / "docs" / "README.md")
+CONFIG = yaml.safe_load((ROOT / "mkdocs.yml").read_text(encoding="utf-8"))
+SECTIONS = {title: entries for each in CONFIG["nav"][1:] for title, entries in each.items()}
+_HEAD = "| Section | Pages |\n|---|---|\n"
+
+
+def pages_of(entries):
+    """The path below docs/ of each page, including those of subsections."""
+    for entry in entries:
+        [target] = entry.values()
+        yield from [target] if isinstance(target, str) else pages_of(target)
+
+
+def with_index(page):
+    """The text of a page in `COPIES` with a current table. A subsection is one link, to its first page."""
+    at_root = runpy.run_path(str(ROOT / "docs" / "hooks.py"))["PAGES"]
+
+    def link(entry):
+        [title], first = entry, next(pages_of([entry]))
+        return f"[{title}]({os.path.relpath(ROOT / at_root.get(first, f'docs/{first}'), page.parent)})"
+
+    rows = "".join(f"| {title} | {', '.join(map(link, entries))} |\n" for title, entries in SECTIONS.items())
+    text, found = re.subn(rf"{re.escape(_HEAD)}(?:\|.*\n)*", _HEAD + rows, page.read_text(encoding="utf-8"))
+    assert found == 1, f"{page} has no table of sections"
+    return text

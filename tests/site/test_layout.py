@@ -1,0 +1,52 @@
+"""The manual's folders match its navigation, and every path that leads into it exists."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.site.page_index import CONFIG, COPIES, SECTIONS, pages_of, with_index
+from tests.support.paths import ROOT
+
+DOCS = ROOT / "docs"
+CITED_BY_RELEASES = {"configuration.md", "console.md", "logging.md"}
+"""Pages that error messages and config descriptions of release 0.1.1 name."""
+
+FOLDERS = "odradek broker controller log network spark_jobs timer benchmarks docker docs tests .ci .github".split()
+BINARY = {".png", ".pyc", ".so"}
+
+
+def test_each_section_has_a_folder_of_its_own():
+    folders = [sorted({Path(page).parent.name for page in pages_of(entries)}) for entries in SECTIONS.values()]
+    assert sorted(folders) == sorted([each.name] for each in DOCS.iterdir() if any(each.glob("*.md")))
+
+
+def test_only_the_index_and_cited_pages_lie_outside_the_folders():
+    assert {page.name for page in DOCS.glob("*.md")} == {"README.md", *CITED_BY_RELEASES}
+    assert set(CONFIG["not_in_nav"].split()) == {f"/{name}" for name in CITED_BY_RELEASES}
+
+
+@pytest.mark.parametrize("name", sorted(CITED_BY_RELEASES))
+def test_a_cited_page_leads_to_its_successor(name):
+    [target] = re.findall(r"\]\((.*?)\)", (DOCS / name).read_text(encoding="utf-8"))
+    assert Path(target).name == name
+    assert target in pages_of(CONFIG["nav"])
+
+
+@pytest.mark.parametrize("page", COPIES, ids=lambda page: str(page.relative_to(ROOT)))
+def test_copies_of_the_index_are_current(page):
+    """Else: python -m tests.site.generated"""
+    assert page.read_text(encoding="utf-8") == with_index(page)
+
+
+def test_every_path_into_the_manual_leads_to_a_current_page():
+    """In messages, docstrings, comments and pages, written as one string or joined from several."""
+    files = [*ROOT.glob("*.md"), *ROOT.glob("*.py"), *ROOT.glob("*.toml"), ROOT / "Makefile"]
+    files += [file for folder in FOLDERS for file in (ROOT / folder).rglob("*") if file.suffix not in BINARY]
+    named = set()
+    for file in filter(Path.is_file, files):
+        text = file.read_text(encoding="utf-8", errors="replace")
+        text = re.sub(r'(?:ROOT / "docs"|DOCS)((?: / "[^"]*")+)', lambda m: "docs" + re.sub('[ "]', "", m[1]), text)
+        named |= {(str(file.relative_to(ROOT)), path) for path in re.findall(r"(?<![\w/-])docs/([\w/.-]*\w)", text)}
+    assert len(named) > 100
+    assert {(file, path) for file, path in named if path in CITED_BY_RELEASES or not (DOCS / path).exists()} == set()
