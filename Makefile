@@ -119,7 +119,7 @@ test: $(VENV)/.test lint types
 	@echo
 	@echo "Left out, and how to run it (.ci/install lists the system packages that these need):"
 	@$(if $(WITH),,echo "  make test-system    the rest of CI: a mixed cluster, upgrades, the console in a browser, a fault campaign")
-	@echo "  make test-long      all other tests, suite by suite; docs/testing.md lists the suites"
+	@echo "  make test-long      all other tests, suite by suite; docs/development/testing.md lists the suites"
 
 test-system: $(VENV)/.test
 	$(PYTEST) -m 'system and not long' tests

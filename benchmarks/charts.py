@@ -1,4 +1,4 @@
-"""Charts and sections for docs/microbenchmarks.md: plain SVG, no plotting library."""
+"""Charts and sections for docs/development/microbenchmarks.md: plain SVG, no plotting library."""
 
 import math
 import re

@@ -6,7 +6,7 @@ Three parts, of which ``--only`` chooses one:
   a copy of the zip of ``odradek spark package`` at a new path each time, so nothing that was kept by path helps;
 - stream: for our source and Spark's own connector in alternation, each time in a new session with a new JVM, from the
   start of a stream over a small topic until its first batch is there, and until a second stream's is;
-- example: the first query of docs/spark.md over 1,000 records, from the start of its Python to its first batch.
+- example: the first query of docs/spark/README.md over 1,000 records, from the start of its Python to its first batch.
 
 The last two tell seconds, and CPU seconds of Python, the JVM and its workers up to then: those hold on a busy machine.
 
@@ -139,7 +139,7 @@ def streams(rounds: int, directory: Path, told: Told, bootstrap: str) -> None:
 
 def example(rounds: int, directory: Path, told: Told, bootstrap: str) -> None:
     """The first program of the page, as it stands there but for its address and its end."""
-    page = (ROOT / "docs" / "spark.md").read_text()
+    page = (ROOT / "docs" / "spark" / "README.md").read_text()
     block = re.search(r"```python\n(.*?)```", page, re.DOTALL)
     assert block is not None
     program = block[1].replace("127.0.0.1:9092", bootstrap).replace('"clicks"', '"cold"')

@@ -352,7 +352,7 @@ def measure_all(
 
 
 def show(medians: dict[str, dict[str, float]], conditions: Mapping[str, Conditions], partitions: int) -> None:
-    """A table for docs/performance.md."""
+    """A table for docs/performance/README.md."""
     names = {
         "create": f"create {partitions} partitions, known everywhere, s",
         "broker_mb": "memory of a broker with a replica of each, MB",

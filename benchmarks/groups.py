@@ -7,7 +7,7 @@
 assignment - commits/s and time of such a rebalance by the wall clock, over sockets against a broker process
 (`--broker`; starts a ZooKeeper)
 
-`--plot` puts the table into docs/microbenchmarks.md.
+`--plot` puts the table into docs/development/microbenchmarks.md.
 """
 
 from __future__ import annotations
@@ -410,12 +410,12 @@ def main() -> None:
     parser.add_argument("--quick", action="store_true", help="under a minute")
     parser.add_argument("--broker", action="store_true", help="measure a broker process too")
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of a table")
-    parser.add_argument("--plot", action="store_true", help="write the table into docs/microbenchmarks.md")
+    parser.add_argument("--plot", action="store_true", help="write the table into docs/development/microbenchmarks.md")
     arguments = parser.parse_args()
     result = run(arguments.quick, arguments.broker)
     if arguments.plot:
         text = "`python -m benchmarks.groups --broker --plot` wrote this; costs are medians.\n\n" + table(result)
-        replace_section(DOCS / "microbenchmarks.md", "Group coordinator", text)
+        replace_section(DOCS / "development" / "microbenchmarks.md", "Group coordinator", text)
     print(json.dumps(result) if arguments.json else table(result))
 
 

@@ -400,7 +400,7 @@ def show(results: dict[str, Any]) -> None:
 
 
 def document(results: dict[str, Any]) -> str:
-    """The section of docs/microbenchmarks.md."""
+    """The section of docs/development/microbenchmarks.md."""
     append, one, read = results["append_1_mb"], results["append_one_record"], results["read"]
     recovery, opening = results["recovery"], results["open"]
     text = """
@@ -451,7 +451,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     parser.add_argument("--quick", action="store_true", help="less than a minute")
     parser.add_argument("--json", action="store_true", help="one JSON object on stdout")
-    parser.add_argument("--docs", action="store_true", help="write the section of docs/microbenchmarks.md")
+    parser.add_argument("--docs", action="store_true", help="write the section of docs/development/microbenchmarks.md")
     parser.add_argument("--dir", type=Path, help="where the files go")
     options = parser.parse_args()
     directory = Path(tempfile.mkdtemp(prefix="bench-log-", dir=options.dir))
@@ -460,7 +460,7 @@ def main() -> None:
     finally:
         shutil.rmtree(directory, ignore_errors=True)
     if options.docs:
-        replace_section(DOCS / "microbenchmarks.md", "Storage engine", document(results))
+        replace_section(DOCS / "development" / "microbenchmarks.md", "Storage engine", document(results))
     if options.json:
         print(json.dumps(results))
     else:

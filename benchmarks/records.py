@@ -3,7 +3,7 @@
 Validation: the leader's whole check of one batch (header, checksum, every record, offsets written in place), beside its
 checksum alone and beside building every record, in the same run. Compaction: records a second through both passes of
 the cleaner, reading and writing files included. Medians; times are CPU time of the thread. `--docs` writes the tables
-into docs/microbenchmarks.md.
+into docs/development/microbenchmarks.md.
 """
 
 import argparse
@@ -205,7 +205,9 @@ def main() -> None:
     print(json.dumps(result) if options.json else _tables(result))
     if options.docs:
         replace_section(
-            DOCS / "microbenchmarks.md", "Checking produced batches, and compaction", TEXT + _tables(result)
+            DOCS / "development" / "microbenchmarks.md",
+            "Checking produced batches, and compaction",
+            TEXT + _tables(result),
         )
 
 

@@ -8,8 +8,8 @@ left out by default. `--quick` takes about two minutes and only shows that every
 this package with `--json`, and `benchmarks.rounds` describes the method. Results are kept as `result-TIME.json` in the
 directory, the page is `index.html` there: first what falls short of Kafka, then what has changed since the last stored
 run (or that of `--against`), then each part. The tables are also written as Markdown to `results.md` (or `--markdown`).
-`--docs` puts them into docs/performance.md under "Results", and the headline figures into README.md, unless a figure is
-invalid because the machine was busy. `--stored FILE --again` repeats the parts and cells that were invalid or failed.
+`--docs` puts them into docs/performance/README.md under "Results", and the headline figures into README.md, unless a
+figure is invalid because the machine was busy. `--stored FILE --again` repeats the invalid or failed parts and cells.
 
 Runs are compared by their ratios to Kafka in the same run, because machines and their other work differ between runs.
 A part that fails, or is not done in time, is named on the page, and so is a workload of one; the rest goes on, and the
@@ -40,7 +40,7 @@ from benchmarks.suite_results import Results, Row, invalid_parts
 from tests.support.paths import ROOT
 
 DIRECTORY = ROOT / "build" / "bench"
-DOCUMENT = ROOT / "docs" / "performance.md"
+DOCUMENT = ROOT / "docs" / "performance" / "README.md"
 HEADING = "Results"
 _README = ROOT / "README.md"
 
@@ -163,7 +163,7 @@ def main() -> None:
     parser.add_argument("--against", type=Path, help="a stored result to compare with (the last one)")
     parser.add_argument("--directory", type=Path, default=DIRECTORY, help="where results and page go")
     parser.add_argument("--markdown", type=Path, help="where the tables go as Markdown (results.md beside the page)")
-    parser.add_argument("--docs", action="store_true", help="put the tables into docs/performance.md, too")
+    parser.add_argument("--docs", action="store_true", help="put the tables into docs/performance/README.md, too")
     parser.add_argument("--stored", type=Path, help="a stored result to show, and to put --parts into")
     parser.add_argument("--again", action="store_true", help="repeat what is invalid or failed in --stored")
     parser.add_argument("--discard-invalid", action="store_true", help="let --docs leave out invalid figures")

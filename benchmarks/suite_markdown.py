@@ -1,4 +1,4 @@
-"""What `benchmarks.suite` found, as Markdown for docs/performance.md."""
+"""What `benchmarks.suite` found, as Markdown for docs/performance/README.md."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def _readme_section(results: Results) -> str:
     targets = [each for each in TITLES if each in _report.targets_in(rows)]
     lines = [
         f"Beside a warm Apache Kafka 3.9.1 on {results.machine.processor}, with keyed JSON records, every codec,",
-        "TLS and replication (`make bench`; [method and all results](docs/performance.md)).",
+        "TLS and replication (`make bench`; [method and all results](docs/performance/README.md)).",
         "Kafka can use more cores than two; one Odradek broker cannot.",
         "The results mark the workloads in which Kafka's JVM was still compiling; those favour Odradek.",
         "",

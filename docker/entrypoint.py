@@ -1,5 +1,5 @@
 #!/opt/odradek/bin/python
-"""The image's entry point; `odradek.container` has the logic, and docs/image.md the rules.
+"""The image's entry point; `odradek.container` has the logic, and docs/operations/image.md the rules.
 
 The image also links this file to the start scripts of the other Kafka images. The functions besides `main` are for
 scripts that build on this file: they translate variables to keys, without the rules of the other images.

@@ -1,4 +1,4 @@
-"""Odradek beside Apache Kafka on a matrix of realistic workloads. docs/performance.md describes cells and method.
+"""Odradek beside Apache Kafka on a matrix of realistic workloads. docs/performance/README.md describes the method.
 
     python -m benchmarks.matrix                          the fixed cells, about eight minutes
     python -m benchmarks.matrix --seed 7 --cells 10      other cells, under four minutes

@@ -1,4 +1,4 @@
-"""Avro payloads to and from their JSON form, which docs/schemas.md describes."""
+"""Avro payloads to and from their JSON form, which docs/command-line/schemas.md describes."""
 
 from __future__ import annotations
 

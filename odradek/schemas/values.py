@@ -1,4 +1,4 @@
-"""Keys and values in Confluent's wire format, to and from JSON values. docs/schemas.md describes the JSON form."""
+"""Keys and values in Confluent's wire format, to and from the JSON form of docs/command-line/schemas.md."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ def from_schema_registry(
 ) -> DataFrame:
     """The frame with ``column`` decoded, in its place or ``into`` another.
 
-    ``registry`` is a URL or a folder (see docs/spark-schemas.md). The reader schema, which gives the type, is a
+    ``registry`` is a URL or a folder (see docs/spark/schemas.md). The reader schema, which gives the type, is a
     ``version`` of a ``subject``, or the schema with an id; each record is read by the schema that it names, and
     becomes the reader's form. ``message`` says which of a Protobuf file. Schema ids are looked up in the registry
     context of ``subject`` (``:.eu:orders-value``), or in ``context`` (``.eu``).

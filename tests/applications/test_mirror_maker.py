@@ -1,4 +1,4 @@
-"""The MirrorMaker 2 recipe of docs/migration.md, from a KRaft cluster and to one."""
+"""The MirrorMaker 2 recipe of docs/kafka/migration.md, from a KRaft cluster and to one."""
 
 import json
 import re
@@ -16,7 +16,7 @@ from tests.support import commands
 from tests.support.paths import ROOT
 from tests.support.replication import QUIET, create_topic
 
-PAGE = (ROOT / "docs" / "migration.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs" / "kafka" / "migration.md").read_text(encoding="utf-8")
 RETENTION_MS = "123456789"
 BEHIND = 50
 """The number of records in each partition that the group `audit` has not read."""

@@ -1,7 +1,7 @@
 """`python -m tests.campaign --minutes M --seed S`: runs one after the other, each with the next seed.
 
 Ends with 1 at the first run in which something is wrong; its directory stays. `--profile production` is one run on a
-production-sized cluster instead. See docs/campaign.md.
+production-sized cluster instead. See docs/development/campaign.md.
 """
 
 from __future__ import annotations

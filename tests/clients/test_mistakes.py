@@ -1,4 +1,4 @@
-"""Every mistake of docs/errors.md is made, and ends as that page says: in one line, with this exit code."""
+"""Every mistake of docs/reference/errors.md is made, and ends as that page says: in one line, with this exit code."""
 
 from __future__ import annotations
 
@@ -46,7 +46,9 @@ class Mistake:
 
 
 def page() -> dict[str, Mistake]:
-    rows = re.findall(r"^\| (.+?) \| `(.+)` \| (\d|-) \|$", (ROOT / "docs/errors.md").read_text(), re.MULTILINE)
+    rows = re.findall(
+        r"^\| (.+?) \| `(.+)` \| (\d|-) \|$", (ROOT / "docs/reference/errors.md").read_text(), re.MULTILINE
+    )
     return {
         title: Mistake(title, text, None if code == "-" else int(code))
         for titles, text, code in rows

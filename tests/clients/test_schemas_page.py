@@ -1,4 +1,4 @@
-"""The example of docs/schemas.md, run by a shell as it is written."""
+"""The example of docs/command-line/schemas.md, run by a shell as it is written."""
 
 import json
 import os
@@ -12,7 +12,7 @@ from tests.support.paths import ROOT
 
 
 def test_the_page(cluster, tmp_path):
-    page = (ROOT / "docs" / "schemas.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "command-line" / "schemas.md").read_text(encoding="utf-8")
     (commands,), (printed,) = (re.findall(rf"```{kind}\n(.*?)```", page, re.DOTALL) for kind in ("sh", "json"))
     script = f'odradek() {{ {shlex.quote(sys.executable)} -m odradek "$@"; }}\n{commands}'
     environment = {**os.environ, **python_environment(), "ODRADEK_BOOTSTRAP_SERVERS": cluster.bootstrap}

@@ -117,7 +117,7 @@ def test_each_may_do_what_is_meant_for_it(secured: Secured) -> None:
 
 def test_the_first_steps_of_the_page(secured: Secured) -> None:
     """Its program, and its commands, which find the cluster and log in as admin; a password is asked for."""
-    page = (ROOT / "docs" / "security.md").read_text(encoding="utf-8").partition("## Security topics")[0]
+    page = (ROOT / "docs" / "security" / "README.md").read_text(encoding="utf-8").partition("## Security topics")[0]
     program = page.partition("```python\n")[2].partition("```")[0]
     for ours, theirs in (("dev/security", str(secured.files)), ('"orders"', '"of-the-page"')):
         assert ours in program

@@ -106,7 +106,7 @@ def test_apache_kafka_blocks_the_feature_and_cannot_return(tmp_path, zookeeper):
 
 def test_the_commands_of_the_manual(tmp_path, zookeeper):
     with running_cluster(["odradek"], tmp_path, f"{zookeeper}/features-manual") as cluster:
-        done = [features(cluster, *line.split()[2:]) for line in commands_in(ROOT / "docs" / "kafka-4.md")]
+        done = [features(cluster, *line.split()[2:]) for line in commands_in(ROOT / "docs" / "kafka" / "kafka-4.md")]
         assert [(each.code, each.out.split()[-2:]) for each in done[:2]] == [
             (0, ["be", "enabled."]),
             (0, ["Enabled", "kafka4."]),

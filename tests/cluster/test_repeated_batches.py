@@ -36,7 +36,7 @@ def identity(broker: Broker) -> InitProducerIdResponse:
     [
         ("odradek", Broker.stop, LAST_FIVE),
         ("odradek", Broker.kill, LAST_FIVE),
-        # Its snapshots have the last batch alone, and the log is not asked: docs/differences.md.
+        # Its snapshots have the last batch alone, and the log is not asked: docs/kafka/differences.md.
         ("kafka", Broker.stop, LAST),
     ],
 )

@@ -1,4 +1,4 @@
-"""`python -m tests.console.pictures [NAME...]`: takes the pictures of docs/console.md anew, of a cluster under load.
+"""`python -m tests.console.pictures [NAME...]`: takes the pictures of docs/monitoring/console.md, of a loaded cluster.
 
 A minute and a half. `tests/console/test_pictures.py` sees to it that the page's pictures are those of this list.
 """

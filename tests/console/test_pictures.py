@@ -1,4 +1,4 @@
-"""The pictures of docs/console.md are there and small; `python -m tests.console.pictures` takes them."""
+"""The pictures of docs/monitoring/console.md are there and small; `python -m tests.console.pictures` takes them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ MAX_BYTES = 120_000
 
 
 def test_the_pages_pictures_are_there_and_small() -> None:
-    named = set(re.findall(r"images/(console-[\w-]+\.png)", (ROOT / "docs" / "console.md").read_text()))
+    named = set(re.findall(r"images/(console-[\w-]+\.png)", (ROOT / "docs" / "monitoring" / "console.md").read_text()))
     assert named == {f"{name}.png" for name, *_ in PICTURES}
     for name in sorted(named):
         content = (IMAGES / name).read_bytes()

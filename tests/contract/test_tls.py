@@ -424,7 +424,7 @@ def test_who_is_trusted_is_changed_while_the_broker_runs(secured: Secured, tmp_p
 
 
 def test_what_a_served_listener_asks_for_is_changed(secured: Secured) -> None:
-    """Kafka answers 0 as well, and asks for the same as before until it starts again (docs/differences.md)."""
+    """Kafka answers 0 as well, and asks for the same as before until it starts again (docs/kafka/differences.md)."""
     keys, kind = secured.keys, secured.cluster.brokers[0].kind
     newer = keys.wrap(keys.client, **{"ssl.enabled.protocols": "TLSv1.3"})
     for key, value, wrap in (

@@ -43,7 +43,7 @@ def test_parser_agrees_with_its_reference(harness, name):
 
 
 def test_every_target_is_documented():
-    page = (ROOT / "docs" / "fuzzing.md").read_text()
+    page = (ROOT / "docs" / "development" / "fuzzing.md").read_text()
     assert [name for name in TARGETS if f"`{name}`" not in page] == []
 
 

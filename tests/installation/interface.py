@@ -39,7 +39,7 @@ def current():
     found |= {f"spark-option {each.name}" for each in TABLE if each.taken is not Taken.REFUSED}
     found |= {f"route /console/api/{name}" for name in (*READERS, *CHANGES)}
     # tests/contract/test_metrics.py compares this page with a running broker.
-    rows = re.findall(r"^\| `[^|]*` \| (`.*)", (ROOT / "docs" / "metrics.md").read_text(), re.MULTILINE)
+    rows = re.findall(r"^\| `[^|]*` \| (`.*)", (ROOT / "docs" / "monitoring" / "metrics.md").read_text(), re.MULTILINE)
     found |= {f"metric {name}" for row in rows for name in re.findall(r"`(\w+)`", row)}
     found |= {f"metric {name}" for name in dashboard_series()}
     for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")):
@@ -51,8 +51,8 @@ def current():
 
 
 def dashboard_series():
-    """The series in the tables of docs/dashboards.md; tests/contract/test_dashboards.py scrapes each."""
-    page = (ROOT / "docs" / "dashboards.md").read_text()
+    """The series in the tables of docs/monitoring/dashboards.md; tests/contract/test_dashboards.py scrapes each."""
+    page = (ROOT / "docs" / "monitoring" / "dashboards.md").read_text()
     return set(re.findall(r"^\| `((?:kafka|odradek)_\w+)` \|", page, re.MULTILINE))
 
 

@@ -1,4 +1,4 @@
-"""The commands of docs/kcat-and-rpk.md and docs/produce-and-consume.md do what the pages say."""
+"""The commands of docs/command-line/kcat-and-rpk.md and produce-and-consume.md do what the pages say."""
 
 import json
 import os
@@ -69,7 +69,7 @@ def test_the_equivalents_of_kcat_and_rpk(cluster, tmp_path, monkeypatch):
         found = map(json.loads, ours(f"odradek consume {topic} -e --json").splitlines())
         return [(each["key"], each["value"], each["headers"]) for each in found]
 
-    page = (ROOT / "docs" / "kcat-and-rpk.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "command-line" / "kcat-and-rpk.md").read_text(encoding="utf-8")
     rows = [[cell.strip(" `") for cell in line.split("|")[1:-1]] for line in page.splitlines() if line.startswith("| ")]
     assert [row[0] for row in rows[1:]] == list(EXPECTED)
     for task, theirs, _, line in rows[1:]:
@@ -85,7 +85,7 @@ def test_the_equivalents_of_kcat_and_rpk(cluster, tmp_path, monkeypatch):
 
 
 def test_produce_and_consume(cluster, tmp_path):
-    page = (ROOT / "docs" / "produce-and-consume.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "command-line" / "produce-and-consume.md").read_text(encoding="utf-8")
     prelude = f'set -o pipefail; odradek() {{ {shlex.quote(sys.executable)} -m odradek "$@"; }}; '
     environment = {**os.environ, **python_environment(), "ODRADEK_BOOTSTRAP_SERVERS": cluster.bootstrap}
     *_, last, formatted, _, count = (

@@ -1,4 +1,4 @@
-"""Each page of docs/operations is walked through, on a cluster that is well before it and after it."""
+"""Each runbook in docs/operations is walked through, on a cluster that is well before it and after it."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ from collections.abc import Iterator
 import pytest
 
 from tests.operations.machine import PAGES, Line, Machine, lines_of
+from tests.site.page_index import SECTIONS, pages_of
 from tests.support.polling import eventually
 
 # In the order of the guide.
-GUIDE = re.findall(r"\]\(([a-z-]+\.md)\)", (PAGES / "README.md").read_text())
+GUIDE = re.findall(r"^- \[.*\]\(([a-z-]+\.md)\)", (PAGES / "README.md").read_text(), re.MULTILINE)
 SPARK = "backup-and-restore.md"
 RECORDS = 50
 EXTRA = {"lost-zookeeper.md": 1}  # records that a page writes itself
@@ -48,7 +49,8 @@ def count(machine: Machine, topic: str = "orders") -> int:
 
 
 def test_every_page_is_in_the_guide() -> None:
-    assert sorted(GUIDE) == sorted(path.name for path in PAGES.glob("*.md") if path.name != "README.md")
+    [runbooks] = [entry["Runbooks"] for entry in SECTIONS["Operations"] if "Runbooks" in entry]
+    assert list(pages_of(runbooks)) == [f"operations/{page}" for page in ("README.md", *GUIDE)]
     assert all(lines_of(page) for page in GUIDE)
 
 

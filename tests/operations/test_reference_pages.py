@@ -19,7 +19,7 @@ from tests.support.cluster import CLOCK, ROOT, Cluster, python_environment, runn
 from tests.support.dev_command import Command
 
 DOCS = ROOT / "docs"
-PAGES = ["security/acls.md", "security/quotas.md", "client-telemetry.md", "logging.md"]
+PAGES = ["security/acls.md", "security/quotas.md", "monitoring/client-telemetry.md", "monitoring/logging.md"]
 SETTINGS = {
     "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer",
     "super.users": "User:ANONYMOUS",
@@ -89,7 +89,7 @@ def test_one_broker_by_itself(tmp_path: Path) -> None:
 
 def test_zookeeper_of_one_node(tmp_path: Path) -> None:
     """Each line of the page, on a free port."""
-    lines = commands_of(DOCS / "zookeeper.md")
+    lines = commands_of(DOCS / "operations" / "zookeeper.md")
     assert lines
     for line in lines:
         words = shlex.split(line, comments=True)[1:]

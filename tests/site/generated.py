@@ -16,7 +16,7 @@ from types import ModuleType
 from odradek import cluster, pytest_plugin, testing
 from odradek.broker import api
 from odradek.broker.requests.registry import HANDLERS
-from tests.site import plain_pictures, state_pictures
+from tests.site import page_index, plain_pictures, state_pictures
 from tests.support.paths import ROOT
 
 _WITHOUT_EFFECT = "No effect"
@@ -77,9 +77,10 @@ def apis_page() -> str:
 Written by `python -m tests.site.generated`; do not edit.
 
 A broker supports the APIs of Apache Kafka 3.9.1 in ZooKeeper mode, and those of 4.4.0 with the
-[`kafka4` feature](kafka-4.md). Without it, the APIs of share groups and of the consumer protocol are advertised but
-return UNSUPPORTED_VERSION. APIs 71 and 72 are advertised only with [client metrics](client-telemetry.md). Each API has
-a module such as `broker/api/list_offsets.py`, whose docstring describes its versions.
+[`kafka4` feature](../kafka/kafka-4.md). Otherwise, the APIs of share groups and the consumer protocol are advertised
+but return UNSUPPORTED_VERSION. APIs 71 and 72 are advertised only with
+[client metrics](../monitoring/client-telemetry.md). Each API has a module such as `broker/api/list_offsets.py`, whose
+docstring describes its versions.
 
 | Key | API | Versions | Need `kafka4` | Purpose |
 |---|---|---|---|---|
@@ -92,7 +93,7 @@ def python_page() -> str:
     return f"""# The Python API
 
 Written by `python -m tests.site.generated`; do not edit.
-[Getting started in Python](start/python.md) is the tutorial.
+[Getting started in Python](../start/python.md) is the tutorial.
 
 ## `odradek.Cluster`
 
@@ -153,16 +154,18 @@ def _signature(function: Callable[..., object]) -> str:
     return re.sub(r"(: |-> )'([^']*)'", r"\1\2", str(signature.replace(parameters=parameters)))
 
 
-PAGES = {"apis.md": apis_page, "python.md": python_page}
+PAGES = {"reference/apis.md": apis_page, "reference/python.md": python_page}
 PICTURES = {f"images/{name}": draw for name, draw in {**state_pictures.PICTURES, **plain_pictures.PICTURES}.items()}
 WRITTEN: dict[str, Callable[[], str]] = {**PAGES, **PICTURES}
 
 
 def main(docs: Path = ROOT / "docs") -> None:
-    """Write everything below `docs`."""
+    """Write everything below `docs`, and the copies of the page index."""
     for name, write in WRITTEN.items():
         (docs / name).parent.mkdir(exist_ok=True)
         (docs / name).write_text(write(), encoding="utf-8")
+    for page in page_index.COPIES:
+        page.write_text(page_index.with_index(page), encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -21,9 +21,9 @@ SECURITY = "tests/operations/test_security_page.py::test_from_nothing_to_scram"
 
 RUN = {
     "README.md": "tests/cluster/test_dev.py::test_a_cluster_comes_up_and_leaves_nothing",
-    "docs/client-telemetry.md": REFERENCE,
-    "docs/kafka-4.md": "tests/cluster/test_features.py::test_the_commands_of_the_manual",
-    "docs/logging.md": REFERENCE,
+    "docs/monitoring/client-telemetry.md": REFERENCE,
+    "docs/kafka/kafka-4.md": "tests/cluster/test_features.py::test_the_commands_of_the_manual",
+    "docs/monitoring/logging.md": REFERENCE,
     "docs/operations/backup-and-restore.md": GUIDE,
     "docs/operations/growing-and-shrinking.md": GUIDE,
     "docs/operations/lost-zookeeper.md": GUIDE,
@@ -33,24 +33,24 @@ RUN = {
     "docs/operations/rolling-restart.md": GUIDE,
     "docs/operations/unclean-shutdown.md": GUIDE,
     "docs/operations/upgrading.md": GUIDE,
-    "docs/produce-and-consume.md": "tests/operations/test_command_line_pages.py::test_produce_and_consume",
-    "docs/schemas.md": "tests/clients/test_schemas_page.py::test_the_page",
-    "docs/security.md": "tests/cluster/test_dev_secure.py::test_the_first_steps_of_the_page",
+    "docs/command-line/produce-and-consume.md": "tests/operations/test_command_line_pages.py::test_produce_and_consume",
+    "docs/command-line/schemas.md": "tests/clients/test_schemas_page.py::test_the_page",
+    "docs/security/README.md": "tests/cluster/test_dev_secure.py::test_the_first_steps_of_the_page",
     "docs/security/acls.md": REFERENCE,
     "docs/security/quotas.md": REFERENCE,
     "docs/security/sasl.md": SECURITY,
-    "docs/spark-cluster.md": "tests/site/test_commands_are_run.py::test_the_zip_of_the_spark_source",
+    "docs/spark/cluster.md": "tests/site/test_commands_are_run.py::test_the_zip_of_the_spark_source",
     "docs/start/command-line.md": "tests/cluster/test_readme.py::test_the_tour",
     "docs/start/spark.md": "tests/site/test_start.py::test_spark",
     "docs/start/work-queue.md": "tests/site/test_start.py::test_the_work_queue",
-    "docs/zookeeper.md": ZOOKEEPER,
+    "docs/operations/zookeeper.md": ZOOKEEPER,
 }
 
 NOT_RUN = {
-    "docs/spark-archive.md": "tests/spark/test_archive_restore.py and test_delta.py run them with their own topics",
-    "docs/spark-mirror.md": "tests/spark/test_mirror.py runs them with its own clusters",
-    "docs/spark-tables.md": "tests/spark/test_table.py and table_cases.py run them with their own topics",
-    "docs/spark-jobs.md": "the jobs run in tests/spark with their own topics and directories, and by docs/operations",
+    "docs/spark/archive.md": "tests/spark/test_archive_restore.py and test_delta.py run them with their own topics",
+    "docs/spark/mirror.md": "tests/spark/test_mirror.py runs them with its own clusters",
+    "docs/spark/tables.md": "tests/spark/test_table.py and table_cases.py run them with their own topics",
+    "docs/spark/jobs.md": "the jobs run in tests/spark with their own topics and directories, and by docs/operations",
 }
 
 
@@ -66,7 +66,7 @@ def test_its_test_is_there(page: str) -> None:
 
 
 def test_the_zip_of_the_spark_source(tmp_path: Path) -> None:
-    (command,) = commands_in(ROOT / "docs" / "spark-cluster.md")
+    (command,) = commands_in(ROOT / "docs" / "spark" / "cluster.md")
     words = [sys.executable, "-m", "odradek", *command.split()[1:]]
     done = subprocess.run(
         words, cwd=tmp_path, env={**os.environ, **python_environment()}, capture_output=True, text=True, check=False

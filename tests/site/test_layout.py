@@ -6,13 +6,13 @@ from pathlib import Path
 import pytest
 
 from tests.site.page_index import CONFIG, COPIES, SECTIONS, pages_of, with_index
+from tests.site.test_site import FOLDERS
 from tests.support.paths import ROOT
 
 DOCS = ROOT / "docs"
 CITED_BY_RELEASES = {"configuration.md", "console.md", "logging.md"}
 """Pages that error messages and config descriptions of release 0.1.1 name."""
 
-FOLDERS = "odradek broker controller log network spark_jobs timer benchmarks docker docs tests .ci .github".split()
 BINARY = {".png", ".pyc", ".so"}
 
 

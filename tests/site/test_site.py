@@ -16,10 +16,16 @@ import pytest
 
 from odradek.cli.main import odradek
 from tests.site.generated import WRITTEN
+from tests.support.house import PACKAGES
 from tests.support.paths import ROOT
 
 DOCS = ROOT / "docs"
 PAGES = sorted([*DOCS.rglob("*.md"), *ROOT.glob("*.md")])
+FOLDERS = [*PACKAGES, "benchmarks", "docker", "docs", "tests", ".ci", ".github"]
+NOT_IN_THE_REPOSITORY = {
+    "docker/security",  # written by `make cluster-secure`
+    "odradek/start",  # a key in Spark checkpoints
+}
 
 
 @pytest.mark.parametrize("name", WRITTEN)
@@ -60,10 +66,15 @@ def names_in(path: Path) -> set[str]:
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_files_and_names_of_the_code_exist(page: Path) -> None:
+    """Every Python file, and every file or folder below a top-level folder. Capitals mark a placeholder."""
+    text = page.read_text(encoding="utf-8")
+    references = re.findall(r"`((?:\w+/)+[a-z_]\w*\.py(?:::\w+)?)`", text)
+    for code in re.findall(r"`([^`\n]+)`", text):
+        references += re.findall(rf"(?:^| )((?:{'|'.join(map(re.escape, FOLDERS))})/[a-z0-9_./-]*)(?= |$)", code)
     missing = []
-    for reference in re.findall(r"`((?:\w+/)+[a-z]\w*\.py(?:::\w+)?)`", page.read_text(encoding="utf-8")):
+    for reference in sorted(set(references) - NOT_IN_THE_REPOSITORY):
         path, _, name = reference.partition("::")
-        if not (ROOT / path).is_file() or (name and name not in names_in(ROOT / path)):
+        if not (ROOT / path).exists() or (name and name not in names_in(ROOT / path)):
             missing.append(reference)
     assert missing == []
 

@@ -1,4 +1,4 @@
-"""Reads the product's source as the rules of docs/architecture.md see it: imports, private names, chance, lengths.
+"""Reads the product's source for docs/development/architecture.md's rules: imports, private names, chance, lengths.
 
 Everything works on a `dict` of module name to `Module`, so a test can plant a fault in a module that exists nowhere.
 """

@@ -1,4 +1,4 @@
-"""`docs/metrics.md`: every MBean of Apache Kafka and its series here, or why there is none."""
+"""`docs/monitoring/metrics.md`: every MBean of Apache Kafka and its series here, or why there is none."""
 
 from __future__ import annotations
 
@@ -44,7 +44,9 @@ def metrics_page(mbeans: Iterable[MBean], page: str) -> str:
 
 def share_section() -> str:
     """The end of the page is not generated; tests/contract/test_share_metrics.py compares it with a broker."""
-    return "".join((ROOT / "docs" / "metrics.md").read_text(encoding="utf-8").partition("\n## Share groups\n")[1:])
+    return "".join(
+        (ROOT / "docs" / "monitoring" / "metrics.md").read_text(encoding="utf-8").partition("\n## Share groups\n")[1:]
+    )
 
 
 _HEAD = """\

@@ -1,4 +1,4 @@
-"""The rules of docs/architecture.md, read off the source.
+"""The rules of docs/development/architecture.md, read off the source.
 
 Where the code does not keep a rule yet, the place stands in a list here. The lists only shrink: a place that is not in
 its list fails, and so does an entry that is no longer true.

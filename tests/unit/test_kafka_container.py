@@ -40,7 +40,7 @@ def test_every_member_is_there_or_names_a_replacement(name):
     if not hasattr(ours, name):
         with pytest.raises(NotImplementedError, match=f"{name} needs a Docker container; (use|set|read) "):
             getattr(ours, name)
-        assert f"`{name}`" in (ROOT / "docs" / "testcontainers.md").read_text()
+        assert f"`{name}`" in (ROOT / "docs" / "reference" / "testcontainers.md").read_text()
     elif inspect.isfunction(theirs):
         assert list(inspect.signature(getattr(KafkaContainer, name)).parameters) == list(
             inspect.signature(theirs).parameters

@@ -11,7 +11,7 @@ import yaml
 
 from tests.support.paths import ROOT
 
-PAGE = ROOT / "docs" / "spark-cluster.md"
+PAGE = ROOT / "docs" / "spark" / "cluster.md"
 VERSION = "1.31"
 
 

@@ -30,7 +30,7 @@ def test_files_that_pytest_does_not_find_run_in_a_suite():
 
 
 def test_the_manual_lists_every_long_suite():
-    manual = (ROOT / "docs" / "testing.md").read_text(encoding="utf-8")
+    manual = (ROOT / "docs" / "development" / "testing.md").read_text(encoding="utf-8")
     assert [suite for suite in long.SUITES if f"`{suite}`" not in manual] == []
 
 

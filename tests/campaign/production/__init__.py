@@ -1,1 +1,1 @@
-"""The production profile: a large secured cluster on a real ZooKeeper ensemble. See docs/campaign.md."""
+"""The production profile: a large secured cluster on a real ZooKeeper ensemble. See docs/development/campaign.md."""

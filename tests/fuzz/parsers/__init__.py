@@ -1,1 +1,1 @@
-"""Differential fuzzing: each parser of this project against an independent implementation (docs/fuzzing.md)."""
+"""Differential fuzzing: each parser against an independent implementation (docs/development/fuzzing.md)."""

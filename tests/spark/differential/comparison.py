@@ -1,4 +1,4 @@
-"""Compares the two runs of a scenario. The accepted differences are those in docs/spark-connector.md."""
+"""Compares the two runs of a scenario. The accepted differences are those in docs/spark/connector.md."""
 
 from typing import NamedTuple
 

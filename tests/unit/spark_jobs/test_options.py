@@ -190,9 +190,9 @@ def test_timeouts_and_backoffs_are_read_for_both_sides():
 
 
 def test_the_page_of_options_is_current() -> None:
-    page = Path(__file__).parents[3] / "docs" / "spark-options.md"
+    page = Path(__file__).parents[3] / "docs" / "spark" / "options.md"
     assert page.read_text() == option_table.markdown(), (
-        "python -m odradek.spark_jobs.option_table > docs/spark-options.md"
+        "python -m odradek.spark_jobs.option_table > docs/spark/options.md"
     )
 
 
