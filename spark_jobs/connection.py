@@ -41,7 +41,13 @@ class ClientSettings:
     metadata_max_age_ms: int = 300_000
 
     def open(
-        self, servers: str, client_id: str, security: ClientSecurity, clock: Clock, topic_patience_ms: int = 1_000
+        self,
+        servers: str,
+        client_id: str,
+        security: ClientSecurity,
+        clock: Clock,
+        topic_patience_ms: int = 1_000,
+        receive_buffer_bytes: int = -1,
     ) -> ClusterClient:
         """A client with these settings. Raises OptionError."""
         return ClusterClient(
@@ -55,6 +61,7 @@ class ClientSettings:
             metadata_max_age_ms=self.metadata_max_age_ms,
             topic_patience_ms=topic_patience_ms,
             wrap=socket_wrapper(security, clock),
+            receive_buffer_bytes=receive_buffer_bytes,
         )
 
 

@@ -1,55 +1,28 @@
-"""Fetching one range of one partition: own Fetch requests, the next in flight while the last is decoded.
-
-The fetcher follows leader changes, out-of-range answers and preferred replicas (KIP-392), and gives raw record sets;
-decoding is somebody else's.
-"""
+"""Fetches one range of one partition as raw record sets, and reports records that are gone as data loss."""
 
 from __future__ import annotations
 
+import contextlib
 import logging
-import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from itertools import chain
 from typing import Protocol
 
+from odradek.client._fetcher import Fetcher, FetchError, FetchSettings, PartitionGone
+from odradek.client._routing import is_retriable, pause
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_metadata import BrokerAddress
-from odradek.network.client.connection import Connection
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.fetch import (
-    FetchPartition,
-    FetchRequest,
-    FetchResponse,
-    FetchTopic,
     PartitionData,
 )
-from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.spark_jobs.cluster import ClusterMetadata
-from odradek.spark_jobs.connection import ClientSettings, socket_wrapper
 from odradek.spark_jobs.options import EARLIEST, LATEST, ReadOptions
 from odradek.spark_jobs.planning import Range
 from odradek.timer.clock import Clock
 
 logger = logging.getLogger("spark_jobs.fetcher")
-
-# The last version that names topics instead of ids, so it works with and without topic ids.
-FETCH_VERSION = 12
-FETCH_BY_ID_VERSION = 13
-RETRY_BACKOFF_MS = ClientSettings().retry_backoff_ms
-
-MOVED = frozenset(
-    {
-        ErrorCode.NOT_LEADER_OR_FOLLOWER,
-        ErrorCode.LEADER_NOT_AVAILABLE,
-        ErrorCode.FENCED_LEADER_EPOCH,
-        ErrorCode.UNKNOWN_LEADER_EPOCH,
-        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
-        ErrorCode.UNKNOWN_TOPIC_ID,
-        ErrorCode.INCONSISTENT_TOPIC_ID,
-        ErrorCode.REPLICA_NOT_AVAILABLE,
-        ErrorCode.KAFKA_STORAGE_ERROR,
-        ErrorCode.OFFSET_NOT_AVAILABLE,
-    }
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,10 +39,6 @@ class NextOffset(Protocol):
     """Offset after the last complete batch of a record set, or None when it holds none."""
 
     def __call__(self, records: memoryview) -> int | None: ...
-
-
-class _Deleted(Exception):
-    """The partition no longer exists, or its name now belongs to another topic."""
 
 
 class PartitionFetcher:
@@ -94,175 +63,90 @@ class PartitionFetcher:
         self._next_offset = next_offset
         self._clock = clock
         self._on_data_loss = on_data_loss
-        self._idle = threading.Condition()
-        self._connection: Connection | None = None
-        self._preferred: int | None = None
         self._leader = leader
-        self._max_bytes = options.partition_fetch_bytes
-        self._topic_id = topic_id
-        self._version = FETCH_VERSION if topic_id is None else FETCH_BY_ID_VERSION
+        self._topic_ids = {} if topic_id is None else {range_.topic: topic_id}
+        self._partition = TopicPartition(range_.topic, range_.partition)
+        self._stalled_since_ms: int | None = None
 
     def __iter__(self) -> Iterator[RecordSet]:
-        try:
-            yield from self._record_sets()
-        except _Deleted:
-            self._on_data_loss(f"{self._name} was deleted before it was read to offset {self._range.end}")
-
-    def _record_sets(self) -> Iterator[RecordSet]:
-        offset = self._range.start
-        deadline = self._deadline()
-        in_flight = False
-        try:
-            while offset < self._range.end:
-                try:
-                    if not in_flight:
-                        self._send(offset)
-                    in_flight = False
-                    answer = self._receive()
-                except (OSError, ApiError) as error:
-                    if isinstance(error, ApiError) and not error.code.retriable:
-                        raise
-                    if isinstance(error, OSError):
-                        # Kafka 2.8 and 3.0 have topic ids, and close the connection at a fetch by id.
-                        self._version = FETCH_VERSION
-                    self._moved(deadline, f"{error}")
-                    continue
-                code = ErrorCode.of(answer.error_code)
-                if code in MOVED:
-                    self._moved(deadline, code.name)
-                    continue
-                if code is ErrorCode.OFFSET_OUT_OF_RANGE:
-                    offset = self._out_of_range(offset, deadline)
-                    continue
-                if code is not ErrorCode.NONE:
-                    raise ApiError(code, f"the fetch of {self._name} at offset {offset} failed")
-                if answer.preferred_read_replica >= 0 and answer.preferred_read_replica != self._preferred:
-                    self._preferred = answer.preferred_read_replica
-                    self._disconnect()
-                    continue
-                records = _received(answer)
-                following = self._next_offset(records)
-                if following is None:
-                    offset = self._check_progress(offset, answer, len(records), deadline)
-                    continue
-                deadline = self._deadline()
-                if following < self._range.end:
-                    try:
-                        self._send(following)
-                        in_flight = True
-                    except (OSError, ApiError):
-                        self._disconnect()  # it is sent again after what is here already
-                aborted = [(a.first_offset, a.producer_id) for a in answer.aborted_transactions or ()]
-                yield RecordSet(offset, records, aborted)
-                offset = max(offset, following)
-        finally:
-            self._disconnect()
-
-    @property
-    def _name(self) -> str:
-        return f"{self._range.topic}-{self._range.partition}"
-
-    def _deadline(self) -> int:
-        return self._clock.monotonic_ms() + self._options.poll_timeout_ms
-
-    def _send(self, offset: int) -> None:
-        if self._connection is None:
-            self._connection = self._connect()
-        self._connection.send_request(self._request(offset), self._version)
-
-    def _connect(self) -> Connection:
-        address = self._leader
-        if address is None or self._preferred is not None:
-            topic, partition = self._range.topic, self._range.partition
-            if self._cluster.missing([(topic, partition)], {} if self._topic_id is None else {topic: self._topic_id}):
-                raise _Deleted
-            address = self._cluster.broker(topic, partition, self._preferred)
-        options = self._options
-        return Connection(
-            address.host,
-            address.port,
-            options.client_id,
-            self._clock,
-            connect_timeout_ms=options.client.connect_timeout_ms,
-            socket_timeout_ms=options.client.request_timeout_ms + options.fetch_max_wait_ms,
-            wrap=socket_wrapper(options.security, self._clock),
-            receive_buffer_bytes=options.receive_buffer_bytes,
+        options, partition, offset, end = self._options, self._partition, self._range.start, self._range.end
+        settings = FetchSettings(
+            isolation_level=int(options.read_committed),
+            wait_ms=options.fetch_max_wait_ms,
+            min_bytes=options.fetch_min_bytes,
+            partition_bytes=options.partition_fetch_bytes,
+            response_bytes=options.fetch_max_bytes,
+            rack=options.client_rack,
+            timeout_ms=options.poll_timeout_ms,
         )
-
-    def _request(self, offset: int) -> FetchRequest:
-        partition = FetchPartition(
-            partition=self._range.partition, fetch_offset=offset, partition_max_bytes=self._max_bytes
+        fetcher = Fetcher(
+            self._cluster.client, self._clock, settings, self._record_set, on_error=self._failed, log=logger.info
         )
-        return FetchRequest(
-            max_wait_ms=self._options.fetch_max_wait_ms,
-            min_bytes=self._options.fetch_min_bytes,
-            max_bytes=max(self._options.fetch_max_bytes, self._max_bytes),
-            isolation_level=1 if self._options.read_committed else 0,
-            topics=[FetchTopic(topic=self._range.topic, topic_id=self._topic_id or ZERO_UUID, partitions=[partition])],
-            rack_id=self._options.client_rack,
-        )
+        if self._leader is None:
+            fetcher.route({}, self._topic_ids)
+        else:
+            fetcher.route({partition: self._leader.id}, self._topic_ids, [self._leader])
+        with contextlib.closing(fetcher):
+            while offset < end:
+                fetcher.assign({partition: offset}, {partition: end})
+                yield from chain.from_iterable(fetcher.read())
+                offset = self._out_of_range(fetcher.out_of_range[partition]) if fetcher.out_of_range else end
 
-    def _receive(self) -> PartitionData:
-        assert self._connection is not None
-        response = self._connection.receive_response()
-        assert isinstance(response, FetchResponse)
-        if response.error_code != ErrorCode.NONE:
-            raise ApiError(ErrorCode.of(response.error_code), f"the fetch of {self._name} failed")
-        return response.responses[0].partitions[0]
+    def _record_set(
+        self, partition: TopicPartition, data: PartitionData, offset: int, stop: int | None
+    ) -> tuple[int | None, RecordSet | None]:
+        records = data.records if isinstance(data.records, memoryview) else memoryview(b"")
+        following = self._next_offset(records)
+        if following is not None:
+            self._stalled_since_ms = None
+            aborted = [(each.first_offset, each.producer_id) for each in data.aborted_transactions or ()]
+            return following, RecordSet(offset, records, aborted)
+        if not self._has_stalled():
+            return offset, None
+        # The response may be that of a replica that lags, so the leader has to confirm the end.
+        if data.high_watermark <= offset and self._offset(LATEST) <= offset:
+            self._truncated(data.high_watermark)
+            return None, None
+        raise self._timeout(f"it returns no records from offset {offset}; its high watermark is {data.high_watermark}")
 
-    def _moved(self, deadline: int, why: str) -> None:
-        """The leader is elsewhere or unreachable: look it up again, until the poll timeout."""
-        self._disconnect()
-        self._preferred = None
-        self._leader = None
-        if self._clock.monotonic_ms() >= deadline:
-            raise TimeoutError(
-                f"fetching {self._name} did not succeed within kafkaConsumer.pollTimeoutMs "
-                f"({self._options.poll_timeout_ms} ms); last error: {why}"
-            )
-        logger.info("fetch of %s failed: %s; looking up its leader", self._name, why)
-        with self._idle:
-            self._clock.wait(self._idle, self._options.client.retry_backoff_ms)
-        self._cluster.refresh(self._range.topic)
+    def _failed(self, error: FetchError) -> None:
+        cause = error.cause
+        if isinstance(cause, PartitionGone):
+            self._on_data_loss(f"{self._partition} was deleted before it was read to offset {self._range.end}")
+        elif isinstance(cause, ApiError) and not is_retriable(cause):
+            raise ApiError(cause.code, f"the fetch of {self._partition} failed with {cause.code.name}")
+        else:
+            raise self._timeout(f"last error: {cause}") from cause
 
-    def _out_of_range(self, offset: int, deadline: int) -> int:
-        partition = (self._range.topic, self._range.partition)
-        begin = self._cluster.offsets({partition: EARLIEST})[partition]
-        end = self._cluster.offsets({partition: LATEST})[partition]
+    def _out_of_range(self, offset: int) -> int:
+        """The offset at which to continue."""
+        begin, end = min(self._offset(EARLIEST), self._range.end), self._offset(LATEST)
         if offset < begin:
-            self._on_data_loss(
-                f"offsets {offset} to {min(begin, self._range.end) - 1} of {self._name} are no longer available"
-            )
-            return min(begin, self._range.end)
-        if offset <= end:  # a replica that lags behind the leader
-            self._moved(deadline, ErrorCode.OFFSET_OUT_OF_RANGE.name)
-            return offset
-        return self._truncated(end)
-
-    def _truncated(self, end: int) -> int:
-        self._on_data_loss(f"{self._name} ends at {end}, and ended at {self._range.end} when the query was planned")
-        return self._range.end
-
-    def _check_progress(self, offset: int, answer: PartitionData, received: int, deadline: int) -> int:
-        """Where to fetch after a response without a complete batch."""
-        if received:
-            # The first batch is larger than what was asked for (brokers before Fetch version 3 cut it).
-            self._max_bytes *= 2
-        elif self._clock.monotonic_ms() >= deadline:
-            if self._preferred is None and answer.high_watermark <= offset:
-                return self._truncated(answer.high_watermark)
-            raise TimeoutError(
-                f"{self._name} returned no records from offset {offset} within kafkaConsumer.pollTimeoutMs "
-                f"({self._options.poll_timeout_ms} ms); its high watermark is {answer.high_watermark}"
-            )
+            self._on_data_loss(f"offsets {offset} to {begin - 1} of {self._partition} are no longer available")
+            return begin
+        if offset > end:
+            self._truncated(end)
+            return self._range.end
+        if self._has_stalled():
+            raise self._timeout("last error: OFFSET_OUT_OF_RANGE")
+        pause(self._clock, self._options.client.retry_backoff_ms)
         return offset
 
-    def _disconnect(self) -> None:
-        if self._connection is not None:
-            self._connection.close()
-            self._connection = None
+    def _offset(self, mark: int) -> int:
+        return self._cluster.offsets({self._partition: mark})[self._partition]
 
+    def _truncated(self, end: int) -> None:
+        self._on_data_loss(
+            f"{self._partition} ends at {end}, and ended at {self._range.end} when the query was planned"
+        )
 
-def _received(answer: PartitionData) -> memoryview:
-    records = answer.records
-    return records if isinstance(records, memoryview) else memoryview(b"")
+    def _has_stalled(self) -> bool:
+        """Note a response without records. Returns whether there were only such for the poll timeout."""
+        now = self._clock.monotonic_ms()
+        if self._stalled_since_ms is None:
+            self._stalled_since_ms = now
+        return now - self._stalled_since_ms >= self._options.poll_timeout_ms
+
+    def _timeout(self, reason: str) -> TimeoutError:
+        limit = f"kafkaConsumer.pollTimeoutMs ({self._options.poll_timeout_ms} ms)"
+        return TimeoutError(f"fetching {self._partition} did not succeed within {limit}; {reason}")

@@ -2,32 +2,34 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from dataclasses import dataclass
 
 from odradek.cli.latencies import Latencies
-from odradek.cli.pipeline import Pipeline
-from odradek.client.cures import describe
+from odradek.client._outgoing import Batch
+from odradek.client._producer import ProduceError, Producer, ProducerSettings
 from odradek.client.errors import CommandError
 from odradek.log.records.compression import codec_named
-from odradek.log.records.record import BatchBuilder
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.timer.clock import Clock
 from odradek.timer.plurals import counted
 
 MB = 1024 * 1024
 _ALPHABET = bytes(range(65, 91))
 _RECORD_OVERHEAD = 16
-_TIMEOUT_MS = 30_000
 
 
-class _Batch(NamedTuple):
-    partition: int
-    first: int
-    records: int
-    begun_ns: int
+@dataclass(slots=True)
+class _Batch(Batch):
+    first: int = 0
+    """The number of its first record."""
+    begun_ns: int = 0
+
+    def split(self) -> tuple[Batch, Batch]:
+        raise ProduceError(f"a batch of {len(self.data)} bytes is too large for the topic; lower batch.size")
 
 
 class ProduceLoad:
@@ -52,14 +54,20 @@ class ProduceLoad:
         self._clock = clock
         self._topic = topic
         self._codec = codec_named(codec)
-        self._acks = acks
         self._linger_ns = linger_ms * 1_000_000
         self._partitions = sorted(client.topic(topic).partitions)
         self._payload = bytes(_ALPHABET[n * 7 % 26] for n in range(record_size))
         self._in_a_batch = max(1, batch_bytes // (record_size + _RECORD_OVERHEAD))
         self._pause = threading.Condition()
-        self._pipeline = Pipeline(client, topic, in_flight, self._acknowledged)
-        self._batches: dict[int, _Batch] = {}
+        settings = ProducerSettings(
+            acks,
+            idempotent=False,
+            max_in_flight=in_flight,
+            buffer_bytes=sys.maxsize,
+            delivery_timeout_ms=client.failover_timeout_ms,
+            fails_fast=True,
+        )
+        self._producer = Producer(client, clock, settings, on_stored=self._acknowledged)
         self._throughput = -1
         self._sent = 0
         self._part = Latencies()
@@ -77,14 +85,16 @@ class ProduceLoad:
         try:
             while self._sent < records and self._clock.monotonic_ns() - self._started_ns < max_ms * 1_000_000:
                 count = self._wait_for_batch(records - self._sent)
-                self._send(turn, self._partitions[turn % len(self._partitions)], count)
+                self._send(self._partitions[turn % len(self._partitions)], count)
                 turn += 1
                 if self._ended_ns - told_ns >= interval_ms * 1_000_000:
                     tell(_line(self.records - before, self._size, self._ended_ns - told_ns, self._part))
                     told_ns, self._part, before = self._ended_ns, Latencies(), self.records
-            self._pipeline.flush()
+            self._producer.flush()
+        except ProduceError as error:
+            raise CommandError(f"{error}; {counted(self.records, 'record')} sent before the error") from None
         finally:
-            self._pipeline.close()
+            self._producer.close()
 
     @property
     def _size(self) -> int:
@@ -106,39 +116,23 @@ class ProduceLoad:
         due = (now - self._started_ns) * self._throughput // 1_000_000_000 + 1
         return max(1, min(most, due - self._sent))
 
-    def _send(self, number: int, partition: int, count: int) -> None:
-        builder = BatchBuilder(base_offset=0, codec=self._codec)
-        now = self._clock.wall_ms()
-        for _ in range(count):
-            builder.append(now, None, self._payload)
-        data = PartitionProduceData(index=partition, records=builder.build())
-        request = ProduceRequest(
-            acks=self._acks,
-            timeout_ms=_TIMEOUT_MS,
-            topic_data=[TopicProduceData(name=self._topic, partition_data=[data])],
-        )
-        self._batches[number] = _Batch(partition, self._sent, count, self._clock.monotonic_ns())
+    def _send(self, partition: int, count: int) -> None:
+        batch = _Batch.of([(self._clock.wall_ms(), None, self._payload, ())] * count, self._codec)
+        batch.first, batch.begun_ns = self._sent, self._clock.monotonic_ns()
         self._sent += count
-        self._pipeline.send(number, partition, request)
+        self._producer.flush(leaving=self._producer.settings.max_in_flight - 1)
+        self._producer.send((self._topic, partition), [batch])
 
-    def _acknowledged(self, number: int, response: Any) -> None:
-        batch = self._batches.pop(number)
+    def _acknowledged(self, partition: TopicPartition, batch: _Batch, offset: int) -> None:
         self._ended_ns = self._clock.monotonic_ns()
-        if response is not None:  # there is none with acks=0
-            answer = response.responses[0].partition_responses[0]
-            if answer.error_code:
-                text = describe(answer.error_code, answer.error_message)
-                raise CommandError(
-                    f"{self._topic}-{batch.partition}: {text}; {counted(self.records, 'record')} sent before the error"
-                )
         if self._throughput < 0:  # all were due when there was room for them
-            took = [((self._ended_ns - batch.begun_ns) // 1000, batch.records)]
+            took = [((self._ended_ns - batch.begun_ns) // 1000, batch.count)]
         else:
-            took = [((self._ended_ns - self._due_ns(batch.first + n)) // 1000, 1) for n in range(batch.records)]
+            took = [((self._ended_ns - self._due_ns(batch.first + n)) // 1000, 1) for n in range(batch.count)]
         for us, times in took:
             self._part.add(us, times)
             self.latencies.add(us, times)
-        self.records += batch.records
+        self.records += batch.count
 
     def facts(self) -> dict[str, object]:
         """For programs; latencies in milliseconds."""

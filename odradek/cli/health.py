@@ -14,6 +14,7 @@ from enum import IntEnum
 from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.cli.log_dirs import directories_of
 from odradek.cli.reassignments import ongoing
+from odradek.client._offsets import DEBUGGING_REPLICA, LATEST, ask_broker
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -21,12 +22,9 @@ from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMe
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
-from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.timer.plurals import counted
 
-_LATEST = -1
-_DEBUGGING_REPLICA = -2
 _TIMEOUT_MS = 5_000
 # Topics of one DescribeConfigs, partitions of one ListOffsets: so that no request gets too large.
 _AT_ONCE = 1_000
@@ -270,17 +268,6 @@ def _ends(client: ClusterClient, broker: int, partitions: list[TopicPartition]) 
     """Log end offsets of the replicas on a broker; those that it does not tell are left out."""
     ends: dict[TopicPartition, int] = {}
     for first in range(0, len(partitions), _AT_ONCE):
-        topics: dict[str, list[ListOffsetsPartition]] = {}
-        for tp in partitions[first : first + _AT_ONCE]:
-            asked = ListOffsetsPartition(partition_index=tp.partition, timestamp=_LATEST)
-            topics.setdefault(tp.topic, []).append(asked)
-        request = ListOffsetsRequest(
-            replica_id=_DEBUGGING_REPLICA,
-            topics=[ListOffsetsTopic(name=name, partitions=each) for name, each in topics.items()],
-        )
-        answer = client.call_broker(broker, request, _TIMEOUT_MS)
-        for topic in answer.topics:
-            for each in topic.partitions:
-                if not each.error_code:
-                    ends[TopicPartition(topic.name, each.partition_index)] = each.offset
+        wanted = dict.fromkeys(partitions[first : first + _AT_ONCE], LATEST)
+        ends |= ask_broker(client, broker, wanted, _TIMEOUT_MS, replica_id=DEBUGGING_REPLICA).found
     return ends

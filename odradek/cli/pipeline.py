@@ -1,93 +1,43 @@
-"""Produce requests of which several are in flight at a time, for ``odradek bench``."""
+"""The released interface for several Produce requests in flight, on the client's producer."""
 
 from __future__ import annotations
 
-import contextlib
-from collections import deque
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from dataclasses import dataclass
+from typing import Any
 
+from odradek.client._outgoing import Batch
+from odradek.client._producer import Producer, ProducerSettings
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.connection import Connection, ConnectionFailed
-from odradek.network.client.connection_pool import Versions, choose_version
-from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.produce import ProduceRequest
-
-Acknowledged = Callable[[int, Any], None]
-"""Told the number that `send` was given, and the answer."""
+from odradek.network.protocol.messages.produce import PartitionProduceResponse, ProduceResponse, TopicProduceResponse
 
 
-class _Sent(NamedTuple):
-    leader: int
-    connection: Connection
+@dataclass(slots=True)
+class _Finished(Batch):
     number: int
-    partition: int
-    request: ProduceRequest
+
+    def stamp(self, *_: int, transactional: bool = False) -> None:
+        """The caller has written the header."""
 
 
 class Pipeline:
-    """Sends to the leaders of one topic's partitions, at most `depth` requests unanswered; `close` it.
+    """At most `depth` requests are unanswered. `acknowledged` gets the number given to `send`, and the response."""
 
-    A connection is used for each leader. What a broker refuses with an error that passes, and what was in flight on a
-    connection that broke, is sent again by itself, so records may then come twice or out of order.
-    """
+    def __init__(self, client: ClusterClient, topic: str, depth: int, acknowledged: Callable[[int, Any], None]) -> None:
+        def stored(partition: TopicPartition, batch: _Finished, offset: int) -> None:
+            result = PartitionProduceResponse(index=partition.partition, base_offset=offset)
+            response = ProduceResponse(responses=[TopicProduceResponse(name=topic, partition_responses=[result])])
+            acknowledged(batch.number, response if self._producer.settings.acks else None)
 
-    def __init__(self, client: ClusterClient, topic: str, depth: int, acknowledged: Acknowledged) -> None:
-        self._client = client
         self._topic = topic
-        self._depth = depth
-        self._acknowledged = acknowledged
-        self._in_flight: deque[_Sent] = deque()
-        self._connections: dict[int, tuple[Connection, Versions]] = {}
-        self._open = contextlib.ExitStack()
+        settings = ProducerSettings(idempotent=False, max_in_flight=depth, fails_fast=True)
+        self._producer = Producer(client, client.clock, settings, on_stored=stored)
+        self.flush, self.close = self._producer.flush, self._producer.close
 
-    def send(self, number: int, partition: int, request: ProduceRequest) -> None:
-        """Send one partition's records; first wait for room. Raises `ConnectionFailed`, `ApiError`."""
-        while len(self._in_flight) >= self._depth:
-            self._receive()
-        leader = self._client.topic(self._topic).partitions[partition].leader
-        answered = request.acks != 0
-        try:
-            connection, versions = self._connection(leader, partition)
-            connection.send_request(request, choose_version(request.API_KEY, versions), answered=answered)
-        except ConnectionFailed:
-            self._connections.pop(leader, None)
-            self._again(number, partition, request)
-            return
-        if answered:
-            self._in_flight.append(_Sent(leader, connection, number, partition, request))
-        else:
-            self._acknowledged(number, None)
-
-    def flush(self) -> None:
-        """Wait for every answer."""
-        while self._in_flight:
-            self._receive()
-
-    def close(self) -> None:
-        self._open.close()
-
-    def _connection(self, leader: int, partition: int) -> tuple[Connection, Versions]:
-        found = self._connections.get(leader)
-        if found is None:
-            found = self._open.enter_context(self._client.leader_connection(self._topic, partition))
-            self._connections[leader] = found
-        return found
-
-    def _receive(self) -> None:
-        sent = self._in_flight.popleft()
-        try:
-            response: Any = sent.connection.receive_response()
-        except ConnectionFailed:
-            if self._connections.get(sent.leader, (None,))[0] is sent.connection:
-                del self._connections[sent.leader]
-            self._again(sent.number, sent.partition, sent.request)
-            return
-        code = response.responses[0].partition_responses[0].error_code
-        if code and ErrorCode.of(code).retriable:
-            self._again(sent.number, sent.partition, sent.request)
-        else:
-            self._acknowledged(sent.number, response)
-
-    def _again(self, number: int, partition: int, request: ProduceRequest) -> None:
-        self._acknowledged(number, self._client.call_leader(self._topic, partition, request))
+    def send(self, number: int, partition: int, request: Any) -> None:
+        """Send the one partition of a ProduceRequest. Raises CommandError for an error of the broker."""
+        self.flush(self._producer.settings.max_in_flight - 1)
+        self._producer.settings = self._producer.settings._replace(acks=request.acks)
+        data = memoryview(request.topic_data[0].partition_data[0].records)
+        self._producer.send((self._topic, partition), [_Finished(data, 1, 0, 0, 0, number)])

@@ -2,27 +2,29 @@
 
 from __future__ import annotations
 
+import logging
 from bisect import bisect_right
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
 from itertools import accumulate, groupby, repeat
 from operator import itemgetter
-from typing import Any
 
 import click
 
 from odradek.cli.produce_input import Headers
-from odradek.client.cures import describe
+from odradek.client._outgoing import Batch, packed
+from odradek.client._producer import Producer, ProducerSettings
+from odradek.client._topics import partition_count
 from odradek.client.errors import CommandError
 from odradek.client.java_hash import murmur2 as murmur2
 from odradek.client.java_hash import partition_of_key
-from odradek.dev.polling import wait_until
-from odradek.log.records.batch import HEADER_SIZE, NO_SEQUENCE, increment_sequence
-from odradek.log.records.record import BatchBuilder, encode_record
+from odradek.log.records.batch import HEADER_SIZE
+from odradek.log.records.record import encode_record
 from odradek.log.records.varint import encode_varint, encode_varlong
-from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
-from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
-from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
-from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.chance import SystemChance
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
@@ -34,8 +36,6 @@ CREATION_TIMEOUT_MS = 10_000
 
 _RECORD_OVERHEAD = 16  # length, attributes and deltas, unless the timestamps lie years apart
 _SMALL_RECORD_BYTES = 1000  # taken to fit any topic
-_TOO_LARGE = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
-_STORED = (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER)
 
 Pending = tuple[int, int, bytes]
 """A record's number in the input, its timestamp, and its encoded key, value and headers."""
@@ -52,7 +52,6 @@ class Sender:
         self._client = client
         self._topic = topic
         self._codec = codec
-        self._acks = acks
         self._clock = SystemClock()
         count = partitions_of(client, topic)
         if partition is not None and partition >= count:
@@ -63,16 +62,19 @@ class Sender:
         # The topic's limit is learned from responses: reading its configs needs ZooKeeper and another ACL.
         self._limit = MAX_BATCH_BYTES - HEADER_SIZE
         self._known_to_fit = _SMALL_RECORD_BYTES
-        self._producer = _producer_id(client) if acks == -1 else None
-        self._sequences = [0] * count
+        self._producer = _producer(client, acks, self._stored)
         self._pending: dict[int, list[Pending]] = {}
         self._sizes = [0] * count
         self._buffered = 0
         self._offset_deltas: list[bytes] = []
         """Encoded, for the largest batch so far."""
-        self.sent = self.uncertain = 0
+        self.sent = 0
         self.last_sent = 0
         """The highest number of an acknowledged record."""
+
+    @property
+    def uncertain(self) -> int:
+        return self._producer.uncertain
 
     @property
     def first_unsent(self) -> int | None:
@@ -135,55 +137,25 @@ class Sender:
             self._send(partition)
 
     def _send(self, partition: int) -> None:
-        records = self._pending[partition]
-        count = len(records)
-        while records:
-            code, message = self._produce(partition, records[:count])
-            size = sum(map(len, map(_FIELDS, records[:count])))
-            if code in _TOO_LARGE and count > 1:
-                self._limit = min(self._limit, (size + count * _RECORD_OVERHEAD) // 2)
-                count //= 2
-                continue
-            if code not in _STORED:
-                raise CommandError(f"{self._topic}-{partition}: {describe(code, message)}")
-            self._known_to_fit = max(self._known_to_fit, size + _RECORD_OVERHEAD)
-            self._sequences[partition] = increment_sequence(self._sequences[partition], count)
-            self.sent, self.last_sent = self.sent + count, max(self.last_sent, records[count - 1][0])
-            del records[:count]
-            count = min(count, len(records))
+        self._producer.send((self._topic, partition), [self._batch(self._pending[partition])])
+        self._producer.flush()
         del self._pending[partition]
         self._buffered -= self._sizes[partition]
         self._sizes[partition] = 0
         if partition == self._sticky and self._fixed is None:
             self._sticky = (partition + 1) % self._count
 
-    def _produce(self, partition: int, records: list[Pending]) -> tuple[ErrorCode, str | None]:
-        data = PartitionProduceData(index=partition, records=self._batch(partition, records))
-        topics = [TopicProduceData(name=self._topic, partition_data=[data])]
-        self.uncertain = len(records)
-        response = self._call(partition, ProduceRequest(acks=self._acks, timeout_ms=30_000, topic_data=topics))
-        result = None if response is None else response.responses[0].partition_responses[0]
-        code = ErrorCode.NONE if result is None else ErrorCode.of(result.error_code)
-        if code in _STORED or code is ErrorCode.NOT_ENOUGH_REPLICAS or not code.retriable:
-            self.uncertain = 0
-        return code, None if result is None else result.error_message
+    def _stored(self, partition: TopicPartition, batch: Batch, offset: int) -> None:
+        records = self._pending[partition.partition]
+        self._known_to_fit = max(self._known_to_fit, _size(records[: batch.count]) + _RECORD_OVERHEAD)
+        self.sent, self.last_sent = self.sent + batch.count, max(self.last_sent, records[batch.count - 1][0])
+        del records[: batch.count]
 
-    def _call(self, partition: int, request: ProduceRequest) -> Any:
-        """Retry through the failover of a leader, unless no broker responds at all."""
-        deadline = self._clock.monotonic_ms() + self._client.failover_timeout_ms
-        while True:
-            try:
-                return self._client.call_leader(self._topic, partition, request)
-            except (ClusterUnavailable, ApiError) as error:
-                is_failover = not isinstance(error, ApiError) or error.code is ErrorCode.LEADER_NOT_AVAILABLE
-                if not is_failover or self._clock.monotonic_ms() >= deadline:
-                    raise
-            self._client.metadata([self._topic])
+    def _halves(self, records: list[Pending]) -> tuple[Batch, Batch]:
+        self._limit = min(self._limit, (_size(records) + len(records) * _RECORD_OVERHEAD) // 2)
+        return self._batch(records[: len(records) // 2]), self._batch(records[len(records) // 2 :])
 
-    def _batch(self, partition: int, records: list[Pending]) -> bytearray:
-        producer_id, epoch = self._producer or (-1, -1)
-        sequence = NO_SEQUENCE if self._producer is None else self._sequences[partition]
-        builder = BatchBuilder(codec=self._codec, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence)
+    def _batch(self, records: list[Pending]) -> Batch:
         base, offset_deltas = records[0][1], self._offset_deltas
         offset_deltas += map(encode_varint, range(len(offset_deltas), len(records)))
         bodies: list[bytes] = []
@@ -191,8 +163,22 @@ class Sender:
             start = b"\0" + encode_varlong(timestamp - base)  # attributes and timestamp delta
             fields = list(map(_FIELDS, run))
             bodies += map(b"".join, zip(repeat(start), offset_deltas[len(bodies) : len(bodies) + len(fields)], fields))
-        builder.append_encoded(_with_lengths(bodies), len(records), base, max(map(_TIMESTAMP, records)))
-        return builder.build()
+        data, latest = packed(_with_lengths(bodies), self._codec), max(map(_TIMESTAMP, records))
+        return _Lines(data, len(records), self._codec, base, latest, partial(self._halves, records))
+
+
+@dataclass(slots=True)
+class _Lines(Batch):
+    """A batch that is split without decoding it."""
+
+    halves: Callable[[], tuple[Batch, Batch]]
+
+    def split(self) -> tuple[Batch, Batch]:
+        return self.halves()
+
+
+def _size(records: list[Pending]) -> int:
+    return sum(map(len, map(_FIELDS, records)))
 
 
 def _with_lengths(bodies: list[bytes]) -> bytes:
@@ -210,21 +196,25 @@ def _fields(key: bytes | None, value: bytes | None, headers: Headers) -> bytes:
     return record[record.index(b"\0\0\0") + 3 :]  # no byte of the length is 0
 
 
-def _producer_id(client: ClusterClient) -> tuple[int, int] | None:
-    """Id and epoch. None if there is none to be had, as without ZooKeeper, where producing still works."""
-    response: Any = None
+def _producer(client: ClusterClient, acks: int, on_stored: Callable[[TopicPartition, Batch, int], None]) -> Producer:
+    """Idempotent with acks=all, unless there is no producer id: without ZooKeeper, producing still works."""
 
-    def is_settled() -> bool:
-        nonlocal response
-        response = client.call_any(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0))
-        return not ErrorCode.of(response.error_code).retriable
+    def log(level: int, text: str) -> None:
+        if level >= logging.WARNING:
+            click.echo(f"odradek: {text}", err=True)
 
-    wait_until(is_settled, SystemClock(), CREATION_TIMEOUT_MS, interval_ms=20)
-    code = ErrorCode.of(response.error_code)
+    settings = ProducerSettings(
+        acks,
+        acks == -1,
+        delivery_timeout_ms=client.failover_timeout_ms,
+        max_block_ms=CREATION_TIMEOUT_MS,
+        fails_fast=True,
+    )
+    producer = Producer(client, client.clock, settings, on_stored=on_stored, log=log)
     # A user who is denied an id may write to no topic, and the topic's own denial is the better message.
-    if code not in (ErrorCode.NONE, ErrorCode.CLUSTER_AUTHORIZATION_FAILED):
-        click.echo(f"odradek: no producer id ({code.name}); a retry may store records twice", err=True)
-    return None if code else (response.producer_id, response.producer_epoch)
+    if (code := producer.try_idempotence()) not in (ErrorCode.NONE, ErrorCode.CLUSTER_AUTHORIZATION_FAILED):
+        log(logging.WARNING, f"no producer id ({code.name}); a retry may store records twice")
+    return producer
 
 
 def partitions_of(client: ClusterClient, topic: str) -> int:
@@ -232,22 +222,4 @@ def partitions_of(client: ClusterClient, topic: str) -> int:
 
     Raises ApiError with the reason when there is none and none can be made.
     """
-    try:
-        return len(client.topic(topic).partitions)
-    except ApiError as error:
-        if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            raise
-    request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=True)
-    passing = (ErrorCode.LEADER_NOT_AVAILABLE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    code = 0
-
-    def settled() -> bool:
-        nonlocal code
-        (answer,) = client.call_any(request).topics
-        code = answer.error_code
-        return code not in passing and all(partition.leader_id >= 0 for partition in answer.partitions)
-
-    wait_until(settled, SystemClock(), CREATION_TIMEOUT_MS, interval_ms=100)
-    if code:
-        raise ApiError(ErrorCode.of(code), topic)
-    return len(client.topic(topic, refresh=True).partitions)
+    return partition_count(client, client.clock, topic, CREATION_TIMEOUT_MS)

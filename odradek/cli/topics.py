@@ -11,18 +11,13 @@ from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.config_texts import config_value
 from odradek.cli.output import say
 from odradek.cli.presence import check_targets, no_topics
+from odradek.client._topics import BROKER_DEFAULT, create_topic
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata, TopicMetadata
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
-from odradek.network.protocol.messages.create_topics import (
-    CreatableReplicaAssignment,
-    CreatableTopic,
-    CreatableTopicConfig,
-    CreateTopicsRequest,
-)
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.incremental_alter_configs import (
@@ -75,22 +70,13 @@ def create(
         raise CommandError(
             "--replica-assignment cannot be combined with --partitions or --replication-factor", exit_code=2
         )
-    wanted = CreatableTopic(
-        name=topic,
-        num_partitions=-1 if partitions is None else partitions,
-        replication_factor=-1 if replication_factor is None else replication_factor,
-        assignments=assignments,
-        configs=[CreatableTopicConfig(name=key, value=value) for key, value in _pairs(configs)],
-    )
+    pairs = list(_pairs(configs))
     with cluster(bootstrap_server) as client:
         # A broker takes any ids, and the topic waits for brokers that may never come.
-        check_targets(client, {broker for each in assignments for broker in each.broker_ids})
-        (result,) = client.call_controller(CreateTopicsRequest(topics=[wanted], timeout_ms=30_000)).topics
-    if result.error_code == ErrorCode.TOPIC_ALREADY_EXISTS and if_not_exists:
-        return
-    denied = result.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
-    _check(result.error_code, topic if denied else result.error_message)
-    say(f"Created topic {topic}.", topic=topic, created=True)
+        check_targets(client, {broker for each in assignments for broker in each})
+        counts = partitions or BROKER_DEFAULT, replication_factor or BROKER_DEFAULT
+        if create_topic(client, topic, *counts, pairs, replicas=assignments, exist_ok=if_not_exists):
+            say(f"Created topic {topic}.", topic=topic, created=True)
 
 
 @command.command("list")
@@ -253,7 +239,7 @@ def _pairs(items: tuple[str, ...]) -> list[tuple[str, str]]:
     return pairs
 
 
-def _assignments(text: str | None) -> list[CreatableReplicaAssignment]:
+def _assignments(text: str | None) -> list[list[int]]:
     if text is None:
         return []
     if not re.fullmatch(r"\d+(:\d+)*(,\d+(:\d+)*)*", text):
@@ -261,10 +247,7 @@ def _assignments(text: str | None) -> list[CreatableReplicaAssignment]:
             f"--replica-assignment {text!r} is not a list of broker ids for each partition, such as 0:1,1:2",
             exit_code=2,
         )
-    return [
-        CreatableReplicaAssignment(partition_index=index, broker_ids=[int(b) for b in replicas.split(":")])
-        for index, replicas in enumerate(text.split(","))
-    ]
+    return [list(map(int, replicas.split(":"))) for replicas in text.split(",")]
 
 
 def _check(code: int, message: str | None) -> None:

@@ -6,6 +6,7 @@ import contextlib
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple, cast
 
+from odradek.client import _fetcher
 from odradek.client.errors import CommandError
 from odradek.log.errors import LogError
 from odradek.log.records.batch import Buffer, RecordBatch
@@ -13,13 +14,11 @@ from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import Record, iter_records
 from odradek.log.records.visibility import with_visibility
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
+from odradek.network.protocol.messages.fetch import FetchRequest, PartitionData
 
-MAX_FETCH_VERSION = 12
-"""Later versions name topics by id."""
-MAX_WAIT_MS = 500
-PARTITION_BYTES = 1024 * 1024
-_RESPONSE_BYTES = 4 * PARTITION_BYTES
+MAX_FETCH_VERSION = _fetcher.BY_NAME_VERSION
+MAX_WAIT_MS = _fetcher.FetchSettings().wait_ms
+PARTITION_BYTES = _fetcher.FetchSettings().partition_bytes
 
 Batch = RecordBatch | LegacyBatch
 
@@ -43,16 +42,7 @@ class Fetched(NamedTuple):
 
 def fetch_request(positions: Mapping[TopicPartition, int], isolation_level: int, wait_ms: int) -> FetchRequest:
     """The partitions keep their order, which decides whose records fit into the response."""
-    topics: list[FetchTopic] = []
-    for (name, number), offset in positions.items():
-        if not topics or topics[-1].topic != name:
-            topics.append(FetchTopic(topic=name, partitions=[]))
-        topics[-1].partitions.append(
-            FetchPartition(partition=number, fetch_offset=offset, partition_max_bytes=PARTITION_BYTES)
-        )
-    return FetchRequest(
-        max_wait_ms=wait_ms, min_bytes=1, max_bytes=_RESPONSE_BYTES, isolation_level=isolation_level, topics=topics
-    )
+    return _fetcher.fetch_request(positions, _fetcher.FetchSettings(isolation_level, wait_ms), {})
 
 
 def fetched(partition: TopicPartition, data: PartitionData, first: int, stop: int | None) -> Fetched:
@@ -67,6 +57,14 @@ def fetched(partition: TopicPartition, data: PartitionData, first: int, stop: in
             if stop is not None and end >= stop:
                 return Fetched(partition, first, max(first, stop), batches)
     return Fetched(partition, first, end, batches)
+
+
+def visible_records(
+    partition: TopicPartition, data: PartitionData, first: int, stop: int | None
+) -> tuple[int, Fetched | None]:
+    """`fetched` as a fetcher's `decode`."""
+    found = fetched(partition, data, first, stop)
+    return found.end, found if found.end > first else None
 
 
 @contextlib.contextmanager

@@ -7,19 +7,21 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from odradek.client._offsets import EARLIEST as EARLIEST
+from odradek.client._offsets import LATEST as LATEST
+from odradek.client._offsets import find_offsets
+from odradek.client._routing import Failure, is_retriable
+from odradek.client._topics import NOT_YET
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.times import duration_ms, parse_datetime
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client import group_offsets
-from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
+from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.timer.clock import SystemClock
 
-EARLIEST, LATEST = -2, -1
-_LEADER_ROUNDS = 5
-_LEADER_ROUND_MS = 3_000
+_LEADER_PATIENCE_MS = 15_000
 _CLOCK = SystemClock()
 
 
@@ -96,70 +98,29 @@ def list_offsets(
 ) -> dict[TopicPartition, int]:
     """Offsets for a timestamp (or EARLIEST, LATEST), asked of the leaders; -1 where no record is that late.
 
-    Partitions without a leader are left out. Raises CommandError for a partition that still answers with an error when
-    leaders have been looked up `_LEADER_ROUNDS` times.
+    Partitions that do not exist or have no leader are left out. Raises CommandError for another error that lasts, and
+    OSError for a leader that stays unreachable.
     """
-    left = set(partitions)
-    offsets: dict[TopicPartition, int] = {}
-    for rounds_left in reversed(range(_LEADER_ROUNDS)):
-        errors: dict[TopicPartition, int] = {}
-        unavailable: ClusterUnavailable | None = None
-        # Partitions of one leader may have several a moment later, so they are sorted anew in each round.
-        for led in _by_leader(client, left).values():
-            try:
-                answers = _ask_leader(client, led, timestamp, isolation_level)
-            except ClusterUnavailable as error:
-                unavailable = error
-                continue
-            for partition, error_code, offset in answers:
-                if error_code:
-                    errors[partition] = error_code
-                else:
-                    offsets[partition] = offset
-                    left.discard(partition)
-        if not errors and unavailable is None:
-            break
-        if rounds_left == 0:
-            if unavailable is not None:
-                raise unavailable
-            partition, error_code = min(errors.items())
-            raise CommandError(f"{partition}: {describe(error_code, None)}")
-    return offsets
 
+    def is_left_out(failure: Failure) -> bool:
+        return isinstance(failure, ApiError) and failure.code in NOT_YET
 
-def _by_leader(client: ClusterClient, partitions: set[TopicPartition]) -> dict[int, list[TopicPartition]]:
-    if not partitions:
-        return {}
-    topics = client.metadata(sorted({partition.topic for partition in partitions})).topics
-    by_leader: dict[int, list[TopicPartition]] = {}
-    for partition in sorted(partitions):
-        found = topics[partition.topic].partitions.get(partition.partition)
-        if found is not None and found.leader >= 0:
-            by_leader.setdefault(found.leader, []).append(partition)
-    return by_leader
+    def should_retry(failure: Failure, retries: int, elapsed_ms: int) -> bool:
+        if is_left_out(failure):  # a leader may not know a new topic yet
+            return not retries
+        return is_retriable(failure) and elapsed_ms < _LEADER_PATIENCE_MS
 
-
-def _ask_leader(
-    client: ClusterClient, led: list[TopicPartition], timestamp: int, isolation_level: int
-) -> list[tuple[TopicPartition, int, int]]:
-    """Each partition of one leader with its error code and offset; without topics that have just gone."""
-    topics: dict[str, list[ListOffsetsPartition]] = {}
-    for partition in led:
-        topics.setdefault(partition.topic, []).append(
-            ListOffsetsPartition(partition_index=partition.partition, timestamp=timestamp)
-        )
-    request = ListOffsetsRequest(
-        replica_id=-1,
-        isolation_level=isolation_level,
-        topics=[ListOffsetsTopic(name=name, partitions=each) for name, each in topics.items()],
+    wanted = dict.fromkeys(sorted(partitions), timestamp)
+    topics = client.metadata(sorted({each.topic for each in wanted})).topics if wanted else {}
+    found, failures = find_offsets(
+        client, client.clock, wanted, isolation_level, should_retry=should_retry, topics=topics
     )
-    answer = client.call_leader(led[0].topic, led[0].partition, request, _LEADER_ROUND_MS)
-    return [
-        (TopicPartition(topic.name, each.partition_index), each.error_code, each.offset)
-        for topic in answer.topics
-        for each in topic.partitions
-        if each.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-    ]
+    for partition, failure in sorted(failures.items()):
+        if not isinstance(failure, ApiError):
+            raise failure
+        if not is_left_out(failure):
+            raise CommandError(f"{partition}: {describe(failure.code, None)}")
+    return found
 
 
 def commit_offsets(client: ClusterClient, group: str, offsets: Mapping[TopicPartition, int]) -> list[int]:

@@ -7,10 +7,10 @@ that was being committed, and refuses the predecessors from then on.
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from odradek.client._routing import pause
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Request
@@ -70,7 +70,6 @@ class Transaction:
         self._clock = clock
         self._max_block_ms = max_block_ms
         self._enlisted: set[Partition] = set()
-        self._pause = threading.Condition()
 
     def resume(self, producer_id: int, producer_epoch: int) -> None:
         """Take over what another process has begun, to end it."""
@@ -171,8 +170,7 @@ class Transaction:
                 raise TransactionError(f"{self.transactional_id}: {type(request).__name__}: {_names(wrong)}{cure}")
             if ErrorCode.NOT_COORDINATOR in wrong:
                 self._client.coordinator(key, kind, refresh=True)
-            with self._pause:
-                self._clock.wait(self._pause, _BACKOFF_MS)
+            pause(self._clock, _BACKOFF_MS)
 
 
 def _names(codes: set[ErrorCode]) -> str:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from odradek.client import _topics
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.controller.topic_names import topic_name_fault
@@ -13,7 +14,6 @@ from odradek.dev.cluster import DevCluster
 from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.timer.clock import Clock
 
@@ -46,9 +46,7 @@ def ensure_topic(cluster: DevCluster, clock: Clock, topic: InitialTopic, tell: C
     """Create the topic. One that exists stays as it is, with a warning if it differs. Raises CommandError."""
     try:
         with _client(cluster) as client:
-            result = _create(client, *topic, {})
-            if result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS:
-                _check(topic.name, result)
+            _create(client, *topic, {}, exist_ok=True)
             _wait(cluster, clock, topic.name, known=True)
             partitions = client.topic(topic.name).partitions
     except (OSError, ApiError) as error:
@@ -68,21 +66,17 @@ def create_topic(
 ) -> None:
     """-1 stands for the brokers' defaults. Raises CommandError."""
     with _client(cluster) as client:
-        _check(name, _create(client, name, partitions, replication_factor, config))
+        _create(client, name, partitions, replication_factor, config, exist_ok=False)
     _wait(cluster, clock, name, known=True)
 
 
 def _create(
-    client: ClusterClient, name: str, partitions: int, replication_factor: int, config: Mapping[str, str]
-) -> Any:
-    wanted = CreatableTopic(
-        name=name,
-        num_partitions=partitions,
-        replication_factor=replication_factor,
-        assignments=[],
-        configs=[CreatableTopicConfig(name=key, value=value) for key, value in config.items()],
-    )
-    return client.call_controller(CreateTopicsRequest(topics=[wanted], timeout_ms=_TIMEOUT_MS)).topics[0]
+    client: ClusterClient, name: str, partitions: int, replicas: int, config: Mapping[str, str], *, exist_ok: bool
+) -> None:
+    try:
+        _topics.create_topic(client, name, partitions, replicas, config.items(), exist_ok=exist_ok)
+    except ApiError as error:
+        raise CommandError(f"topic {name}: {describe(error.code, error.message)}") from None
 
 
 def delete_topic(cluster: DevCluster, clock: Clock, name: str) -> None:
@@ -90,14 +84,10 @@ def delete_topic(cluster: DevCluster, clock: Clock, name: str) -> None:
     with _client(cluster) as client:
         # Both fields say the same in different versions of the request.
         request = DeleteTopicsRequest(topics=[DeleteTopicState(name=name)], topic_names=[name], timeout_ms=_TIMEOUT_MS)
-        _check(name, client.call_controller(request).responses[0])
+        (result,) = client.call_controller(request).responses
+    if result.error_code:
+        raise CommandError(f"topic {name}: {describe(result.error_code, result.error_message)}")
     _wait(cluster, clock, name, known=False)
-
-
-def _check(name: str, result: object) -> None:
-    code, message = getattr(result, "error_code", 0), getattr(result, "error_message", None)
-    if code:
-        raise CommandError(f"topic {name}: {describe(code, message)}")
 
 
 def _client(cluster: DevCluster) -> ClusterClient:

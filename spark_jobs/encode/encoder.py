@@ -10,9 +10,9 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from odradek.log.records.batch import MAX_INT32, RecordBatch, write_header
-from odradek.log.records.compression import Codec, compress
-from odradek.log.records.record import BatchBuilder, Record, batch_attributes, iter_records
+from odradek.client._outgoing import Batch as Batch
+from odradek.client._outgoing import packed
+from odradek.log.records.compression import Codec
 from odradek.spark_jobs.compiled import as_buffer, new_buffer
 from odradek.spark_jobs.encode import records as enc
 from odradek.spark_jobs.encode.records import Int64s
@@ -105,58 +105,6 @@ class Columns:
         return content + count * (enc.RECORD_OVERHEAD + enc.BATCH_HEADER) + names * enc.HEADER_OVERHEAD
 
 
-@dataclass(slots=True)
-class Batch:
-    """A record batch whose header is written when its producer id and sequence are known."""
-
-    data: memoryview
-    count: int
-    codec: int
-    base_timestamp: int
-    max_timestamp: int
-
-    def stamp(self, producer_id: int, producer_epoch: int, base_sequence: int, *, transactional: bool = False) -> None:
-        """Write the header; may be repeated with another producer id."""
-        write_header(
-            self.data,
-            0,
-            base_offset=0,
-            size=len(self.data),
-            partition_leader_epoch=-1,
-            attributes=batch_attributes(self.codec, transactional=transactional, control=False),
-            last_offset_delta=self.count - 1,
-            base_timestamp=self.base_timestamp,
-            max_timestamp=self.max_timestamp,
-            producer_id=producer_id,
-            producer_epoch=producer_epoch,
-            base_sequence=base_sequence,
-            record_count=self.count,
-        )
-
-    def split(self) -> tuple[Batch, Batch]:
-        """Two stamped batches of half the records each, for a broker that takes none of this size.
-
-        This one must be stamped and hold two records at least. The parts take over its producer id and sequences, so
-        batches behind it keep theirs.
-        """
-        whole = RecordBatch(self.data)
-        records = list(iter_records(whole))
-        middle = len(records) // 2
-        return self._part(whole, records[:middle], 0), self._part(whole, records[middle:], middle)
-
-    def _part(self, whole: RecordBatch, records: list[Record], first: int) -> Batch:
-        builder = BatchBuilder(codec=self.codec)
-        for record in records:
-            builder.append(record.timestamp, record.key, record.value, record.headers)
-        stamps = [record.timestamp for record in records]
-        part = Batch(memoryview(builder.build()), len(records), self.codec, stamps[0], max(stamps))
-        sequence = whole.base_sequence
-        if sequence >= 0:
-            sequence = (sequence + first) & MAX_INT32
-        part.stamp(whole.producer_id, whole.producer_epoch, sequence, transactional=whole.is_transactional)
-        return part
-
-
 def encode_batches(columns: Columns, rows: npt.NDArray[np.int64], limit: int, codec: int) -> Iterator[Batch]:
     """The rows, in order, as batches of at most ``limit`` bytes before compression."""
     part = rows if len(rows) < len(columns.timestamps) else None
@@ -183,11 +131,7 @@ def encode_batches(columns: Columns, rows: npt.NDArray[np.int64], limit: int, co
     view = memoryview(out)
     for row in table[:count]:
         start, end = int(row[enc.START]), int(row[enc.END])
-        if codec == Codec.NONE:
-            data = view[start - enc.BATCH_HEADER : end]
-        else:
-            packed = compress(codec, view[start:end])
-            data = memoryview(bytearray(enc.BATCH_HEADER) + packed)
+        data = view[start - enc.BATCH_HEADER : end] if codec == Codec.NONE else packed(view[start:end], codec)
         yield Batch(data, int(row[enc.COUNT]), codec, int(row[enc.BASE_TIMESTAMP]), int(row[enc.MAX_TIMESTAMP]))
 
 

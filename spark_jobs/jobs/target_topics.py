@@ -6,14 +6,14 @@ from collections.abc import Mapping
 
 import click
 
+from odradek.client._topics import BROKER_DEFAULT as BROKER_DEFAULT
+from odradek.client._topics import create_topic
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
+from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs.connection import open_cluster
 from odradek.spark_jobs.jobs.session import say
 from odradek.timer.plurals import counted
 
-BROKER_DEFAULT = -1
 _TIMEOUT_MS = 60_000
 
 
@@ -34,15 +34,6 @@ def ensure_topics(server: Mapping[str, str], wanted: Mapping[str, int], configs:
 
 
 def _create(client: ClusterClient, name: str, partitions: int, configs: Mapping[str, str]) -> None:
-    topic = CreatableTopic(
-        name=name,
-        num_partitions=partitions,
-        replication_factor=BROKER_DEFAULT,
-        configs=[CreatableTopicConfig(name=key, value=value) for key, value in configs.items()],
-    )
-    (result,) = client.call_controller(CreateTopicsRequest(topics=[topic], timeout_ms=_TIMEOUT_MS)).topics
-    if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
-        raise ApiError(ErrorCode.of(result.error_code), f"error creating {name}: {result.error_message}")
-    if not result.error_code:
+    if create_topic(client, name, partitions, configs=configs.items(), exist_ok=True, timeout_ms=_TIMEOUT_MS):
         count = [] if partitions == BROKER_DEFAULT else [counted(partitions, "partition")]
         say(", ".join([f"created topic {name}", *count, *map("=".join, configs.items())]))

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from odradek.client._topics import create_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
@@ -94,16 +94,13 @@ def bring_topics(
 def _make(
     target: ClusterClient, name: str, partitions: int, replication_factor: int, configs: Mapping[str, str]
 ) -> list[str]:
-    wanted = CreatableTopic(
-        name=name,
-        num_partitions=partitions,
-        replication_factor=replication_factor,
-        configs=[CreatableTopicConfig(name=key, value=value) for key, value in sorted(configs.items())],
-    )
-    for result in target.call_controller(CreateTopicsRequest(topics=[wanted], timeout_ms=_TIMEOUT_MS)).topics:
-        if result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS:
-            _check(result.error_code, result.error_message, name)
-    return [f"{name} was created with {counted(partitions, 'partition')}"]
+    try:
+        is_new = create_topic(
+            target, name, partitions, replication_factor, sorted(configs.items()), exist_ok=True, timeout_ms=_TIMEOUT_MS
+        )
+    except ApiError as error:
+        raise ApiError(error.code, f"{name}: {error}") from None
+    return [f"{name} was created with {counted(partitions, 'partition')}"] if is_new else []
 
 
 def _set_configs(target: ClusterClient, name: str, wanted: Mapping[str, str]) -> list[str]:

@@ -6,10 +6,9 @@ import subprocess
 
 import pytest
 
-from odradek.network.client.connection import ConnectionFailed
-from odradek.network.client.connection_pool import ConnectionPool
-from odradek.network.protocol.messages.produce import ProduceRequest
+from odradek.network.protocol.messages.produce import ProduceResponse
 from tests.support import commands, wire
+from tests.support.lost_responses import lose_responses
 from tests.support.polling import eventually
 from tests.support.terminals import running_command, terminal
 
@@ -93,31 +92,16 @@ def test_a_record_that_is_too_large_ends_the_input_at_its_line(cluster):
 
 
 def test_a_retry_after_a_lost_response_stores_nothing_twice(cluster, monkeypatch):
-    topic, call, attempts = wire.create_topic(cluster, configs={"max.message.bytes": "5000"}), ConnectionPool.call, []
-
-    def lose_every_other_response(pool, broker, message, *arguments):
-        response = call(pool, broker, message, *arguments)
-        if isinstance(message, ProduceRequest):
-            attempts.append(message)
-            if len(attempts) % 2:
-                raise ConnectionFailed("lost")
-        return response
-
-    monkeypatch.setattr(ConnectionPool, "call", lose_every_other_response)
+    topic = wire.create_topic(cluster, configs={"max.message.bytes": "5000"})
+    attempts = lose_responses(monkeypatch, ProduceResponse, lambda number: number % 2)
     assert produce(cluster, topic, stdin=b"\n".join(numbers(1000))).code == 0
     assert len(attempts) >= 6
     assert values(cluster, topic) == numbers(1000)
 
 
 def test_a_batch_without_a_response_is_reported_as_uncertain(cluster, monkeypatch):
-    topic, call = wire.create_topic(cluster), ConnectionPool.call
-
-    def never_respond(pool, broker, message, *arguments):
-        if isinstance(message, ProduceRequest):
-            raise ConnectionFailed("lost")
-        return call(pool, broker, message, *arguments)
-
-    monkeypatch.setattr(ConnectionPool, "call", never_respond)
+    topic = wire.create_topic(cluster)
+    lose_responses(monkeypatch, ProduceResponse, lambda number: True)
     done = produce(cluster, topic, "--request-timeout-ms", "3000", stdin=b"a\nb\n")
     assert done.code == 1
     assert done.err.endswith("; 0 records were stored and 2 more may have been; stopped at line 1\n")

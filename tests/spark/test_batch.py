@@ -7,8 +7,9 @@ from typing import Any
 
 import pytest
 
+from odradek.network.client import connection_pool
 from odradek.network.client.connection import Connection
-from odradek.spark_jobs import fetcher
+from odradek.network.protocol.api import ApiKey
 from odradek.spark_jobs.batch import OdradekReader
 from tests.spark.topics import fill, in_order, make_topic, reader
 from tests.support.cluster import Cluster
@@ -87,11 +88,12 @@ def test_the_replica_in_the_same_rack_is_read(three: Cluster, monkeypatch: pytes
     ports: list[int] = []
 
     class Noted(Connection):
-        def __init__(self, host: str, port: int, *rest: Any, **named: Any) -> None:
-            ports.append(port)
-            super().__init__(host, port, *rest, **named)
+        def send_request(self, message: Any, version: int, **named: Any) -> int:
+            if message.API_KEY == ApiKey.FETCH and self.port not in ports[-1:]:
+                ports.append(self.port)
+            return super().send_request(message, version, **named)
 
-    monkeypatch.setattr(fetcher, "Connection", Noted)
+    monkeypatch.setattr(connection_pool, "Connection", Noted)
     for rack, brokers in ((f"rack-{leader}", [leader]), (f"rack-{follower}", [leader, follower]), ("far", [leader])):
         ports.clear()
         options = {"kafka.bootstrap.servers": three.bootstrap, "subscribe": topic, "kafka.client.rack": rack}

@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.admin.configs import DELETE, SET, TOPIC_RESOURCE
 from odradek.broker.console.api.question import Question, cluster_refused, refused
+from odradek.client import _topics
 from odradek.client.errors import CommandError
 from odradek.client.group_offsets import Target, commit_offsets, committed_offsets, new_offsets
 from odradek.client.group_view import view
 from odradek.client.share_offsets import progress_of, set_start_offsets, start_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
@@ -37,18 +37,14 @@ _TARGETS = ("to_earliest", "to_latest", "to_offset", "to_datetime", "shift_by")
 
 def create_topic(client: ClusterClient, question: Question) -> Any:
     """A new topic. Without partitions or replicas it has the broker's defaults."""
-    wanted = CreatableTopic(
-        name=question.text("name", maximum=249),
-        num_partitions=question.number("partitions", -1, low=-1, high=MAX_PARTITIONS),
-        replication_factor=question.number("replicas", -1, low=-1, high=32_767),
-        configs=[
-            CreatableTopicConfig(name=name, value=str(value))
-            for name, value in question.map("configs", MAX_CONFIGS).items()
-        ],
-    )
-    answer = client.call_controller(CreateTopicsRequest(topics=[wanted], timeout_ms=TIMEOUT_MS))
-    (result,) = answer.topics
-    _check(result.error_code, result.error_message)
+    name = question.text("name", maximum=249)
+    partitions = question.number("partitions", -1, low=-1, high=MAX_PARTITIONS)
+    replicas = question.number("replicas", -1, low=-1, high=32_767)
+    configs = [(key, str(value)) for key, value in question.map("configs", MAX_CONFIGS).items()]
+    try:
+        _topics.create_topic(client, name, partitions, replicas, configs, timeout_ms=TIMEOUT_MS)
+    except ApiError as error:
+        _check(error.code, error.message)
     return {}
 
 

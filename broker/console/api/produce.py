@@ -9,13 +9,12 @@ from odradek.broker.console.access import Problem
 from odradek.broker.console.api.question import Question, cluster_refused, refused
 from odradek.broker.console.api.topics import visible_topic
 from odradek.broker.http.server import MAX_BODY_BYTES
+from odradek.client._outgoing import Batch
+from odradek.client._producer import ProduceError, Producer, ProducerSettings
 from odradek.client.java_hash import partition_of_key
-from odradek.log.records.record import BatchBuilder
 from odradek.network.client.connection import ConnectionFailed
-from odradek.network.client.connection_pool import choose_version
-from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.metadata import MetadataRequest
-from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 
 if TYPE_CHECKING:
     from odradek.network.client.cluster_client import ClusterClient
@@ -27,7 +26,7 @@ MAX_RECORD_BYTES = 100 * 1024
 """Key, value and headers together. As hex, that still fits the HTTP server's limit for a body."""
 MAX_HEADERS = 100
 TIMEOUT_MS = 5_000
-_OUTCOME_UNKNOWN = (ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
+_PRODUCER_ID_MS = 1_000
 _LOOK_FIRST = "The record may have been stored: check the topic before you send it again."
 
 
@@ -52,9 +51,8 @@ class RecordProducer:
         partition = self._partition(topic, key) if wanted < 0 else wanted
         if partition not in topic.partitions:
             raise Problem(HTTPStatus.NOT_FOUND, "partition", f"{topic.name} has no partition {partition}.")
-        builder = BatchBuilder()
-        builder.append(self._clock.wall_ms(), key, value, headers)
-        return {"partition": partition, "offset": _send(client, topic.name, partition, builder.build())}
+        batch = Batch.of([(self._clock.wall_ms(), key, value, headers)])
+        return {"partition": partition, "offset": _send(client, self._clock, (topic.name, partition), batch)}
 
     def _partition(self, topic: TopicMetadata, key: bytes | None) -> int:
         """The Java client's choice: by the key's hash, and without a key any partition that has a leader."""
@@ -83,21 +81,27 @@ def _utf8(text: str, what: str) -> bytes:
         raise refused(f"There is invalid Unicode in {what}.") from None
 
 
-def _send(client: ClusterClient, topic: str, partition: int, batch: bytearray) -> int:
-    """The record's offset. It is sent once and never retried, so it cannot be stored twice."""
-    data = TopicProduceData(name=topic, partition_data=[PartitionProduceData(index=partition, records=batch)])
-    request = ProduceRequest(acks=-1, timeout_ms=TIMEOUT_MS, topic_data=[data])
-    # This request is retried, which replaces pooled connections that the leader has closed.
-    client.call_leader(topic, partition, MetadataRequest(topics=[]), TIMEOUT_MS)
-    with client.leader_connection(topic, partition) as (connection, versions):
-        try:
-            response = connection.call(request, choose_version(request.API_KEY, versions, None), TIMEOUT_MS + 2_000)
-        except ConnectionFailed as error:
-            raise Problem(HTTPStatus.SERVICE_UNAVAILABLE, "unavailable", f"{_LOOK_FIRST} ({error})") from None
-    result = response.responses[0].partition_responses[0]
-    code = ErrorCode.of(result.error_code)
-    if code is not ErrorCode.NONE:
-        details = [each.batch_index_error_message for each in result.record_errors if each.batch_index_error_message]
-        reason = f"{' '.join(details) or result.error_message or code.message} ({code.name})"
-        raise cluster_refused(f"{reason} {_LOOK_FIRST}" if code in _OUTCOME_UNKNOWN else reason)
-    return int(result.base_offset)
+def _send(client: ClusterClient, clock: Clock, partition: tuple[str, int], batch: Batch) -> int:
+    """The record's offset. Only an idempotent producer retries, so the record cannot be stored twice."""
+    offsets: list[int] = []
+    settings = ProducerSettings(
+        request_timeout_ms=TIMEOUT_MS, delivery_timeout_ms=TIMEOUT_MS, max_block_ms=_PRODUCER_ID_MS, fails_fast=True
+    )
+    producer = Producer(client, clock, settings, on_stored=lambda _, __, offset: offsets.append(offset))
+    if producer.try_idempotence():
+        producer.settings = producer.settings._replace(delivery_timeout_ms=0)
+        # This request is retried, which replaces pooled connections that the leader has closed.
+        client.call_leader(*partition, MetadataRequest(topics=[]), TIMEOUT_MS)
+    try:
+        producer.send(partition, [batch])
+        producer.flush()
+    except ProduceError as error:
+        reason = f"{error.cause} ({error.cause.code.name})" if isinstance(error.cause, ApiError) else str(error)
+        raise cluster_refused(f"{reason} {_LOOK_FIRST}" if producer.uncertain else reason) from None
+    except ConnectionFailed as error:
+        if not producer.uncertain:
+            raise
+        raise Problem(HTTPStatus.SERVICE_UNAVAILABLE, "unavailable", f"{_LOOK_FIRST} ({error})") from None
+    finally:
+        producer.close()
+    return offsets[0]

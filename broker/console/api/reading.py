@@ -5,6 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from odradek.client._offsets import EARLIEST as EARLIEST
+from odradek.client._offsets import LATEST as LATEST
+from odradek.client._offsets import find_offsets
+from odradek.client._routing import Failure
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
@@ -13,9 +17,7 @@ from odradek.network.client.connection_pool import UnsupportedVersion
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
-from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 
-EARLIEST, LATEST = -2, -1
 BROKER_TIMEOUT_MS = 1_500
 """For one broker of many: a page is not held up by one that is away."""
 LISTING_TIMEOUT_MS = 30_000
@@ -66,33 +68,17 @@ def offsets(
     isolation: int = 0,
 ) -> dict[TopicPartition, int]:
     """Offsets for a timestamp, of the partitions whose leaders answer; -1 where no record is that late."""
-    by_leader: dict[int, dict[str, list[int]]] = {}
-    for each in partitions:
-        topic = metadata.topics.get(each.topic)
-        known = None if topic is None else topic.partitions.get(each.partition)
-        if known is not None and known.leader >= 0:
-            by_leader.setdefault(known.leader, {}).setdefault(each.topic, []).append(each.partition)
-    found: dict[TopicPartition, int] = {}
-    for leader, topics in by_leader.items():
-        request = ListOffsetsRequest(
-            replica_id=-1,
-            isolation_level=isolation,
-            topics=[
-                ListOffsetsTopic(
-                    name=name,
-                    partitions=[ListOffsetsPartition(partition_index=n, timestamp=timestamp) for n in numbers],
-                )
-                for name, numbers in topics.items()
-            ],
-        )
-        try:
-            answer = client.call_broker(leader, request, BROKER_TIMEOUT_MS)
-        except AuthenticationFailed:
-            raise
-        except (ConnectionFailed, ApiError):
-            continue
-        for topic in answer.topics:
-            for each in topic.partitions:
-                if not each.error_code:
-                    found[TopicPartition(topic.name, each.partition_index)] = each.offset
-    return found
+    return find_offsets(
+        client,
+        client.clock,
+        {each: timestamp for each in partitions if each.topic in metadata.topics},
+        isolation,
+        should_retry=_has_moved,
+        topics=metadata.topics,
+        timeout_ms=BROKER_TIMEOUT_MS,
+    ).found
+
+
+def _has_moved(failure: Failure, retries: int, elapsed_ms: int) -> bool:
+    """A page follows a leader that has changed, but does not wait for one that is offline."""
+    return isinstance(failure, ApiError) and failure.code is ErrorCode.NOT_LEADER_OR_FOLLOWER and retries < 2

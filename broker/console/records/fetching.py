@@ -5,17 +5,17 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.api.reading import BROKER_TIMEOUT_MS
 from odradek.broker.console.records.outcomes import Outcomes
+from odradek.client._fetcher import Fetcher, FetchError, FetchSettings
 from odradek.log.errors import LogError
 from odradek.log.records.record import Record, iter_records
 from odradek.log.records.visibility import with_visibility
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
-from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from odradek.network.protocol.errors import ApiError
 
 if TYPE_CHECKING:
     from odradek.log.records.batch import RecordBatch
@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from odradek.network.client.cluster_client import ClusterClient
 
 READ_COMMITTED = 1
-MAX_VERSION = 12
-"""The last that names topics; later ones have their ids."""
 PARTITION_BYTES = 256 * 1024
 ANSWER_BYTES = 4 * 1024 * 1024
 BATCH_BYTES = 16 * 1024 * 1024
@@ -45,71 +43,38 @@ def fetch(
     client: ClusterClient, positions: Mapping[TopicPartition, int], isolation: int
 ) -> dict[TopicPartition, Fetched]:
     """What the leaders have at the positions. Nothing is waited for: it is said to be there."""
-    by_leader: dict[int, list[TopicPartition]] = {}
-    found: dict[TopicPartition, Fetched] = {}
-    for tp in positions:
-        known = client.topic(tp.topic).partitions.get(tp.partition)
-        if known is None or known.leader < 0:
-            found[tp] = Fetched(problem="it has no leader at the moment")
-        else:
-            by_leader.setdefault(known.leader, []).append(tp)
-    for leader, names in by_leader.items():
-        try:
-            found |= _from_leader(client, leader, {tp: positions[tp] for tp in names}, isolation)
-        except AuthenticationFailed:
-            raise
-        except (ConnectionFailed, ApiError) as error:
-            found |= {tp: Fetched(problem=f"its leader does not respond: {error}") for tp in names}
-    return found
-
-
-def _from_leader(
-    client: ClusterClient, leader: int, positions: Mapping[TopicPartition, int], isolation: int
-) -> dict[TopicPartition, Fetched]:
-    answers = _request(client, leader, positions, isolation)
-    found = {tp: _read(answer, positions[tp], isolation) for tp, answer in answers.items()}
+    responses, problems = _request(client, positions, isolation)
+    found = {tp: _read(data, positions[tp], isolation) for tp, data in responses.items()}
     # From the same offsets, so that the response covers the same batches.
     undecided = {tp: positions[tp] for tp, fetched in found.items() if fetched.outcomes.has_pending}
-    if undecided:
-        for tp, answer in _request(client, leader, undecided, READ_COMMITTED).items():
-            with contextlib.suppress(LogError):  # the first read has reported it
-                for batch, is_visible in _batches(answer):
-                    found[tp].outcomes.decide(batch, is_visible)
-    return found
+    for tp, data in _request(client, undecided, READ_COMMITTED)[0].items():
+        with contextlib.suppress(LogError):  # the first read has reported it
+            for batch, is_visible in _batches(data):
+                found[tp].outcomes.decide(batch, is_visible)
+    found |= {tp: Fetched(next_offset=positions[tp], problem=problem) for tp, problem in problems.items()}
+    return {tp: found[tp] for tp in positions}
 
 
 def _request(
-    client: ClusterClient, leader: int, positions: Mapping[TopicPartition, int], isolation: int
-) -> dict[TopicPartition, Any]:
-    topics: dict[str, list[FetchPartition]] = {}
-    for tp, position in positions.items():
-        wanted = FetchPartition(
-            partition=tp.partition, fetch_offset=position, partition_max_bytes=PARTITION_BYTES
-        )  # fmt: skip
-        topics.setdefault(tp.topic, []).append(wanted)
-    request = FetchRequest(
-        max_wait_ms=0,
-        min_bytes=0,
-        max_bytes=ANSWER_BYTES,
-        isolation_level=isolation,
-        topics=[FetchTopic(topic=name, partitions=wanted) for name, wanted in topics.items()],
-    )
-    response = client.call_broker(leader, request, BROKER_TIMEOUT_MS, max_version=MAX_VERSION)
-    if response.error_code:
-        raise ApiError(ErrorCode.of(response.error_code), None)
-    found = {}
-    for topic in response.responses:
-        for answer in topic.partitions:
-            tp = TopicPartition(topic.topic, answer.partition_index)
-            if tp in positions:
-                found[tp] = answer
-    return found
+    client: ClusterClient, positions: Mapping[TopicPartition, int], isolation: int
+) -> tuple[dict[TopicPartition, Any], dict[TopicPartition, str]]:
+    """One response for each partition, or the reason why there is none."""
+    problems: dict[TopicPartition, str] = {}
+
+    def note(error: FetchError) -> None:
+        cause = error.cause
+        problems[error.partition] = (
+            f"{cause.code.message} ({cause.code.name})"
+            if isinstance(cause, ApiError)
+            else f"its leader does not respond: {cause}"
+        )
+
+    settings = FetchSettings(isolation, 0, 0, PARTITION_BYTES, ANSWER_BYTES, timeout_ms=BROKER_TIMEOUT_MS)
+    fetcher = Fetcher(client, client.clock, settings, lambda tp, data, *_: (None, (tp, data)), on_error=note)
+    return dict(chain.from_iterable(fetcher.read_all(positions, {}))), problems
 
 
 def _read(answer: Any, position: int, isolation: int) -> Fetched:
-    if answer.error_code:
-        error = ErrorCode.of(answer.error_code)
-        return Fetched(next_offset=position, problem=f"{error.message} ({error.name})")
     fetched = Fetched(next_offset=position)
     try:
         for batch, is_visible in _batches(answer):

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from operator import itemgetter
 
-from odradek.client.batches import MAX_FETCH_VERSION, fetch_request, fetched
+from odradek.cli.consuming.fetcher import Fetcher
 from odradek.client.cures import describe, out_of_range
 from odradek.client.errors import CommandError
 from odradek.client.group_offsets import EARLIEST, LATEST, list_offsets
@@ -104,15 +104,10 @@ class OffsetFinder:
             end, span = (held[0][1], window) if len(held) == window else (start, span * 2)
 
     def _read(self, partition: TopicPartition, position: int, end: int) -> Iterator[Record]:
-        while position < end:
-            request = fetch_request({partition: position}, self._wanted.isolation_level, 0)
-            response = self._client.call_leader(*partition, request, max_version=MAX_FETCH_VERSION)
-            code = response.error_code or response.responses[0].partitions[0].error_code
-            if code:
-                raise CommandError(f"{partition}: {describe(code, None)}")
-            found = fetched(partition, response.responses[0].partitions[0], position, end)
-            if found.end == position:
+        fetcher = Fetcher(self._client, self._clock, self._wanted.isolation_level, 0)
+        for results in fetcher.read_all({partition: position}, {partition: end}):
+            for found in results:
+                for batch in found.batches:
+                    yield from found.records(batch)
+            if fetcher.is_caught_up:
                 return
-            for batch in found.batches:
-                yield from found.records(batch)
-            position = found.end

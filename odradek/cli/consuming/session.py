@@ -114,7 +114,7 @@ class Session:
         if leaders is None:
             return False
         self._leaders = leaders
-        self._fetcher.route(leaders)
+        self._fetcher.route(leaders, self._subscription.topic_ids)
         recreated = {name for name, known in ids.items() if self._subscription.topic_ids[name] != known}
         self._initial = {each for each in self._initial if each.topic not in recreated}
         self._unassign([each for each in self._delivered if each.topic in recreated and each not in leaders])

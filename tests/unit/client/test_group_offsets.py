@@ -18,6 +18,7 @@ from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsResponse,
     ListOffsetsTopicResponse,
 )
+from tests.unit.spark_jobs.made_up import PassingClock
 
 
 @pytest.mark.parametrize(
@@ -61,22 +62,23 @@ class MovingLeaders:
     def __init__(self, leaders: list[dict[int, int]], dead: set[int]) -> None:
         self.leaders, self.dead = leaders, dead
         self.calls: list[list[int]] = []
+        self.clock = PassingClock()
 
     def metadata(self, topics: list[str]) -> Any:
         self.now = self.leaders.pop(0) if len(self.leaders) > 1 else self.leaders[0]
         partitions = {number: SimpleNamespace(leader=leader) for number, leader in self.now.items()}
-        return SimpleNamespace(topics={"t": SimpleNamespace(partitions=partitions)})
+        return SimpleNamespace(topics={"t": SimpleNamespace(error=0, partitions=partitions)})
 
-    def call_leader(self, topic: str, partition: int, request: ListOffsetsRequest, timeout_ms: int) -> Any:
+    def call_broker(self, broker: int, request: ListOffsetsRequest, timeout_ms: int) -> Any:
         asked = [each.partition_index for each in request.topics[0].partitions]
         self.calls.append(asked)
-        if self.now[partition] in self.dead:
+        if broker in self.dead:
             raise ClusterUnavailable("no answer")
         truth = self.leaders[-1]
         return ListOffsetsResponse(
             topics=[
                 ListOffsetsTopicResponse(
-                    name=topic,
+                    name="t",
                     partitions=[
                         ListOffsetsPartitionResponse(
                             partition_index=number,
@@ -113,6 +115,6 @@ def test_a_partition_without_a_leader_is_left_out() -> None:
 def test_what_goes_on_failing_is_told() -> None:
     with pytest.raises(ClusterUnavailable):
         offsets_of(MovingLeaders([{0: 1}], dead={1}))
-    moved = MovingLeaders([{0: 2}] * 10 + [{0: 1}], dead=set())
+    moved = MovingLeaders([{0: 2}] * 1000 + [{0: 1}], dead=set())
     with pytest.raises(CommandError, match=r"t-0: .*NOT_LEADER_OR_FOLLOWER"):
         offsets_of(moved)

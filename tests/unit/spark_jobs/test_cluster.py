@@ -51,6 +51,9 @@ class Client:
             raise ApiError(found.error, name)
         return found
 
+    def known_topics(self) -> dict[str, TopicMetadata]:
+        return {}
+
     def brokers(self) -> dict[int, BrokerAddress]:
         return {n: BrokerAddress(n, "h", n) for n in (0, 1)}
 

@@ -1,0 +1,63 @@
+"""Finds the leaders of partitions, and holds connections to them."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.cluster_metadata import BrokerAddress, TopicMetadata
+from odradek.network.client.connection import AuthenticationFailed, Connection
+from odradek.network.client.connection_pool import Versions
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer.clock import Clock
+
+Failure = ApiError | OSError
+
+
+def leader_of(topics: Mapping[str, TopicMetadata], partition: TopicPartition) -> int:
+    """Raises ApiError if the partition does not exist, may not be described or has no leader."""
+    topic = topics.get(partition.topic)
+    if topic is not None and topic.error:
+        raise ApiError(topic.error, topic.name)
+    found = None if topic is None else topic.partitions.get(partition.partition)
+    if found is None:
+        raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, str(partition))
+    if found.leader < 0:
+        raise ApiError(ErrorCode.LEADER_NOT_AVAILABLE, f"{partition} has no leader at the moment")
+    return found.leader
+
+
+def is_retriable(failure: Failure) -> bool:
+    """Whether the same request may succeed later. Corrupt records stay corrupt, although Kafka would retry them."""
+    if not isinstance(failure, ApiError):
+        return not isinstance(failure, AuthenticationFailed)
+    code = failure.code
+    return code is ErrorCode.BROKER_NOT_AVAILABLE or (code.retriable and code is not ErrorCode.CORRUPT_MESSAGE)
+
+
+def pause(clock: Clock, duration_ms: int) -> None:
+    if duration_ms > 0:
+        with (idle := threading.Condition()):
+            clock.wait(idle, duration_ms)
+
+
+class Channel(NamedTuple):
+    """A connection that is borrowed from the client's pool until `close`."""
+
+    connection: Connection
+    versions: Versions
+    borrowing: contextlib.ExitStack
+
+    @classmethod
+    def open(cls, client: ClusterClient, broker: int | BrokerAddress, timeout_ms: int | None = None) -> Channel:
+        """Raises ConnectionFailed, and ApiError for an unknown broker."""
+        stack = contextlib.ExitStack()
+        return cls(*stack.enter_context(client.broker_connection(broker, timeout_ms)), stack)
+
+    def close(self) -> None:
+        """The pool keeps the connection if it is open and has no request in flight."""
+        self.borrowing.close()

@@ -1,0 +1,115 @@
+"""Creates topics, and detects those that were deleted or recreated."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+
+from odradek.client._routing import pause
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.cluster_metadata import TopicMetadata
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.timer.clock import Clock
+
+BROKER_DEFAULT = -1
+TOPIC_PATIENCE_MS = 5_000
+"""How long brokers may lag behind the controller in what they know of a topic."""
+NOT_YET = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.LEADER_NOT_AVAILABLE})
+"""The errors of a topic that was created a moment ago."""
+_BACKOFF_MS = 100
+
+
+def create_topic(
+    client: ClusterClient,
+    name: str,
+    partitions: int = BROKER_DEFAULT,
+    replication_factor: int = BROKER_DEFAULT,
+    configs: Iterable[tuple[str, str]] = (),
+    *,
+    replicas: Sequence[list[int]] = (),
+    exist_ok: bool = False,
+    timeout_ms: int = 30_000,
+) -> bool:
+    """Return whether the topic is new. `replicas` has the brokers of each partition, in place of the two counts.
+
+    Raises ApiError with the controller's message.
+    """
+    # Only here: producers and consumers import this module too, and a message class is slow to build.
+    from odradek.network.protocol.messages import create_topics as messages
+
+    topic = messages.CreatableTopic(
+        name=name,
+        num_partitions=partitions,
+        replication_factor=replication_factor,
+        assignments=[
+            messages.CreatableReplicaAssignment(partition_index=number, broker_ids=brokers)
+            for number, brokers in enumerate(replicas)
+        ],
+        configs=[messages.CreatableTopicConfig(name=key, value=value) for key, value in configs],
+    )
+    (result,) = client.call_controller(messages.CreateTopicsRequest(topics=[topic], timeout_ms=timeout_ms)).topics
+    code = ErrorCode.of(result.error_code)
+    if code and not (exist_ok and code is ErrorCode.TOPIC_ALREADY_EXISTS):
+        raise ApiError(
+            code, f"{code.message} {name}" if code is ErrorCode.TOPIC_AUTHORIZATION_FAILED else result.error_message
+        )
+    return not code
+
+
+def partition_count(client: ClusterClient, clock: Clock, topic: str, timeout_ms: int) -> int:
+    """Count the partitions of a topic, which the brokers create if auto.create.topics.enable allows it.
+
+    Raises ApiError if the topic is denied, invalid, or still missing after `timeout_ms`.
+    """
+    deadline = clock.monotonic_ms() + timeout_ms
+    try:
+        return len(client.topic(topic).partitions)
+    except ApiError as error:
+        if error.code not in NOT_YET:
+            raise
+    request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=True)
+    while code := ErrorCode.of(client.call_any(request).topics[0].error_code):
+        if code not in NOT_YET or clock.monotonic_ms() >= deadline:
+            raise ApiError(code, topic)
+        pause(clock, _BACKOFF_MS)
+    return len(client.topic(topic).partitions)
+
+
+def missing_partitions(
+    describe: Callable[[list[str]], Mapping[str, TopicMetadata]],
+    clock: Clock,
+    partitions: Iterable[TopicPartition],
+    topic_ids: Mapping[str, bytes],
+    patience_ms: int = TOPIC_PATIENCE_MS,
+) -> set[TopicPartition]:
+    """The partitions that do not exist, or whose topic has another id, in every response for `patience_ms`."""
+    deadline = clock.monotonic_ms() + patience_ms
+    gone = set(partitions)
+    while True:
+        known = describe(sorted({topic for topic, _ in gone}))
+        gone = {each for each in gone if _is_gone(known.get(each[0]), each[1], topic_ids.get(each[0], ZERO_UUID))}
+        if not gone or clock.monotonic_ms() >= deadline:
+            return gone
+        pause(clock, _BACKOFF_MS)
+
+
+def described_topics(
+    client: ClusterClient, clock: Clock, names: list[str] | None, timeout_ms: int
+) -> dict[str, TopicMetadata]:
+    """Request metadata, and ignore brokers that the controller has not reached yet: they list no brokers or topics."""
+    deadline = clock.monotonic_ms() + timeout_ms
+    while not (response := client.metadata(names)).brokers:
+        if clock.monotonic_ms() >= deadline:
+            raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE, "the cluster's metadata lists no brokers")
+        pause(clock, _BACKOFF_MS)
+    return response.topics
+
+
+def _is_gone(topic: TopicMetadata | None, partition: int, expected_id: bytes) -> bool:
+    if topic is None or topic.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+        return True
+    if topic.error is not ErrorCode.NONE:
+        return False  # such as a denied authorization, which the next request reports
+    return partition not in topic.partitions or len({topic.topic_id, expected_id} - {ZERO_UUID}) > 1

@@ -1,0 +1,72 @@
+"""The behaviour that the command line and the console get from the shared client."""
+
+from odradek.broker.console.api.produce import RecordProducer
+from odradek.broker.console.api.question import Question
+from odradek.broker.console.api.reading import LATEST, offsets
+from odradek.broker.console.records.fetching import fetch
+from odradek.cli.consume import Reader
+from odradek.cli.pipeline import Pipeline
+from odradek.client.group_offsets import EARLIEST
+from odradek.network.protocol.messages.produce import ProduceResponse
+from odradek.timer.chance import SeededChance
+from tests.support import commands, wire
+from tests.support.lost_responses import forget_batch, lose_responses
+from tests.support.polling import eventually
+
+
+def produce(topic, lines, *arguments):
+    return commands.run("produce", topic.name, "-p", "0", "-b", topic.cluster.bootstrap, *arguments, stdin=lines)
+
+
+def test_produce_continues_with_a_warning_when_the_leader_has_lost_its_state(topic, monkeypatch):
+    lines = [letter * size for letter, size in ((b"a", 2_000), (b"b", 3_000), (b"c", 4_000))]  # each is sent alone
+    forget_batch(monkeypatch, 2)
+    done = produce(topic, b"\n".join(lines))
+    assert done.code == 0
+    assert "OUT_OF_ORDER_SEQUENCE_NUMBER" in done.err
+    assert topic.values() == [lines[0], lines[2]]
+
+
+def test_produce_without_acks_expects_no_response(topic):
+    assert produce(topic, b"a\nb\n", "--acks", "0", "--request-timeout-ms", "5s").code == 0
+    assert eventually(topic.values) == [b"a", b"b"]
+
+
+def test_consume_skips_nothing_of_a_topic_that_is_recreated_between_two_metadata_requests(client, topic, monkeypatch):
+    monkeypatch.setattr("odradek.cli.consuming.session.METADATA_INTERVAL_MS", 3_600_000)
+    topic.write(b"old")
+    records = Reader(client, topic.name, 0, EARLIEST, False).records(60_000)
+    assert next(records)[1].value == b"old"
+    topic.write(b"old too")  # completes the fetch in flight
+    topic.recreate()
+    topic.write(b"first", b"second", b"third")
+    values = (record.value for _, record in records)
+    assert next(value for value in values if value != b"old too") == b"first"
+
+
+def test_the_console_follows_a_new_leader(client, topic):
+    topic.write(b"a")
+    stale = client.metadata([topic.name])
+    topic.move()
+    assert [record.value for record in fetch(client, {topic.first: 0}, 0)[topic.first].records] == [b"a"]
+    assert offsets(client, stale, [topic.first], LATEST) == {topic.first: 1}
+
+
+def test_the_console_stores_a_record_once_when_the_response_is_lost(client, topic, monkeypatch):
+    topic.write(b"a")
+    lose_responses(monkeypatch, ProduceResponse, lambda number: number == 1)
+    question = Question({"topic": topic.name, "partition": 0, "value": "b"})
+    assert RecordProducer(client.clock, SeededChance(0)).produce(client, question) == {"partition": 0, "offset": 1}
+    assert topic.values() == [b"a", b"b"]
+
+
+def test_the_released_pipeline_reports_each_request(client, topic):
+    acknowledged = {}
+    pipeline = Pipeline(client, topic.name, 2, acknowledged.__setitem__)
+    for number in range(3):
+        pipeline.send(number, 0, wire.produce_request(topic.name, wire.batch([b"a", b"b"])))
+    pipeline.flush()
+    pipeline.close()
+    assert {n: each.responses[0].partition_responses[0].base_offset for n, each in acknowledged.items()} == {
+        0: 0, 1: 2, 2: 4
+    }  # fmt: skip
