@@ -81,7 +81,7 @@ class OffsetService:
             if group_id not in groups:
                 group = self._owned.served(partition, group_id)
                 if group is None or not isinstance(group, GroupBase):
-                    group, error = self._group_for_commit(commit[0])
+                    group, error = self._group_for_commit(commit[0], commit[1])
                     if group is None:
                         refused.append((commit, error))
                         continue
@@ -115,16 +115,22 @@ class OffsetService:
         for (_, offsets, callback), error in refused:
             callback(dict.fromkeys(offsets, error))
 
-    def _group_for_commit(self, committer: Committer) -> tuple[GroupBase | None, ErrorCode]:
+    def _group_for_commit(self, committer: Committer, offsets: Offsets) -> tuple[GroupBase | None, ErrorCode]:
         error = self._owned.status_error(committer.group_id, allow_empty_id=True)
         if error is not ErrorCode.NONE:
             return None, error
-        group = self._owned.find(committer.group_id)
+        if committer.generation_id >= 0 and self._owned.find(committer.group_id) is None:
+            speaks_newer = committer.knows_epochs and self._serves_consumer_protocol()
+            return None, ErrorCode.GROUP_ID_NOT_FOUND if speaks_newer else ErrorCode.ILLEGAL_GENERATION
+        return self._find_or_create(committer.group_id, offsets)
+
+    def _find_or_create(self, group_id: str, offsets: Offsets) -> tuple[GroupBase | None, ErrorCode]:
+        """The group for a commit, or None and the error. With `kafka4`, only a stored offset creates a group."""
+        group = self._owned.find(group_id)
         if group is None:
-            if committer.generation_id >= 0:
-                speaks_newer = committer.knows_epochs and self._serves_consumer_protocol()
-                return None, ErrorCode.GROUP_ID_NOT_FOUND if speaks_newer else ErrorCode.ILLEGAL_GENERATION
-            group = self._owned.ensure(committer.group_id)
+            if self._has_kafka4() and not self._commits.storable(offsets):
+                return None, ErrorCode.OFFSET_METADATA_TOO_LARGE
+            group = self._owned.ensure(group_id)
         if group is None or isinstance(group, GroupBase):
             return group, ErrorCode.NOT_COORDINATOR
         return None, ErrorCode.GROUP_ID_NOT_FOUND
@@ -157,12 +163,9 @@ class OffsetService:
         is_member = committer.generation_id >= 0 and (committer.knows_epochs or self._has_kafka4())
         if error is ErrorCode.NONE and is_member and self._owned.find(committer.group_id) is None:
             error = ErrorCode.GROUP_ID_NOT_FOUND
-        group = self._owned.ensure(committer.group_id) if error is ErrorCode.NONE else None
+        group, error = (None, error) if error else self._find_or_create(committer.group_id, offsets)
         if group is None:
-            callback(dict.fromkeys(offsets, ErrorCode.NOT_COORDINATOR if error is ErrorCode.NONE else error))
-            return
-        if not isinstance(group, GroupBase):
-            callback(dict.fromkeys(offsets, ErrorCode.GROUP_ID_NOT_FOUND))
+            callback(dict.fromkeys(offsets, error))
             return
         with group.lock:
             error = group.transactional_commit_error(committer)

@@ -6,6 +6,7 @@ from odradek.broker.groups.base import GroupBase
 from odradek.broker.groups.offsets.committer import Committer, TransactionalProducer
 from odradek.network.protocol.errors import ErrorCode as E
 from tests.support.groups import Coordinator, partition, subscription
+from tests.support.offset_stores import Store
 
 PRODUCER = TransactionalProducer(7, 0, "tx")
 
@@ -64,6 +65,15 @@ def test_members_commit_in_their_generation_only(coordinator: Coordinator) -> No
     committer = committer._replace(generation_id=again.generation_id)
     assert coordinator.commit({"t-0": 4}, committer).value == {partition("t-0"): E.REBALANCE_IN_PROGRESS}
     assert coordinator.committed() == {"t-0": 3}
+
+
+@pytest.mark.parametrize("producer", [None, PRODUCER])
+@pytest.mark.parametrize("has_kafka4", [True, False])
+def test_a_commit_that_stores_nothing_creates_a_group_only_as_in_kafka_3(has_kafka4, producer) -> None:
+    coordinator = Store(has_kafka4).running
+    results = coordinator.commit({"t-0": 5}, producer=producer, metadata="m" * 5000).value
+    assert results == {partition("t-0"): E.OFFSET_METADATA_TOO_LARGE}
+    assert (coordinator.owned.find("g") is None) is has_kafka4
 
 
 def test_a_commit_keeps_the_session_alive(coordinator: Coordinator) -> None:
