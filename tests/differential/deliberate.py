@@ -30,9 +30,10 @@ def _restart_finishes_the_rebalance(scenes):
     """Kafka keeps the old assignment, even if some partitions have no owner in it."""
     now, before = scenes[-1], scenes[-2].kafka["group"]
     ours, kafka = now.ours["group"], now.kafka["group"]
-    if now.options.get("instance") is None and now.options.get("topics") != "":
+    # A rejoin migrates a group only if it comes from the static member that used the consumer protocol.
+    if now.step != "classic_rejoin" and now.options.get("instance") is None and now.options.get("topics") != "":
         return False
-    if now.step == "classic_join":
+    if now.step in ("classic_join", "classic_rejoin"):
         states = [group.get("group_state") for group in (before, ours, kafka)]
         return states == ["Reconciling", "PreparingRebalance", "Stable"]
     is_upgrade = now.step == "consumer_join" and "protocol_type" in before and "group_epoch" in kafka
@@ -74,6 +75,21 @@ def _targets(group):
         for topic in member.get("target_assignment", {}).get("topic_partitions", ())
         for number in topic["partitions"]
     }
+
+
+# --- transactions ---
+
+
+def _fenced_producer_is_told(scenes, delta):
+    """Kafka takes the request for a retry of the end of a transaction that a later, version 1 producer ended."""
+    now = scenes[-1]
+    if now.step != "end_transaction" or not delta.path.startswith("responses."):
+        return False
+    starts = [scene.options for scene in scenes if scene.step == "init_producer"]
+    versions = {options["producer"]: options["version"] for options in starts}
+    is_replaced = versions[now.options["producer"]] == 2 and starts[-1]["version"] == 1
+    errors = [state["responses"][0].get("error_code") for state in (now.ours, now.kafka)]
+    return is_replaced and errors == ["PRODUCER_FENCED", None]
 
 
 # --- share groups ---
@@ -143,6 +159,7 @@ def _deleted_state_is_gone(scenes):
 
 _RANGES = "The ranges of records in a ShareFetch response"
 VALUES = {
+    "A fenced producer's EndTxn 5 follows a version 1 producer's commit": _fenced_producer_is_told,
     "A share-partition's start offset and lag": _start_offset_is_current,
     "A share group's epoch": _share_epochs_are_counted_differently,
     _RANGES: _ranges_are_cut_differently,
