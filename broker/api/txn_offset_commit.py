@@ -63,8 +63,7 @@ def handle(call: Call[TxnOffsetCommitRequest]) -> None:
             partition.committed_leader_epoch,
             partition.committed_metadata or "",
             now,
-            topic_id=snapshot.topic_id(name.topic),
-        )
+        ).with_topic_id(snapshot.topic_id(name.topic))
         for name, partition in accepted.items()
     }
 

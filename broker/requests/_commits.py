@@ -13,7 +13,7 @@ from threading import get_ident
 from typing import Any, Final
 
 from odradek.broker.groups.offsets.commits import Commit, Offsets, Results
-from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
+from odradek.broker.groups.offsets.group_offsets import OffsetWithTopicId
 from odradek.broker.groups.offsets.zookeeper import commit_to_zookeeper
 from odradek.broker.requests._commit_frames import FIRST_VERSION_WITH_TOPIC_IDS, ParsedCommit
 from odradek.broker.requests._failures import fail_request
@@ -85,7 +85,7 @@ class Commits:
                     refused[TopicPartition(name, index)] = errors[index]
                 else:
                     offsets[_new(TopicPartition, (name, index))] = _new(
-                        OffsetAndMetadata,
+                        OffsetWithTopicId,
                         (offset, epoch, text, now if timestamp == -1 else timestamp, expiry, topic_id),
                     )
         reply = None if refused or unknown else encoded, refused, unknown

@@ -318,7 +318,8 @@ class SharePartition:
         for run in self._window.runs:
             if run.cause is not None and run.change <= self._sync.stored:
                 details = run.first, run.last, run.delivery_count, run.cause
-                letters.append(DeadLetters(self.key.group_id, self.topic_partition, *details, self.key.topic_id))
+                of_run = DeadLetters(self.key.group_id, self.topic_partition, *details)
+                letters.append(of_run.with_topic_id(self.key.topic_id))
                 run.cause = None
         return letters
 

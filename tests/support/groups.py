@@ -212,12 +212,14 @@ class Coordinator:
         offsets: dict[str, int],
         committer: Committer | None = None,
         producer: TransactionalProducer | None = None,
+        topic_id: bytes = bytes(16),
         **values: object,
     ) -> Answer[Results]:
         """Commit offsets given by partition name (`t-0`)."""
         answer: Answer[Results] = Answer()
         values = {"commit_timestamp": self.clock.wall_ms(), **values}
         named = {partition(name): OffsetAndMetadata(offset, **values) for name, offset in offsets.items()}  # type: ignore[arg-type]
+        named = {name: value.with_topic_id(topic_id) for name, value in named.items()}
         committer = committer or Committer("g")
         if producer is None:
             self.offsets.commit(committer, named, answer)

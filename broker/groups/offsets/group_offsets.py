@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import namedtuple
 from collections.abc import Callable, Container, Iterable
 from itertools import chain
 from typing import NamedTuple
@@ -20,8 +21,22 @@ class OffsetAndMetadata(NamedTuple):
     metadata: str = ""
     commit_timestamp: int = -1
     expire_timestamp: int | None = None
-    topic_id: bytes = ZERO_UUID
-    """The id that the topic had at the commit; zero if it is unknown."""
+
+    @property
+    def topic_id(self) -> bytes:
+        """The id that the topic had at the commit; zero if it is unknown."""
+        return ZERO_UUID
+
+    def with_topic_id(self, topic_id: bytes) -> OffsetAndMetadata:
+        if topic_id == ZERO_UUID:
+            return _new(OffsetAndMetadata, self[:5])
+        return _new(OffsetWithTopicId, (*self[:5], topic_id))
+
+
+class OffsetWithTopicId(namedtuple("OffsetWithTopicId", [*OffsetAndMetadata._fields, "topic_id"]), OffsetAndMetadata):  # type: ignore[misc]
+    """A subclass, because programs unpack an `OffsetAndMetadata` into five values."""
+
+    __slots__ = ()
 
 
 class CommittedOffset(NamedTuple):
@@ -83,8 +98,7 @@ class GroupOffsets:
             for partition, (batch_offset, value) in commits.items():
                 topic_id = id_for(partition, value.topic_id)
                 if topic_id is not value.topic_id:  # equal ids share one object afterwards
-                    value = _new(OffsetAndMetadata, (*value[:-1], topic_id))
-                    commits[partition] = _new(CommittedOffset, (batch_offset, value))
+                    commits[partition] = _new(CommittedOffset, (batch_offset, value.with_topic_id(topic_id)))
 
     # --- plain commits ---
 

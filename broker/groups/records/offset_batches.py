@@ -34,17 +34,17 @@ def offsets_batch(
     last_topic = last_metadata = last_timestamp = last_expiry = last_id = None
     deltas = _DELTAS if len(offsets) <= len(_DELTAS) else map(encode_varint, range(len(offsets)))
     for delta, ((topic, index), value) in zip(deltas, offsets.items()):  # noqa: B905  (there are more deltas)
-        offset, epoch, metadata, timestamp, expiry, topic_id = value
+        offset, epoch, metadata, timestamp, expiry = value[:5]
         if (
             topic != last_topic
             or metadata != last_metadata
             or timestamp != last_timestamp
             or expiry != last_expiry
-            or topic_id != last_id
+            or value.topic_id != last_id
             or delta in _LONGER_DELTAS
         ):
             last_topic, last_metadata = topic, metadata
-            last_timestamp, last_expiry, last_id = timestamp, expiry, topic_id
+            last_timestamp, last_expiry, last_id = timestamp, expiry, value.topic_id
             first = offset_value(value, version)
             start, key, middle, pack, width, end_at = layout_of(
                 group_id, topic, first[:_OFFSET_AT], len(first), len(delta)

@@ -131,7 +131,7 @@ class GroupWriter:
             )
         # The values of Kafka's own coordinator, which sets a sequence in batches of offsets only.
         builder.base_sequence = 0
-        version = values.TOPIC_ID_VERSION if self._has_kafka4() else self._config.versions.offset
+        version = self._offset_version()
         entries: Iterable[Entry] = (
             (keys.offset(group_id, partition), values.offset_value(value, version))
             for partition, value in offsets.items()
@@ -145,7 +145,7 @@ class GroupWriter:
         if partition is None:
             partition = partition_for(writes[0][0], self.partitions)
         now, is_local = self._clock.wall_ms(), self._log.is_local(partition)
-        version = values.TOPIC_ID_VERSION if self._has_kafka4() else config.versions.offset
+        version = self._offset_version()
         batches: list[Write] = []
         for group_id, offsets, on_done in writes:
             if not is_local:
@@ -158,6 +158,9 @@ class GroupWriter:
                 on_done(ErrorCode.UNKNOWN_SERVER_ERROR, -1)
         if batches:
             self._log.append_group(partition, batches, config.commit_required_acks, config.commit_timeout_ms)
+
+    def _offset_version(self) -> int:
+        return values.TOPIC_ID_VERSION if self._has_kafka4() else self._config.versions.offset
 
     @property
     def _codec(self) -> int:
