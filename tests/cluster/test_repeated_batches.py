@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from odradek.broker.dev.polling import wait_until
+from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from tests.reference import kafka
@@ -36,7 +36,7 @@ def identity(broker: Broker) -> InitProducerIdResponse:
     [
         ("odradek", Broker.stop, LAST_FIVE),
         ("odradek", Broker.kill, LAST_FIVE),
-        # Its snapshots have the last batch alone, and the log is not asked: docs/differences.md.
+        # Its snapshots have the last batch alone, and the log is not asked: docs/kafka/differences.md.
         ("kafka", Broker.stop, LAST),
     ],
 )

@@ -15,8 +15,8 @@ import confluent_kafka
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from odradek.broker.dev.polling import wait_until
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.polling import wait_until
+from odradek.dev.processes import free_ports
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import Connection, ConnectionFailed, SocketWrapper
 from odradek.network.protocol.errors import ProtocolError
@@ -424,7 +424,7 @@ def test_who_is_trusted_is_changed_while_the_broker_runs(secured: Secured, tmp_p
 
 
 def test_what_a_served_listener_asks_for_is_changed(secured: Secured) -> None:
-    """Kafka answers 0 as well, and asks for the same as before until it starts again (docs/differences.md)."""
+    """Kafka answers 0 as well, and asks for the same as before until it starts again (docs/kafka/differences.md)."""
     keys, kind = secured.keys, secured.cluster.brokers[0].kind
     newer = keys.wrap(keys.client, **{"ssl.enabled.protocols": "TLSv1.3"})
     for key, value, wrap in (
