@@ -82,7 +82,8 @@ class ClassicMembers:
         replaces_consumer = self._is_consumer(group, request.group_instance_id)
         try:
             self._identify(group, update, request, member_id)
-            groups.subscribe(update, member_id, _subscription(group.members.get(member_id), request, subscription))
+            wanted = _subscription(group.members.get(member_id), request, subscription)
+            groups.subscribe(update, member_id, wanted, owned=subscription.owned)
             # A group that turns classic leaves an assignment that is due to the members' own rebalance.
             if not (replaces_consumer and groups.will_downgrade(group) and group.epoch > group.target_epoch):
                 assigning.assign(update, groups.config.assignors)

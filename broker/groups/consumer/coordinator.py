@@ -128,7 +128,7 @@ class ConsumerGroupCoordinator:
             before = self._identify(group, update, request, member_id)
             subscription = request.updated(group.members.get(member_id))
             self._expire_regexes(group, request.acl_version)
-            self.subscribe(update, member_id, subscription, request.may_describe)
+            self.subscribe(update, member_id, subscription, request.may_describe, request.owned)
             assigning.assign(update, self.config.assignors)
             after = self.reconcile(update, member_id, request.owned)
         except Exception:
@@ -179,7 +179,12 @@ class ConsumerGroupCoordinator:
         return group.current(member_id)
 
     def subscribe(
-        self, update: Update, member_id: str, after: Subscription, may_describe: MayDescribe | None = None
+        self,
+        update: Update,
+        member_id: str,
+        after: Subscription,
+        may_describe: MayDescribe | None = None,
+        owned: Partitions | None = None,
     ) -> None:
         """Take a member in, or its new subscription, and begin a new epoch where that, the topics or the choice of
         the assignor call for one."""
@@ -203,14 +208,14 @@ class ConsumerGroupCoordinator:
             may_describe=may_describe,
         )
         if before is not None and (before.topics, before.regex) != (after.topics, after.regex):
-            self._revoke_unsubscribed(update, member_id)
+            self._revoke_unsubscribed(update, member_id, owned)
 
     @staticmethod
-    def _revoke_unsubscribed(update: Update, member_id: str) -> None:
+    def _revoke_unsubscribed(update: Update, member_id: str, owned: Partitions | None) -> None:
         """A member that is still giving partitions up also gives up those of topics that it no longer wants."""
         group = update.group
         current = group.current(member_id)
-        if current.state is not MemberState.UNREVOKED_PARTITIONS:
+        if not current.is_revoking(owned):
             return
         wanted = {group.topics[name].topic_id for name in group.topics_of(member_id) if name in group.topics}
         if gone := frozenset(each for each in current.assigned if each.topic_id not in wanted):

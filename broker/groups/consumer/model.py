@@ -60,6 +60,10 @@ class CurrentAssignment:
     assignment_epochs: Mapping[TopicIdPartition, int] = field(default_factory=dict, compare=False)
     """For partitions that the member got before `epoch`: the epoch at which it got them (KIP-1251)."""
 
+    def is_revoking(self, owned: Partitions | None) -> bool:
+        """Whether a member that reports `owned` (None for no report) has yet to give partitions up."""
+        return self.state is MemberState.UNREVOKED_PARTITIONS and (owned is None or bool(owned & self.revoking))
+
     def assigned_at(self, partition: TopicIdPartition) -> int:
         """The epoch since which the member holds one of its partitions."""
         return self.assignment_epochs.get(partition, self.epoch)

@@ -45,7 +45,7 @@ def reconcile(
                 return current
             return _next(current, current.epoch, target_epoch, target, owned, is_free)
         case MemberState.UNREVOKED_PARTITIONS:
-            if owned is None or owned & current.revoking:
+            if current.is_revoking(owned):
                 return current
             return _next(current, current.epoch, target_epoch, target, owned, is_free)
         case MemberState.UNRELEASED_PARTITIONS:

@@ -43,6 +43,17 @@ def test_a_revoking_member_that_unsubscribes_is_told_to_revoke_everything():
     assert group_of(coordinator).current("a").revoking == everything
 
 
+def test_a_revocation_counts_if_the_same_heartbeat_changes_the_subscription():
+    coordinator = make()
+    member, other = Client(coordinator, "a", "t"), Client(coordinator, "b", "t")
+    everything = member.join().assignment
+    other.join()
+    kept = member.beat().assignment
+    assert member.beat(owned=kept, topics=frozenset()).assignment == frozenset()
+    assert group_of(coordinator).current("a").revoking == kept
+    assert other.beat().assignment == everything - kept
+
+
 def test_a_returned_static_member_commits_at_any_earlier_epoch():
     coordinator = make()
     first = Client(coordinator, "a", "t", instance_id="i")
