@@ -41,7 +41,7 @@ def _restart_finishes_the_rebalance(scenes):
     return is_upgrade and is_unfinished and ours.get("group_epoch") == kafka["group_epoch"] + 1
 
 
-def _refusal_changes_nothing(scenes):
+def _refused_join_or_reset_changes_nothing(scenes):
     """Kafka forgets an empty consumer group when it refuses a JoinGroup's member id, and creates a share group when it
     refuses every partition of a reset."""
     before, now = scenes[-2:]
@@ -85,11 +85,31 @@ def _fenced_producer_is_told(scenes, delta):
     now = scenes[-1]
     if now.step != "end_transaction" or not delta.path.startswith("responses."):
         return False
-    starts = [scene.options for scene in scenes if scene.step == "init_producer"]
-    versions = {options["producer"]: options["version"] for options in starts}
-    is_replaced = versions[now.options["producer"]] == 2 and starts[-1]["version"] == 1
+    versions = _versions(scenes)
+    is_replaced = versions[now.options["producer"]] == 2 and list(versions.values())[-1] == 1
     errors = [state["responses"][0].get("error_code") for state in (now.ours, now.kafka)]
     return is_replaced and errors == ["PRODUCER_FENCED", None]
+
+
+def _refused_write_changes_nothing(scenes):
+    """After it has refused a version 2 write, Kafka requires sequence 0 of a version 1 producer with the same id."""
+    now, versions = scenes[-1], _versions(scenes)
+    if now.step != "produce" or versions[now.options["producer"]] != 1 or now.options.get("skips") != 1:
+        return False
+    was_refused = any(
+        scene.step == "produce"
+        and scene.options["partition"] == now.options["partition"]
+        and versions[scene.options["producer"]] == 2
+        and "error_code" in json.dumps(scene.kafka["responses"])
+        for scene in scenes
+    )
+    ours, kafka = (json.dumps(state["responses"]) for state in (now.ours, now.kafka))
+    return was_refused and "error_code" not in ours and "OUT_OF_ORDER_SEQUENCE_NUMBER" in kafka
+
+
+def _versions(scenes):
+    """The transaction version of each producer, oldest first."""
+    return {scene.options["producer"]: scene.options["version"] for scene in scenes if scene.step == "init_producer"}
 
 
 # --- share groups ---
@@ -167,7 +187,9 @@ VALUES = {
 }
 DIVERGENCES = {
     "A member joins without topics while an assignment is due": _only_subscribers_get_partitions,
-    "A join or a reset is refused": _refusal_changes_nothing,
+    "A join, a reset or a write is refused": lambda scenes: (
+        _refused_join_or_reset_changes_nothing(scenes) or _refused_write_changes_nothing(scenes)
+    ),
     "A static restart or a join without topics migrates a rebalancing group": _restart_finishes_the_rebalance,
     "Share state is deleted or reset while a former member is connected": _deleted_state_is_gone,
     _RANGES: _redelivery_ends_elsewhere,
