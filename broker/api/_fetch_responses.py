@@ -17,6 +17,7 @@ from odradek.broker.requests.registry import Call
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.records.down_conversion import Convert
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._file_range import is_file_range
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import (
     AbortedTransaction,
@@ -27,7 +28,6 @@ from odradek.network.protocol.messages.fetch import (
     NodeEndpoint,
     PartitionData,
 )
-from odradek.network.server.file_range import is_file_range
 from odradek.network.server.request import SEND, Request
 
 if TYPE_CHECKING:

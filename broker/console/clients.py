@@ -15,9 +15,9 @@ from odradek.broker.config.listener_values import ListenerValues
 from odradek.broker.config.listeners import TLS_PROTOCOLS, Endpoint
 from odradek.broker.console.access import Problem
 from odradek.broker.security.peers import PeerTls
+from odradek.network.client._mechanisms import client_mechanism
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.security import chain
-from odradek.network.sasl.clients import client_mechanism
 from odradek.network.sasl.login import login_wrapper
 from odradek.network.tls.client import tls_wrapper
 

@@ -11,8 +11,8 @@ from typing import Any, Final
 
 from odradek.broker.fetching.fetch_session import Outcome
 from odradek.broker.replication.results import LogReadResult
+from odradek.network.protocol._file_range import release_parts
 from odradek.network.protocol.primitives import encode_unsigned_varint
-from odradek.network.server.file_range import release_parts
 from odradek.network.server.outbox import read_cached
 
 FIRST_ENCODED_VERSION: Final = 4

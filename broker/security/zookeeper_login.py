@@ -13,7 +13,7 @@ from typing import Any
 
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.security.sasl.jaas_sources import java_property
-from odradek.network.sasl.clients import LOGIN_MODULES
+from odradek.network.client._mechanisms import LOGIN_MODULES
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.java_options import JaasFile
 

@@ -10,9 +10,14 @@ import contextlib
 import socket
 import threading
 from collections import deque
-from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, Protocol
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any, NoReturn
 
+from odradek.network._sockets import AuthenticationFailed as AuthenticationFailed
+from odradek.network._sockets import ConnectionFailed as ConnectionFailed
+from odradek.network._sockets import Secured as Secured
+from odradek.network._sockets import Session as Session
+from odradek.network._sockets import SocketWrapper as SocketWrapper
 from odradek.network.addresses import ipv4_first
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.header import RequestHeader, decode_response, encode_request_parts
@@ -24,36 +29,6 @@ if TYPE_CHECKING:
 MAX_RESPONSE_BYTES = 256 << 20
 _MAX_CORRELATION_ID = 2147483647
 _IOV_MAX = 64
-
-
-class Session(Protocol):
-    """An authentication that holds for a while only (KIP-368)."""
-
-    def is_due(self) -> bool:
-        """Whether the next request had better be preceded by another one."""
-        ...
-
-    def renew(self, sock: socket.socket) -> None:
-        """Authenticate again, within the socket's time-out and while no answer is awaited. Raises OSError."""
-        ...
-
-
-class Secured(NamedTuple):
-    """What a wrapper has made of a socket, and what has to be renewed on it."""
-
-    socket: socket.socket
-    session: Session
-
-
-SocketWrapper = Callable[[socket.socket, str], socket.socket | Secured]
-
-
-class ConnectionFailed(OSError):
-    """The connection could not be made, was lost, or was closed by `close`."""
-
-
-class AuthenticationFailed(ConnectionFailed):
-    """The broker does not take our credentials, or we not its answer: trying again is of no use."""
 
 
 class RequestTimedOut(ConnectionFailed):

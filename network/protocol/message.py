@@ -18,7 +18,7 @@ from odradek.network.protocol.fields import NEVER, UNSET, Buffer, Field
 from odradek.network.protocol.primitives import BUFFERS, SEQUENCES, as_buffer
 
 if TYPE_CHECKING:
-    from odradek.network.server.file_range import FileRange
+    from odradek.network.protocol._file_range import FileRange
 
     Part: TypeAlias = bytes | memoryview | FileRange
 

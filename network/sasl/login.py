@@ -10,7 +10,7 @@ import socket
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from odradek.network.client.connection import AuthenticationFailed, Secured
+from odradek.network._sockets import AuthenticationFailed, Secured
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.header import RequestHeader, decode_response, encode_request
@@ -19,7 +19,7 @@ from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeReques
 from odradek.network.sasl.mechanism import ClientMechanism, SaslAuthenticationError, SaslError
 
 if TYPE_CHECKING:
-    from odradek.network.client.connection import SocketWrapper
+    from odradek.network._sockets import SocketWrapper
     from odradek.network.protocol.message import Request
     from odradek.timer.clock import Clock
 

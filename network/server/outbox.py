@@ -7,7 +7,7 @@ import os
 from collections import deque
 from typing import Any, Final
 
-from odradek.network.server.file_range import FileRange, is_file_range
+from odradek.network.protocol._file_range import FileRange, is_file_range
 from odradek.network.server.transport import Transport
 
 # What became of a write.

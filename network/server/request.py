@@ -6,10 +6,10 @@ import logging
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
+from odradek.network.protocol._file_range import release_message
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.header import RequestHeader, encode_response_parts
-from odradek.network.server.file_range import release_message
 
 if TYPE_CHECKING:
     from odradek.network.protocol.api import ApiSpec

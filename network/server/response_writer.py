@@ -11,8 +11,8 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from threading import get_ident
 from typing import TYPE_CHECKING, Any, Final
 
+from odradek.network.protocol._file_range import FileRange, release_parts
 from odradek.network.server import mute
-from odradek.network.server.file_range import FileRange, release_parts
 from odradek.network.server.mute import NOT_MUTED, REFUSED, TRANSITIONS
 from odradek.network.server.outbox import COLD, DONE, ShortFile, read_small_ranges
 from odradek.network.server.request import CLOSE_CONNECTION, NO_OP, RESUME, SEND, START_THROTTLING

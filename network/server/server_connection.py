@@ -9,10 +9,10 @@ from odradek.network.server.mute import NOT_MUTED
 from odradek.network.server.outbox import Outbox
 
 if TYPE_CHECKING:
+    from odradek.network.protocol._file_range import FileRange
     from odradek.network.protocol.api import ApiSpec
     from odradek.network.server.authenticator import Authenticator
     from odradek.network.server.connection_info import ConnectionInfo
-    from odradek.network.server.file_range import FileRange
     from odradek.network.server.request import Request
     from odradek.network.server.transport import Transport
 

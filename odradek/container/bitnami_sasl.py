@@ -9,7 +9,7 @@ from odradek.container import java_options, listeners, settings
 from odradek.container.bitnami_tls import zookeeper_protocol
 from odradek.container.plan import Image, Plan, RefusedError, has_placeholder, items, read_file
 from odradek.network import config_providers
-from odradek.network.sasl.clients import LOGIN_MODULES
+from odradek.network.client._mechanisms import LOGIN_MODULES
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.java_options import JaasFile
 from odradek.timer.plurals import counted

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from odradek.dev.private_files import write_private
 from odradek.log.files.properties_text import format_properties
-from odradek.network.sasl.clients import LOGIN_MODULES
+from odradek.network.client._mechanisms import LOGIN_MODULES
 from odradek.network.sasl.jaas import format_module
 
 

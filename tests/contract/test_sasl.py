@@ -13,6 +13,7 @@ import pytest
 from confluent_kafka.admin import AdminClient
 
 from odradek.dev.polling import wait_until
+from odradek.network.client._mechanisms import client_mechanism
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Request
@@ -29,7 +30,6 @@ from odradek.network.protocol.messages.describe_user_scram_credentials import (
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.network.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from odradek.network.protocol.messages.sasl_handshake import SaslHandshakeRequest
-from odradek.network.sasl.clients import client_mechanism
 from odradek.network.sasl.scram_credential import BY_CODE, MECHANISMS, salted_password
 from tests.support import wire
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster

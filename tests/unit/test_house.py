@@ -36,13 +36,19 @@ BELOW: dict[str, tuple[str, ...]] = {
 }
 """The layers and modules that each layer may import. `odradek` is the modules directly in that folder."""
 
-BROKER_ORDER = """
-    errors java_hash linear_regex internal_topic_names gauge_family metrics registration stopping stop_signals watchdog
-    config logging cluster security quotas replication coordinator fetching share groups transactions topics http
-    telemetry admin requests api turns server_settings server_gauges descriptor_budget start_failures
-    assembly console server server_process
-"""
-"""The subpackages and modules of `broker`: each imports only those before it."""
+ORDERS = {
+    "network": """
+        version addresses allocator json_text small_file text_files plugins java_regex http_client _sockets
+        protocol sasl tls oauth config_providers client server
+    """,
+    "broker": """
+        errors java_hash linear_regex internal_topic_names gauge_family metrics registration stopping stop_signals
+        watchdog config logging cluster security quotas replication coordinator fetching share groups transactions
+        topics http telemetry admin requests api turns server_settings server_gauges descriptor_budget start_failures
+        assembly console server server_process
+    """,
+}
+"""The subpackages and modules of a package: each imports only those before it."""
 
 CIRCLES: list[set[str]] = []
 """Files that reach each other: none."""
@@ -117,9 +123,10 @@ def outside_floors(modules: dict[str, Module]) -> set[tuple[str, str]]:
     }
 
 
-def against_broker_order(modules: dict[str, Module]) -> set[tuple[str, str]]:
-    """(importer, imported) of every import within `broker` of a later subpackage."""
-    ranks = {name: BROKER_ORDER.split().index(name.split(".")[1]) for name in modules if name.startswith("broker.")}
+def against_order(modules: dict[str, Module], package: str) -> set[tuple[str, str]]:
+    """(importer, imported) of every import within a package of a later subpackage."""
+    order = ORDERS[package].split()
+    ranks = {name: order.index(name.split(".")[1]) for name in modules if name.startswith(f"{package}.")}
     return {
         (name, target)
         for name, rank in ranks.items()
@@ -136,8 +143,9 @@ class TestProduct:
     def test_no_import_leaves_its_floor_but_downwards(self) -> None:
         assert outside_floors(product()) == set()
 
-    def test_the_subpackages_of_the_broker_import_in_one_direction(self) -> None:
-        assert against_broker_order(product()) == set()
+    @pytest.mark.parametrize("package", ORDERS)
+    def test_subpackages_import_in_one_direction(self, package: str) -> None:
+        assert against_order(product(), package) == set()
 
     def test_loggers_are_named_explicitly(self) -> None:
         """Logger names are public: they have no `odradek.` prefix, and stay when a module moves."""
@@ -246,7 +254,21 @@ class TestRules:
                 ("broker/console/b.py", "if TYPE_CHECKING:\n    from odradek.broker.server import A"),
             ]
         )
-        assert against_broker_order(modules) == {("broker.console.b", "broker.server")}
+        assert against_order(modules, "broker") == {("broker.console.b", "broker.server")}
+
+    def test_an_import_against_the_order_of_the_network_is_found(self) -> None:
+        modules = parse(
+            [
+                ("network/protocol/a.py", "if TYPE_CHECKING:\n    from odradek.network.server.d import D"),
+                ("network/tls/b.py", "def f():\n    from odradek.network.client import c"),
+                ("network/client/c.py", "import odradek.network.tls.b"),
+                ("network/server/d.py", "import odradek.network.protocol.a"),
+            ]
+        )
+        assert against_order(modules, "network") == {
+            ("network.protocol.a", "network.server.d"),
+            ("network.tls.b", "network.client.c"),
+        }
 
     def test_circles_are_found_whole_and_apart(self) -> None:
         modules = parse(

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.listener_values import Levels
+from odradek.network.client._mechanisms import LOGIN_MODULES
 from odradek.network.sasl import java_options
-from odradek.network.sasl.clients import LOGIN_MODULES
 from odradek.network.sasl.jaas import JaasError, LoginModule, parse_single
 from odradek.network.sasl.java_options import JaasFile
 

@@ -30,9 +30,9 @@ from odradek.broker.security.sasl.authenticator import (
 )
 from odradek.broker.security.sasl.jaas_sources import JaasSources, own_text
 from odradek.broker.security.sasl.signed_tokens import SignedTokens
+from odradek.network.client._mechanisms import SERVED
 from odradek.network.plugins import load_class
 from odradek.network.sasl import gssapi_exchange, oauthbearer, plain
-from odradek.network.sasl.clients import SERVED
 from odradek.network.sasl.gssapi_exchange import GssapiServer
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.kerberos import SERVICE_NAME, KerberosLogin, default_realm, service_name

@@ -16,7 +16,7 @@ from odradek.broker.config.honoured import OF_MECHANISMS, plain_name
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.listener_values import ListenerValues
 from odradek.broker.security.sasl.jaas_sources import JaasSources, own_text
-from odradek.network.sasl.clients import SERVED, client_mechanism
+from odradek.network.client._mechanisms import SERVED, client_mechanism
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.login import login_wrapper
 

@@ -13,11 +13,11 @@ from typing import Any
 
 import pytest
 
+from odradek.network.client._mechanisms import client_mechanism
 from odradek.network.oauth import login
 from odradek.network.oauth.access_token import AccessToken, NoTokenNow, TokenError
 from odradek.network.oauth.kept_token import KeptToken
 from odradek.network.oauth.keys import HANDLER, URL
-from odradek.network.sasl.clients import client_mechanism
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.mechanism import SaslError
 from tests.support.certificates import Authority
