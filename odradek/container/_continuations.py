@@ -15,9 +15,12 @@ _FOLDED = re.compile(r"""("(?:\\.|[^"\\])*+"|'(?:\\.|[^'\\])*+')|\\(?=\s|$)""")
 _MULTI_LINE_KEYS = ("sasl.jaas.config", "ssl.keystore.key", "ssl.keystore.certificate.chain", ".certificates")
 
 
-def join_lines(plan: Plan) -> None:
+def joined(name: str, value: str) -> str:
     """YAML folds the line break after a backslash into a space. Such a backslash is removed only from a login module,
     outside its quotes, and from PEM text: in other values it may be part of a password."""
-    for name in filter(names.is_key, plan.variables):
-        value = _CONTINUATION.sub(r"\1", plan.variables[name])
-        plan.variables[name] = _FOLDED.sub(r"\1", value) if names.key_of(name).endswith(_MULTI_LINE_KEYS) else value
+    value = _CONTINUATION.sub(r"\1", value)
+    return _FOLDED.sub(r"\1", value) if names.key_of(name).endswith(_MULTI_LINE_KEYS) else value
+
+
+def join_lines(plan: Plan) -> None:
+    plan.variables |= {name: joined(name, value) for name, value in plan.variables.items() if names.is_key(name)}

@@ -1,4 +1,4 @@
-"""Turns the environment of a Kafka container into broker settings, and refuses security that it cannot apply."""
+"""Turns a container's variables into settings by the image's rules, and refuses security that it cannot apply."""
 
 from __future__ import annotations
 
@@ -7,26 +7,14 @@ import warnings
 from collections.abc import Collection, Mapping
 from pathlib import Path, PurePosixPath
 
+from odradek.container import names
+from odradek.container._continuations import joined
 from odradek.errors import ClusterError
 
-_PREFIX = "KAFKA_"
-_OF_LISTENER = "KAFKA_LISTENER_NAME_"
-# Where a container's broker listens and keeps its data, which mode it runs in, and how its JVM does.
-_NOT_SETTINGS = (
-    "KAFKA_ADVERTISED_",
-    "KAFKA_BROKER_ID",
-    "KAFKA_CONTROLLER_",
-    "KAFKA_HEAP_",
-    "KAFKA_INTER_BROKER_",
-    "KAFKA_JMX_",
-    "KAFKA_JVM_",
-    "KAFKA_LISTENER",
-    "KAFKA_LOG4J_",
-    "KAFKA_LOG_DIRS",
-    "KAFKA_NODE_ID",
-    "KAFKA_OPTS",
-    "KAFKA_PROCESS_",
-    "KAFKA_ZOOKEEPER_",
+_OF_LISTENER = "listener.name."
+# The cluster decides where its broker listens and keeps its data, and which mode it runs in.
+_OF_THE_CLUSTER = re.compile(
+    r"(advertised|controller|inter\.broker|log4j|process|zookeeper)\.|broker\.id|listener|log\.dirs|node\.id"
 )
 _SECURITY_WORD = re.compile(
     r"(?:^|_)(?:ACLS?|AUTH\w*|CREDENTIALS?|JAAS|PASSWORDS?|SASL|SECURITY|SSL|TLS|USERS?)(?:_|$)"
@@ -37,15 +25,12 @@ _SECURITY_OPTION = re.compile(r"-D(java\.security\.(?:auth\.|krb5\.)[\w.]+|javax
 _USE_SECURITY = 'or use KafkaContainer(security="SASL_SSL")'
 _USE_JAAS = "set KAFKA_LISTENER_NAME_<LISTENER>_<MECHANISM>_SASL_JAAS_CONFIG"
 _USE_STORES = "set KAFKA_SSL_KEYSTORE_LOCATION, KAFKA_SSL_TRUSTSTORE_LOCATION and their _PASSWORD variables"
-_SEPARATORS = {"_": ".", "__": "_", "___": "-"}
 
 
 def normalized(env: Mapping[str, object]) -> dict[str, str]:
     """With Bitnami's `KAFKA_CFG_X` as `KAFKA_X`, and each value on one line, as a properties file needs it."""
-    return {
-        re.sub("^KAFKA_CFG_", _PREFIX, name): re.sub(r"\\?\s*[\r\n]\s*", " ", str(value)).strip()
-        for name, value in env.items()
-    }
+    renamed = {re.sub(f"^{names.BITNAMI_PREFIX}", names.PREFIX, name): str(value) for name, value in env.items()}
+    return {name: re.sub(r"\s*[\r\n]\s*", " ", joined(name, value)).strip() for name, value in renamed.items()}
 
 
 def broker_settings(env: Mapping[str, str], listeners: Collection[str], ignored: Collection[str]) -> dict[str, str]:
@@ -56,21 +41,23 @@ def broker_settings(env: Mapping[str, str], listeners: Collection[str], ignored:
         if option := _SECURITY_OPTION.search(value):
             cure = _USE_STORES if option[1].startswith("javax") else _USE_JAAS
             raise ClusterError(f"{name}: -D{option[1]} cannot be applied; {cure}, {_USE_SECURITY}")
-        if name.startswith(_OF_LISTENER):
-            listener, key = _listener_setting(name, [*listeners, *ignored])
-            if listener is not None and listener in listeners:
-                _check_known(name, key if _is_key(key) else key.partition(".")[2], value)
-                settings[f"listener.name.{listener.lower()}.{key}"] = value
-            elif listener not in ignored:
+        if not name.startswith(names.PREFIX):
+            continue
+        key = names.key_of(name)
+        if key.startswith(_OF_LISTENER):
+            listener, key = _listener_setting(key, [*listeners, *ignored])
+            if listener in ignored:
+                continue
+            if listener is None:
                 have = ", ".join(listeners)
                 raise ClusterError(
                     f"{name} does not match any of the listeners ({have}); add its listener to KAFKA_LISTENERS"
                 )
-        elif name.startswith(_NOT_SETTINGS):
+        elif _OF_THE_CLUSTER.match(key):
             _check_droppable(name, value)
-        elif name.startswith(_PREFIX):
-            key = _key(name.removeprefix(_PREFIX))
-            _check_known(name, key, value)
+            continue
+        _check_known(name, key, value)
+        if names.is_key(name):
             settings[key] = value
     return settings
 
@@ -92,25 +79,21 @@ def with_host_paths(settings: Mapping[str, str], volumes: Mapping[str, str]) -> 
     return replaced, [host for host in volumes if host not in used]
 
 
-def _key(name: str) -> str:
-    return re.sub("_{1,3}", lambda found: _SEPARATORS[found[0]], name.lower())
-
-
-def _listener_setting(name: str, listeners: Collection[str]) -> tuple[str | None, str]:
+def _listener_setting(key: str, listeners: Collection[str]) -> tuple[str | None, str]:
     """An underscore in the listener's name may be written once or twice, and SCRAM's hyphens in any way."""
-    rest = name.removeprefix(_OF_LISTENER)
     for listener in sorted(listeners, key=len, reverse=True):
-        spelled = "[_-]{1,3}".join(map(re.escape, re.split("[_-]", listener)))
-        if found := re.match(f"{spelled}_", rest, re.IGNORECASE):
-            return listener, re.sub(r"^scram[._-]sha[._-]", "scram-sha-", _key(rest[found.end() :]))
-    return None, ""
+        spelled = "[._-]".join(map(re.escape, re.split("[_-]", listener.lower())))
+        if found := re.fullmatch(rf"{spelled}\.(.*)", key.removeprefix(_OF_LISTENER)):
+            rest = re.sub(r"^scram[._-]sha[._-]", "scram-sha-", found[1])
+            return listener, f"{_OF_LISTENER}{listener.lower()}.{rest}"
+    return None, key
 
 
 def _is_key(key: str) -> bool:
     from odradek.broker.config.broker_keys import BROKER_KEYS
-    from odradek.broker.config.honoured import OF_THE_AUTHORIZER
+    from odradek.broker.config.honoured import OF_THE_AUTHORIZER, plain_name
 
-    return key in BROKER_KEYS or key in OF_THE_AUTHORIZER
+    return plain_name(key) in BROKER_KEYS or plain_name(key) in OF_THE_AUTHORIZER
 
 
 def _is_security(name: str, value: str) -> bool:
@@ -124,7 +107,8 @@ def _check_known(name: str, key: str, value: str) -> None:
     if _NEVER_OF_A_PLUGIN.match(name):
         cure = _USE_STORES if re.search("SSL|TLS|CERT", name) else _USE_JAAS
         raise ClusterError(f"{name} is not a broker setting and cannot be applied; {cure}, {_USE_SECURITY}")
-    warnings.warn(f"{name} is not a broker setting: it has no effect unless a plug-in reads {key}", stacklevel=5)
+    unless = f" unless a plug-in reads {key}" if names.is_key(name) else ""
+    warnings.warn(f"{name} is not a broker setting: it has no effect{unless}", stacklevel=5)
 
 
 def _check_droppable(name: str, value: str) -> None:

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from odradek.container.plan import items
 from odradek.errors import ClusterError
 
 HOST = "127.0.0.1"
@@ -42,7 +43,7 @@ def plan_listeners(env: Mapping[str, str], port: int, bound: Mapping[int, int], 
 
     One listener stands for all of the container's, unless they differ in protocol, settings or host port.
     """
-    ignored = _items(env.get("KAFKA_CONTROLLER_LISTENER_NAMES", "").upper())
+    ignored = items(env.get("KAFKA_CONTROLLER_LISTENER_NAMES", "").upper())
     listeners = [each for each in _parse(env) if each.name not in ignored]
     ports = {port, _USUAL_PORT, *(each.port for each in listeners)}
     wanted = {bound[each] for each in ports if each in bound}
@@ -92,12 +93,12 @@ def _separate(
 
 def _parse(env: Mapping[str, str]) -> list[Listener]:
     mapped = {}
-    for item in _items(env["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"].upper()):
+    for item in items(env["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"].upper()):
         name, _, protocol = item.partition(":")
         mapped[name.strip()] = protocol.strip()
     protocols = {name: name for name in _PROTOCOLS} | mapped
     listeners = []
-    for item in _items(env["KAFKA_LISTENERS"].upper()):
+    for item in items(env["KAFKA_LISTENERS"].upper()):
         found = re.fullmatch(r"([\w-]+)://.*:(\d+)", item)
         if found is None:
             raise ClusterError(f"KAFKA_LISTENERS: {item!r} is not NAME://HOST:PORT")
@@ -112,12 +113,8 @@ def _parse(env: Mapping[str, str]) -> list[Listener]:
     declared = {each.name for each in listeners}
     if all(each.protocol == PLAINTEXT for each in listeners):
         # The container would not serve these either, but whoever advertises one expects security.
-        for item in _items(env.get("KAFKA_ADVERTISED_LISTENERS", "").upper()):
+        for item in items(env.get("KAFKA_ADVERTISED_LISTENERS", "").upper()):
             name = item.partition(":")[0]
             if name not in declared and protocols.get(name, PLAINTEXT) != PLAINTEXT:
                 raise ClusterError(f"KAFKA_ADVERTISED_LISTENERS has the listener {name}; add it to KAFKA_LISTENERS")
     return listeners
-
-
-def _items(text: str) -> list[str]:
-    return [item.strip() for item in text.split(",") if item.strip()]

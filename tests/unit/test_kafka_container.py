@@ -10,6 +10,10 @@ from testcontainers.community.kafka import KafkaContainer as Original
 from testcontainers.core.wait_strategies import ExecWaitStrategy
 
 from odradek import ClusterError, testing
+from odradek.container._continuations import join_lines
+from odradek.container.layout import Layout
+from odradek.container.plan import Plan
+from odradek.container.settings import apply_variables
 from odradek.testing import KafkaContainer
 from tests.support.paths import ROOT
 
@@ -138,6 +142,29 @@ def test_settings_from_the_environment(cluster, tmp_path):
         "listener.security.protocol.map": "SASL_SSL:SASL_SSL,BROKER:PLAINTEXT",
         "inter.broker.listener.name": "BROKER",
     }
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "expected"),
+    [
+        ("KAFKA_A_B__C___D", "x", {"a.b_c-d": "x"}),
+        ("KAFKA_CFG_NUM_PARTITIONS", "3", {"num.partitions": "3"}),
+        ("KAFKA_LOG_CLEANUP_POLICY", "compact,\\\n  delete", {"log.cleanup.policy": "compact,delete"}),
+        ("KAFKA_SASL_JAAS_CONFIG", r'M required \ a="\ ";', {"sasl.jaas.config": r'M required  a="\ ";'}),
+        ("KAFKA_SSL_KEY_PASSWORD", r"a\ b", {"ssl.key.password": r"a\ b"}),
+        ("KAFKA_CREATE_TOPICS", "orders:1:1", {}),
+        ("KAFKA_GC_LOG_OPTS", "-Xlog:gc", {}),
+        ("KAFKA_HEAP_OPTS", "-Xmx1g", {}),
+        ("KAFKA_JMX_PORT", "9101", {}),
+        ("KAFKA_VERSION", "3.9.0", {}),
+    ],
+)
+def test_a_variable_sets_the_same_key_as_in_the_image(cluster, name, value, expected):
+    plan = Plan(Layout.of({}), {}, {name: value})
+    join_lines(plan)
+    apply_variables(plan)
+    KafkaContainer().with_env(name, value).start()
+    assert cluster.call_args.kwargs["config"] == plan.settings == expected
 
 
 @pytest.mark.parametrize(
