@@ -1,6 +1,7 @@
 """Earlier import names of Odradek's packages: `broker`, `log` and the others resolve to `odradek.broker` and so on.
 
 An alias is the same module object as the real name, and applies only where the user has no module of that name.
+ODRADEK_NO_ALIASES=1 turns these top-level names off. Earlier names below `odradek` hide nothing and always work.
 `odradek.pth` calls `install` at every interpreter start, so this module imports nothing that is not loaded by then.
 That is also before pytest could rewrite it, which it would warn of without this marker: PYTEST_DONT_REWRITE.
 """
@@ -73,6 +74,8 @@ MOVED = {
 A key begins with the current name of its parent package: `broker.cli.errors` is listed as `cli.errors`.
 """
 
+# Importing `odradek` adds the finder for the names below it; only `install` enables the top-level names.
+_installed = False
 # Entries of sys.path whose top-level packages are Odradek's own: a checkout, or the zip for Spark.
 _own_entries: set[str] = set()
 # The own spec of each module that has an alias.
@@ -81,8 +84,15 @@ _real_specs: "dict[str, ModuleSpec | None]" = {}
 
 def install() -> None:
     """Enable the aliases. The finder goes first: Python's own would load `broker.api` again as a second module."""
+    global _installed
+    _installed = True
     if AliasFinder not in sys.meta_path:
         sys.meta_path.insert(0, AliasFinder)
+
+
+def _turned_off() -> bool:
+    """Read at each import, so that a program can set the variable itself."""
+    return os.environ.get("ODRADEK_NO_ALIASES", "").strip().lower() not in ("", "0", "false", "no", "off")
 
 
 def redirect(name: str, init_file: str) -> None:
@@ -90,6 +100,8 @@ def redirect(name: str, init_file: str) -> None:
     install()
     _own_entries.add(os.path.realpath(os.path.dirname(os.path.dirname(init_file))))
     del sys.modules[name]
+    if _turned_off() and _users_module(name, None) is None:
+        raise ModuleNotFoundError(f"No module named {name!r}", name=name)
     __import__(name)
 
 
@@ -111,7 +123,7 @@ class AliasFinder:
         if top == "odradek":
             # `from broker.cli import errors` asks for a moved module by the real name of its earlier package.
             return _alias(name, current_name(rest)) if rest and current_name(rest) != name else None
-        if top not in PACKAGES:
+        if top not in PACKAGES or not _installed:
             return None
         parent = sys.modules.get(name.rpartition(".")[0])
         if getattr(parent, "__name__", "").startswith("odradek."):
@@ -119,7 +131,7 @@ class AliasFinder:
         if rest and not _is_namespace(getattr(parent, "__spec__", None)):
             return None
         # A directory without `__init__.py`, such as `log/` or `tests/broker/`, hides only the names that it has.
-        return _users_module(name, path) or _alias(name, current_name(name))
+        return _users_module(name, path) or (None if _turned_off() else _alias(name, current_name(name)))
 
 
 class AliasLoader:

@@ -1,5 +1,6 @@
 """The import names of earlier releases."""
 
+import importlib
 import subprocess
 import sys
 
@@ -67,8 +68,9 @@ def test_a_checkout_that_is_not_installed_has_the_aliases_too(environment):
 
 @pytest.mark.parametrize("name", MOVED)
 def test_a_moved_module_has_its_earlier_name(name):
-    __import__(name)
-    assert sys.modules[name] is sys.modules[current_name(name)]
+    assert importlib.import_module(f"odradek.{name}") is sys.modules[f"odradek.{MOVED[name]}"]
+    parent = name.rpartition(".")[0]
+    assert not parent or current_name(parent) == f"odradek.{parent}", "a key begins with its parent's current name"
 
 
 @pytest.mark.parametrize(

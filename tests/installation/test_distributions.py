@@ -18,9 +18,16 @@ def test_every_top_level_name_contains_odradek(wheel):
     assert {name for name in contents(wheel) if "odradek" not in name.split("/")[0]} == set()
 
 
-def test_every_file_of_the_top_level_folders_is_installed_below_odradek(wheel):
-    files = (path for package in PACKAGES for path in (ROOT / package).rglob("*") if "__pycache__" not in path.parts)
-    expected = {f"odradek/{path.relative_to(ROOT)}" for path in files if path.is_file()}
+def test_every_file_of_the_packages_is_installed_below_odradek(wheel):
+    folders = {ROOT / name: name for name in PACKAGES}
+    folders |= {path: path.name for path in (ROOT / "odradek").iterdir() if not path.is_symlink()}
+    expected = {
+        f"odradek/{name}/{path.relative_to(folder)}"
+        for folder, name in folders.items()
+        for path in folder.rglob("*")
+        if path.is_file() and "__pycache__" not in path.parts
+    }
+    assert "odradek/cli/main.py" in expected
     assert "odradek/broker/console/static/index.html" in expected
     found = {name for name in contents(wheel) if name.count("/") > 1 and name.startswith("odradek/")}
     # The C module depends on a compiler; test_c_module.py covers it.
