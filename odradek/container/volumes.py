@@ -108,8 +108,8 @@ def _partitions(directory: Path) -> list[Path]:
 def log_directory(volume: Path) -> Path:
     """The log directory in Odradek's own volume. Raises `RefusedError` if there are two.
 
-    Release b5a8ebb mounted the volume one level higher, so its logs are in the subdirectory `data`. They are used in
-    place. Plain files at the top do not count: a failed start of release b436027 leaves some.
+    Release 0.1.0 mounted the volume one level higher, so its logs are in the subdirectory `data`. They are used in
+    place. Plain files at the top do not count: a failed start of release 0.1.1 leaves some.
     """
     nested = volume / "data"
     if not os.path.exists(nested / META_PROPERTIES) and not _partitions(nested):
