@@ -1,4 +1,4 @@
-"""The rules of docs/architecture.md, read off the source.
+"""The rules of docs/development/architecture.md, read off the source.
 
 Where the code does not keep a rule yet, the place stands in a list here. The lists only shrink: a place that is not in
 its list fails, and so does an entry that is no longer true.
@@ -42,7 +42,7 @@ ORDERS = {
         protocol sasl tls oauth config_providers client server
     """,
     "broker": """
-        errors java_hash linear_regex internal_topic_names gauge_family metrics registration stopping stop_signals
+        linear_regex internal_topic_names gauge_family metrics registration stopping stop_signals
         watchdog config logging cluster security quotas replication coordinator fetching share groups transactions
         topics http telemetry admin requests api turns server_settings server_gauges descriptor_budget start_failures
         assembly console server server_process
