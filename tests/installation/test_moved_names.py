@@ -85,7 +85,7 @@ def test_moved_modules_keep_their_names_below_odradek(python, variables):
 @pytest.mark.parametrize("python", ["wheel", "checkout"], indirect=True)
 def test_the_commands_and_the_test_helpers_keep_their_names(python):
     shown = python("-c", NOT_FOR_SPARK, **OFF)
-    assert shown == "odradek.container.names odradek.testing._environment odradek.broker.errors odradek.cli.wait"
+    assert shown == "odradek.container.names odradek.testing._environment odradek.client.errors odradek.cli.wait"
     assert python("-m", "odradek.broker.cli.wait", "--help", **OFF).startswith("Usage: ")
     assert python("-m", "broker.dev.wait", "--help").startswith("Usage: ")
 
