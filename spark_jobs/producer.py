@@ -5,9 +5,10 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable
 
-from odradek.client import _producer
 from odradek.client._outgoing import Batch
 from odradek.client._producer import ProduceError as ProduceError
+from odradek.client._producer import Producer as ClientProducer
+from odradek.client._producer import ProducerSettings
 from odradek.client._routing import Failure
 from odradek.client._topics import partition_count
 from odradek.client.transaction import Transaction
@@ -27,11 +28,11 @@ _CURES = {
 }
 
 
-class Producer(_producer.Producer):
+class Producer(ClientProducer):
     def __init__(
         self, options: WriteOptions, client: ClusterClient, clock: Clock, transaction: Transaction | None = None
     ) -> None:
-        settings = _producer.ProducerSettings(
+        settings = ProducerSettings(
             acks=options.acks,
             idempotent=options.idempotent,
             request_bytes=options.request_bytes,

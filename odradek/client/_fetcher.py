@@ -62,7 +62,7 @@ class PartitionGone(ApiError):
     """The cause for a partition that was deleted, even if a new topic has taken its name."""
 
 
-def fetch_request(
+def request_for(
     positions: Mapping[TopicPartition, int], settings: FetchSettings, topic_ids: Mapping[str, bytes]
 ) -> FetchRequest:
     """The partitions keep their order, which decides whose records fit into the response."""
@@ -253,7 +253,7 @@ class Fetcher(Generic[T]):
             if route is not None and route not in busy:
                 due.setdefault(route, {})[partition] = offset
         for route, offsets in due.items():
-            request = fetch_request(offsets, self._settings, self._topic_ids)
+            request = request_for(offsets, self._settings, self._topic_ids)
             newest = BY_NAME_VERSION if any(each.topic_id == ZERO_UUID for each in request.topics) else BY_ID_VERSION
             try:
                 lane = self._lanes.get(route) or self._connect(route)

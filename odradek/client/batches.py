@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple, cast
 
-from odradek.client import _fetcher
+from odradek.client._fetcher import BY_NAME_VERSION, FetchSettings, request_for
 from odradek.client.errors import CommandError
 from odradek.log.errors import LogError
 from odradek.log.records.batch import Buffer, RecordBatch
@@ -16,9 +16,9 @@ from odradek.log.records.visibility import with_visibility
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.fetch import FetchRequest, PartitionData
 
-MAX_FETCH_VERSION = _fetcher.BY_NAME_VERSION
-MAX_WAIT_MS = _fetcher.FetchSettings().wait_ms
-PARTITION_BYTES = _fetcher.FetchSettings().partition_bytes
+MAX_FETCH_VERSION = BY_NAME_VERSION
+MAX_WAIT_MS = FetchSettings().wait_ms
+PARTITION_BYTES = FetchSettings().partition_bytes
 
 Batch = RecordBatch | LegacyBatch
 
@@ -42,7 +42,7 @@ class Fetched(NamedTuple):
 
 def fetch_request(positions: Mapping[TopicPartition, int], isolation_level: int, wait_ms: int) -> FetchRequest:
     """The partitions keep their order, which decides whose records fit into the response."""
-    return _fetcher.fetch_request(positions, _fetcher.FetchSettings(isolation_level, wait_ms), {})
+    return request_for(positions, FetchSettings(isolation_level, wait_ms), {})
 
 
 def fetched(partition: TopicPartition, data: PartitionData, first: int, stop: int | None) -> Fetched:

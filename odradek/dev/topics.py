@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from odradek.client import _topics
+from odradek.client._topics import create_topic as create
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.controller.topic_names import topic_name_fault
@@ -74,7 +74,7 @@ def _create(
     client: ClusterClient, name: str, partitions: int, replicas: int, config: Mapping[str, str], *, exist_ok: bool
 ) -> None:
     try:
-        _topics.create_topic(client, name, partitions, replicas, config.items(), exist_ok=exist_ok)
+        create(client, name, partitions, replicas, config.items(), exist_ok=exist_ok)
     except ApiError as error:
         raise CommandError(f"topic {name}: {describe(error.code, error.message)}") from None
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from odradek.broker.admin.configs import DELETE, SET, TOPIC_RESOURCE
 from odradek.broker.console.api.question import Question, cluster_refused, refused
-from odradek.client import _topics
+from odradek.client._topics import create_topic as create
 from odradek.client.errors import CommandError
 from odradek.client.group_offsets import Target, commit_offsets, committed_offsets, new_offsets
 from odradek.client.group_view import view
@@ -42,7 +42,7 @@ def create_topic(client: ClusterClient, question: Question) -> Any:
     replicas = question.number("replicas", -1, low=-1, high=32_767)
     configs = [(key, str(value)) for key, value in question.map("configs", MAX_CONFIGS).items()]
     try:
-        _topics.create_topic(client, name, partitions, replicas, configs, timeout_ms=TIMEOUT_MS)
+        create(client, name, partitions, replicas, configs, timeout_ms=TIMEOUT_MS)
     except ApiError as error:
         _check(error.code, error.message)
     return {}
