@@ -1,4 +1,4 @@
-"""Programs written for the previous release, after `pip install --upgrade` from it."""
+"""Programs written for the two previous releases, after `pip install --upgrade` from each."""
 
 import ast
 import json
@@ -8,11 +8,13 @@ import pytest
 
 from _odradek_aliases import PACKAGES
 from odradek import Cluster
+from odradek.dev.processes import free_ports
 from odradek.network.version import VERSION
+from odradek.spark_jobs.package import build_zip
 from tests.installation.environments import Environment, write
 from tests.installation.interface import documented_imports, listed
 from tests.site.test_start import ADDRESS
-from tests.support.releases import EMBEDDED_RELEASE, source_of
+from tests.support.releases import EMBEDDED_RELEASE, KAFKA4_RELEASE, source_of
 
 pytestmark = pytest.mark.system
 
@@ -28,32 +30,63 @@ REMOVED = {
     "log.files.txn_index:CompletedTransaction",
     "spark_jobs.resolve:check_data_loss",
 }
-"""Undocumented internals, which the changelog lists."""
+"""Undocumented internals of `EMBEDDED_RELEASE`, which the changelog lists."""
 
 MISSING = """
 import json, pkgutil, sys
 missing = []
-for name in json.load(open(sys.argv[1])):
+for name, fields in json.load(open(sys.argv[1])).items():
     try:
-        pkgutil.resolve_name(name)
+        found = pkgutil.resolve_name(name)
     except (ImportError, AttributeError):
         missing.append(name)
+    else:
+        if fields and list(getattr(found, "_fields", ())) != fields:
+            missing.append(f"{name} with the fields {fields}")
 print(json.dumps(missing))
 """
 
+only_the_last = pytest.mark.parametrize("commit", [KAFKA4_RELEASE], indirect=True, scope="module")
+
+
+@pytest.fixture(scope="module", params=[KAFKA4_RELEASE, EMBEDDED_RELEASE])
+def commit(request):
+    return request.param
+
 
 @pytest.fixture(scope="module")
-def release(tmp_path_factory):
-    return source_of(EMBEDDED_RELEASE, tmp_path_factory.mktemp("release"))
+def release(commit, tmp_path_factory):
+    return source_of(commit, tmp_path_factory.mktemp("release"))
 
 
 @pytest.fixture(scope="module")
-def upgraded(release, wheel, tmp_path_factory):
+def upgraded(commit, release, wheel, tmp_path_factory):
     environment = Environment(tmp_path_factory.mktemp("upgraded"))
     environment.install(release)
-    assert environment.evaluate("import broker.cli.main as main; print(main.__name__)") == "broker.cli.main"
+    shown = environment.evaluate("import broker.cli.main as main; print(main.__name__)")
+    assert shown == ("broker.cli.main" if commit == EMBEDDED_RELEASE else "odradek.broker.cli.main")
     environment.install("--upgrade", wheel)
     return environment
+
+
+def released_names(release, packages, prefix=""):
+    """`module:` and `module:name` of its functions and classes, each with its fields if it is a named tuple."""
+    names = {}
+    for file in (file for package in packages for file in (release / package).rglob("*.py") if file == file.resolve()):
+        module = ".".join(file.relative_to(release).with_suffix("").parts).removesuffix(".__init__")
+        module = module if module.startswith("odradek") else prefix + module
+        names[f"{module}:"] = None
+        for each in ast.parse(file.read_text()).body:
+            if not getattr(each, "name", "_").startswith("_"):
+                is_tuple = "NamedTuple" in map(ast.unparse, getattr(each, "bases", ()))
+                fields = [part.target.id for part in each.body if isinstance(part, ast.AnnAssign)] if is_tuple else None
+                names[f"{module}:{each.name}"] = fields
+    return names
+
+
+def missing(environment, names, tmp_path, **variables):
+    (tmp_path / "names.json").write_text(json.dumps(names))
+    return set(json.loads(environment.run(environment.python, "-c", MISSING, tmp_path / "names.json", **variables)))
 
 
 def examples(page):
@@ -65,26 +98,42 @@ def test_the_upgrade_leaves_no_old_module(upgraded):
     assert upgraded.run(upgraded.python, "-m", "broker", "--version") == f"odradek, version {VERSION}"
 
 
-def test_every_module_function_and_class_can_be_imported(release, upgraded, tmp_path):
-    names = []
-    for file in (file for package in (*PACKAGES, "odradek") for file in (release / package).rglob("*.py")):
-        module = ".".join(file.relative_to(release).with_suffix("").parts).removesuffix(".__init__")
-        defined = [each.name for each in ast.parse(file.read_text()).body if hasattr(each, "name")]
-        names += [f"{module}:{name}" for name in ("", *defined) if not name.startswith("_")]
+def test_every_module_function_and_class_can_be_imported(commit, release, upgraded, tmp_path):
+    names = released_names(release, (*PACKAGES, "odradek"))
     assert len(names) > 3000
-    (tmp_path / "names.json").write_text(json.dumps(names))
-    assert set(json.loads(upgraded.run(upgraded.python, "-c", MISSING, tmp_path / "names.json"))) == REMOVED
+    assert any(names.values())
+    assert missing(upgraded, names, tmp_path) == (REMOVED if commit == EMBEDDED_RELEASE else set())
+
+
+@only_the_last
+def test_the_names_below_odradek_need_no_aliases(release, upgraded, tmp_path):
+    names = released_names(release, (*PACKAGES, "odradek"), "odradek.")
+    assert missing(upgraded, names, tmp_path, ODRADEK_NO_ALIASES="1") == set()
+
+
+@only_the_last
+def test_the_zip_for_spark_has_the_names_that_it_had(release, environment, tmp_path):
+    names = released_names(release, ("log", "network", "spark_jobs", "timer"), "odradek.")
+    build_zip(tmp_path / "odradek.zip")
+    assert missing(environment, names, tmp_path, PYTHONPATH=str(tmp_path / "odradek.zip")) == set()
 
 
 def test_documented_imports_are_in_the_public_interface(release):
     documented = {each for page in release.rglob("*.md") for each in documented_imports(page.read_text())}
-    assert "spark_jobs.source:register" in documented
+    assert any(each.endswith("spark_jobs.source:register") for each in documented)
     assert documented <= listed("import ")
 
 
 def test_the_python_examples(release, upgraded):
     [program] = examples(release / "docs" / "start" / "python.md")
-    assert "9 orders, all of them after a broker was lost" in upgraded.evaluate(program)
+    assert re.search("9 orders(, all of them)? after a broker", upgraded.evaluate(program))
+
+
+@only_the_last
+def test_the_testcontainers_example(release, upgraded):
+    [program] = examples(release / "docs" / "testcontainers.md")
+    [port] = free_ports(1)
+    assert upgraded.evaluate(program.replace("19093", str(port)) + "print(kafka.status)") == "exited"
 
 
 def test_the_pytest_examples(release, upgraded, tmp_path):
