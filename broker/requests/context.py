@@ -1,7 +1,7 @@
 """What a handler can reach: the parts of one running broker.
 
-`BrokerServer` fills the context in start-up order. Handlers run only after request processing is enabled, when every
-field is set; parts that are built by other packages are typed by what handlers need of them.
+`BrokerServer` sets the foundations below and then adds the subsystems, in start-up order. Handlers run only after
+request processing is enabled, when every field is set.
 """
 
 from __future__ import annotations
@@ -12,36 +12,18 @@ from typing import TYPE_CHECKING, Protocol
 from odradek.broker.cluster.features import Features
 from odradek.broker.fetching.conversion_queue import ConversionQueue, RunConversion, run_at_once
 from odradek.broker.replication.action_queue import ActionQueue
+from odradek.broker.requests._subsystems import Administration, Authorization, Coordinators, Shares, Storage
 from odradek.broker.requests.start_gate import StartGate
 from odradek.timer.worker import Workers
 
 if TYPE_CHECKING:
-    from odradek.broker.admin.configs import ConfigAdmin
     from odradek.broker.cluster.metadata_cache import MetadataCache
     from odradek.broker.config.kafka_config import KafkaConfig
-    from odradek.broker.config.share_settings import ShareGroupSettings
-    from odradek.broker.config.view import ConfigView
-    from odradek.broker.fetching.fetch_contexts import FetchManager
-    from odradek.broker.groups.coordinator import GroupCoordinator
     from odradek.broker.metrics import MetricsRegistry
     from odradek.broker.quotas.quotas import Quotas
-    from odradek.broker.replication.become_leader_or_follower import RoleChanges
-    from odradek.broker.replication.replica_manager import ReplicaManager
-    from odradek.broker.security.acl_authorizer import AclAuthorizer
-    from odradek.broker.security.authorization import Authorizer
     from odradek.broker.security.peers import PeerSecurity
     from odradek.broker.security.tokens.manager import TokenManager
-    from odradek.broker.share.dead_letters import DeadLetterQueue
-    from odradek.broker.share.persister import Persister
-    from odradek.broker.share.share_partitions import SharePartitions
-    from odradek.broker.share.state.coordinator import ShareCoordinator
     from odradek.broker.telemetry.telemetry import ClientTelemetry
-    from odradek.broker.topics.auto_topic_creation import AutoTopicCreation
-    from odradek.broker.topics.topic_admin import TopicAdmin
-    from odradek.broker.transactions.coordinator import TransactionCoordinator
-    from odradek.broker.transactions.partition_adder import PartitionAdder
-    from odradek.broker.transactions.producer_ids import ProducerIdManager
-    from odradek.broker.transactions.verifier import TransactionVerifier
     from odradek.controller.controller import Controller
     from odradek.controller.zk.admin import AdminZkClient
     from odradek.controller.zk.client import ZkClient
@@ -63,7 +45,7 @@ class CoordinatorHooks(Protocol):
         ...
 
 
-class BrokerContext:
+class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization):
     """The collaborators of one broker. One instance lives as long as its `BrokerServer`."""
 
     config: KafkaConfig
@@ -73,35 +55,18 @@ class BrokerContext:
     chance: Chance
     metrics: MetricsRegistry
     metadata_cache: MetadataCache
-    replica_manager: ReplicaManager
-    role_changes: RoleChanges
-    fetch_manager: FetchManager
-    fetch_max_bytes: int
-    authorizer: Authorizer
-    acls: AclAuthorizer | None
     quotas: Quotas
     peer_security: PeerSecurity
     zk: ZkClient
     zk_admin: AdminZkClient
-    topic_admin: TopicAdmin
-    auto_topic_creation: AutoTopicCreation
-    config_admin: ConfigAdmin
-    config_view: ConfigView
-    producer_ids: ProducerIdManager
     controller: Controller
-    group_coordinator: GroupCoordinator
-    share_partitions: Callable[[], SharePartitions]
-    dead_letters: DeadLetterQueue
-    share_coordinator: ShareCoordinator
-    share_settings: ShareGroupSettings
-    share_persister: Persister
     tokens: TokenManager | None
     telemetry: ClientTelemetry | None
-    txn_coordinator: TransactionCoordinator
-    transaction_verifier: TransactionVerifier
-    partition_adder: PartitionAdder
     cluster_id: str
     broker_id: int
+
+    # Unlike its subsystems, the context is filled step by step.
+    __setattr__, __delattr__ = object.__setattr__, object.__delattr__
 
     def __init__(self) -> None:
         self.served_versions: dict[int, tuple[int, int]] = {}
@@ -126,6 +91,11 @@ class BrokerContext:
         """Called with the name and id of each internal topic in a controller's request, and whether they may wait."""
         self.before_metadata_update: Callable[[int, int], None] = lambda controller_epoch, broker_epoch: None
         """Called with the epochs of each UpdateMetadata request that is about to be applied."""
+
+    def add(self, subsystem: object) -> None:
+        """Give handlers the components of a subsystem, which is an instance of a base class."""
+        for name, component in vars(subsystem).items():
+            setattr(self, name, component)
 
     @property
     def is_controller(self) -> bool:

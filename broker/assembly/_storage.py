@@ -1,0 +1,89 @@
+"""Builds the logs of a broker, its replicas and the conversion of records for old clients."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from odradek.broker.assembly.replication import make_replica_manager
+from odradek.broker.cluster.controller_channel import ControllerChannel
+from odradek.broker.fetching.conversion_queue import ConversionQueue
+from odradek.broker.fetching.fetch_contexts import FetchManager
+from odradek.broker.fetching.fetch_session import FetchSessionCache
+from odradek.broker.replication.become_leader_or_follower import RoleChanges
+from odradek.broker.requests._subsystems import Storage
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.server_settings import (
+    cleaner_config,
+    log_config,
+    log_manager_settings,
+    producer_state_config,
+)
+from odradek.broker.stopping import Started
+from odradek.broker.topics.stray_assignment import find_assignment
+from odradek.log.management.manager import LogManager
+from odradek.log.records.conversion_process import IS_POSSIBLE
+from odradek.timer.scheduler import Scheduler
+
+
+def make_log_manager(
+    context: BrokerContext, scheduler: Scheduler, on_dir_failure: Callable[[str], None]
+) -> tuple[LogManager, Callable[[], None]]:
+    """Returns the manager, and the function that starts it and recovers its logs."""
+    config, zk = context.config, context.zk
+    topics = sorted(zk.topic_names())
+    known = zk.topic_configs(topics)  # in one go, for the logs found on disk
+    manager = LogManager(
+        config.log_dirs,
+        default_config=log_config(config),
+        topic_configs=lambda topic: known[topic] if topic in known else zk.topic_config(topic),
+        broker_id=config.broker_id,
+        cluster_id=context.cluster_id,
+        clock=context.clock,
+        scheduler=scheduler,
+        chance=context.chance,
+        metrics=context.metrics,
+        settings=log_manager_settings(config),
+        producer_config=producer_state_config(config),
+        cleaner_config=cleaner_config(config),
+        on_dir_failure=on_dir_failure,
+        workers=context.workers,
+    )
+
+    def recover() -> None:
+        manager.startup(partial(find_assignment, zk, config.broker_id, topics))
+        known.clear()  # later logs get the configs of their own time
+
+    return manager, recover
+
+
+def make_storage(context: BrokerContext, scheduler: Scheduler, logs: LogManager, channel: ControllerChannel) -> Storage:
+    """The caller starts and stops the replica manager."""
+    config = context.config
+    manager = make_replica_manager(
+        config,
+        clock=context.clock,
+        scheduler=scheduler,
+        log_manager=logs,
+        metadata_cache=context.metadata_cache,
+        metrics=context.metrics,
+        action_queue=context.action_queue,
+        zk=context.zk,
+        channel=channel,
+        broker_epoch=lambda: context.broker_epoch,
+        workers=context.workers,
+        wrap=context.peer_security.inter_broker,
+    )
+    slots = config.get_int("max.incremental.fetch.session.cache.slots")
+    sessions = FetchSessionCache(slots, context.clock, context.chance, context.metrics)
+    return Storage(manager, RoleChanges(manager), FetchManager(sessions), config.get_int("fetch.max.bytes"))
+
+
+def start_conversions(context: BrokerContext, started: Started, max_files: int) -> None:
+    """Starts two queues, or producers would time out behind consumers that catch up."""
+    if IS_POSSIBLE and context.config.get_bool("odradek.log.message.downconversion.process"):
+        conversions = ConversionQueue(context.clock, context.workers, max_files=max_files)
+        context.run_conversion = conversions.run
+        started.add("down-conversion", conversions.shutdown)
+        context.up_conversions = ConversionQueue(context.clock, context.workers, name="up-conversion")
+        started.add("up-conversion", context.up_conversions.shutdown)
