@@ -7,7 +7,7 @@
 assignment - commits/s and time of such a rebalance by the wall clock, over sockets against a broker process
 (`--broker`; starts a ZooKeeper)
 
-`--plot` puts the table into docs/microbenchmarks.md.
+`--plot` puts the table into docs/development/microbenchmarks.md.
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ from typing import Any
 from benchmarks.async_connection import AsyncConnection
 from benchmarks.charts import replace_section
 from odradek.broker.coordinator.coordinator_log import Batch, Write
-from odradek.broker.dev.cluster import DevCluster
-from odradek.broker.dev.processes import free_ports
-from odradek.broker.dev.zookeeper import ZooKeeperServer
 from odradek.broker.groups.classic.requests import JoinRequest, JoinResult, SyncRequest, SyncResult
 from odradek.broker.groups.config import GroupConfig
 from odradek.broker.groups.coordinator import GroupCoordinator, Surroundings
 from odradek.broker.groups.offsets.committer import Committer
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
+from odradek.dev.cluster import DevCluster
+from odradek.dev.processes import free_ports
+from odradek.dev.zookeeper import ZooKeeperServer
 from odradek.log.appends import append_as_leader
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager, LogManagerSettings
@@ -410,12 +410,12 @@ def main() -> None:
     parser.add_argument("--quick", action="store_true", help="under a minute")
     parser.add_argument("--broker", action="store_true", help="measure a broker process too")
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of a table")
-    parser.add_argument("--plot", action="store_true", help="write the table into docs/microbenchmarks.md")
+    parser.add_argument("--plot", action="store_true", help="write the table into docs/development/microbenchmarks.md")
     arguments = parser.parse_args()
     result = run(arguments.quick, arguments.broker)
     if arguments.plot:
         text = "`python -m benchmarks.groups --broker --plot` wrote this; costs are medians.\n\n" + table(result)
-        replace_section(DOCS / "microbenchmarks.md", "Group coordinator", text)
+        replace_section(DOCS / "development" / "microbenchmarks.md", "Group coordinator", text)
     print(json.dumps(result) if arguments.json else table(result))
 
 

@@ -1,4 +1,4 @@
-"""`python -m tests.console.pictures [NAME...]`: takes the pictures of docs/console.md anew, of a cluster under load.
+"""`python -m tests.console.pictures [NAME...]`: takes the pictures of docs/monitoring/console.md, of a loaded cluster.
 
 A minute and a half. `tests/console/test_pictures.py` sees to it that the page's pictures are those of this list.
 """
@@ -17,7 +17,7 @@ from confluent_kafka import Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient, NewTopic
 from playwright.sync_api import Browser, Page
 
-from odradek.broker.dev.processes import free_ports
+from odradek.dev.processes import free_ports
 from tests.console.running import console_of, running_browser, running_console
 from tests.console.visit import LAPTOP, PHONE, Visit
 from tests.support.cluster import CLOCK, Cluster

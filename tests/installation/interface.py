@@ -8,13 +8,13 @@ from pathlib import Path
 
 import click
 
-from odradek.broker.cli.main import odradek
 from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.client_metrics_keys import CLIENT_METRICS_KEYS
 from odradek.broker.config.group_keys import GROUP_KEYS
 from odradek.broker.config.topic_keys import TOPIC_KEYS
 from odradek.broker.console.api.changes import CHANGES
 from odradek.broker.console.room import READERS
+from odradek.cli.main import odradek
 from odradek.spark_jobs.option_table import TABLE, Taken
 from tests.support.house import PACKAGES
 from tests.support.paths import ROOT
@@ -39,7 +39,7 @@ def current():
     found |= {f"spark-option {each.name}" for each in TABLE if each.taken is not Taken.REFUSED}
     found |= {f"route /console/api/{name}" for name in (*READERS, *CHANGES)}
     # tests/contract/test_metrics.py compares this page with a running broker.
-    rows = re.findall(r"^\| `[^|]*` \| (`.*)", (ROOT / "docs" / "metrics.md").read_text(), re.MULTILINE)
+    rows = re.findall(r"^\| `[^|]*` \| (`.*)", (ROOT / "docs" / "monitoring" / "metrics.md").read_text(), re.MULTILINE)
     found |= {f"metric {name}" for row in rows for name in re.findall(r"`(\w+)`", row)}
     found |= {f"metric {name}" for name in dashboard_series()}
     for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")):
@@ -51,8 +51,8 @@ def current():
 
 
 def dashboard_series():
-    """The series in the tables of docs/dashboards.md; tests/contract/test_dashboards.py scrapes each."""
-    page = (ROOT / "docs" / "dashboards.md").read_text()
+    """The series in the tables of docs/monitoring/dashboards.md; tests/contract/test_dashboards.py scrapes each."""
+    page = (ROOT / "docs" / "monitoring" / "dashboards.md").read_text()
     return set(re.findall(r"^\| `((?:kafka|odradek)_\w+)` \|", page, re.MULTILINE))
 
 
