@@ -1,6 +1,7 @@
 """The rows of the table of options, with one constructor for each kind of support."""
 
 from enum import Enum
+from functools import partial
 from typing import NamedTuple
 
 
@@ -27,17 +28,12 @@ class Option(NamedTuple):
     why: str = ""
 
 
-def same(name: str, where: str, default: str, why: str) -> Option:
-    return Option(name, where, default, default, Taken.HONOURED, why)
+def _row(taken: Taken, name: str, where: str, default: str, why: str, *, connector: str | None = None) -> Option:
+    """``connector`` is the connector's default, if that is another."""
+    return Option(name, where, connector or default, default, taken, why)
 
 
-def differs(name: str, where: str, connector: str, default: str, why: str) -> Option:
-    return Option(name, where, connector, default, Taken.DIFFERENT, why)
-
-
-def ours(name: str, where: str, default: str, why: str) -> Option:
-    return Option(name, where, "-", default, Taken.OURS, why)
-
-
-def needless(name: str, where: str, connector: str, default: str, why: str) -> Option:
-    return Option(name, where, connector, default, Taken.NEEDLESS, why)
+same = partial(_row, Taken.HONOURED)
+differs = partial(_row, Taken.DIFFERENT)
+needless = partial(_row, Taken.NEEDLESS)
+ours = partial(_row, Taken.OURS, connector="-")

@@ -104,9 +104,9 @@ SECURITY = [
     differs(
         "kafka.sasl.mechanism",
         "RSW",
-        "GSSAPI",
         "none",
         "SASL mechanism for authentication: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI.",
+        connector="GSSAPI",
     ),
     same(
         "kafka.sasl.kerberos.service.name",
@@ -126,21 +126,20 @@ SECURITY = [
     differs(
         "kafka.sasl.login.connect.timeout.ms",
         "RSW",
-        "none",
         "10000",
         "Timeout for connecting to the OAUTHBEARER identity provider, in ms.",
+        connector="none",
     ),
     differs(
         "kafka.sasl.login.read.timeout.ms",
         "RSW",
-        "none",
         "10000",
         "Timeout for reading the OAUTHBEARER identity provider's response, in ms.",
+        connector="none",
     ),
     differs(
         "kafka.config.providers",
         "RSW",
-        "none",
         "none",
         "Names of the config providers that resolve `${...}` placeholders in the bootstrap servers and the "
         "security options. Configure each with `kafka.config.providers.NAME.class` and `.NAME.param.*`. Kafka's "
@@ -149,8 +148,8 @@ SECURITY = [
     needless(
         "kafka.ssl.protocol",
         "RSW",
-        "TLSv1.3",
         "unused",
         "Has no effect. Select TLS versions with `kafka.ssl.enabled.protocols`.",
+        connector="TLSv1.3",
     ),
 ]

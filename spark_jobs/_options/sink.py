@@ -56,10 +56,10 @@ SINK = [
     differs(
         "kafka.transaction.timeout.ms",
         "W",
-        "60000",
         "900000",
         "Time after which brokers abort an unfinished transaction of an effectively-once write, in ms. It must "
         "be longer than a batch takes.",
+        connector="60000",
     ),
     same(
         "checkpointLocation",
@@ -72,7 +72,6 @@ SINK = [
             name,
             "RSW",
             "unused",
-            "unused",
             f"Has no effect on the source or sink. It is accepted because Spark passes it {when}.",
         )
         for name, when in _PASSED_BY_SPARK
@@ -80,7 +79,6 @@ SINK = [
     differs(
         "kafka.acks",
         "W",
-        "all",
         "all",
         "Acknowledgements required for a write: `all` (all in-sync replicas) or `1` (the leader). Odradek "
         "rejects `0`, because lost records would go unnoticed.",
@@ -98,17 +96,17 @@ SINK = [
     differs(
         "kafka.batch.size",
         "W",
-        "16384",
         "524288",
         "Target size of a record batch, in bytes. Odradek's default is larger because the rows are already in "
         "memory, so large batches add no delay.",
+        connector="16384",
     ),
     needless(
         "kafka.linger.ms",
         "W",
-        "0",
         "none",
         "Has no effect, because batches are built from rows that are already in memory, without waiting for more.",
+        connector="0",
     ),
     same(
         "kafka.buffer.memory",
@@ -120,16 +118,15 @@ SINK = [
         "kafka.max.request.size",
         "W",
         "1048576",
-        "1048576",
         "Maximum size of a produce request, in bytes. Odradek sends a larger record in a separate request "
         "instead of rejecting it.",
     ),
     needless(
         "kafka.max.in.flight.requests.per.connection",
         "W",
-        "5",
         "1",
         "Has no effect, because a task always sends one request at a time to each broker.",
+        connector="5",
     ),
     same(
         "kafka.delivery.timeout.ms",

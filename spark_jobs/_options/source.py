@@ -1,6 +1,6 @@
 """The options of reads, and the connection options that writes share with them."""
 
-from odradek.spark_jobs._options.rows import Option, Taken, differs, needless, ours, same
+from odradek.spark_jobs._options.rows import differs, needless, ours, same
 
 SOURCE = [
     same("kafka.bootstrap.servers", "RSW", "required", "Brokers to contact first, as comma-separated host:port pairs."),
@@ -14,7 +14,6 @@ SOURCE = [
         "subscribePattern",
         "RS",
         "none",
-        "none",
         "Reads the topics whose whole name matches this Java regular expression. Unlike in the connector, `\\G`, "
         "`\\N`, `\\R`, `\\X` and the flags `d`, `u` and `U` are refused.",
     ),
@@ -22,7 +21,6 @@ SOURCE = [
     differs(
         "startingOffsets",
         "RS",
-        "earliest; streams latest",
         "earliest; streams latest",
         "Where reading starts: `earliest`, `latest` (streams only), or offsets as JSON such as "
         '`{"orders":{"0":23}}`. Odradek adds `group`, which starts at the committed offsets of '
@@ -52,7 +50,6 @@ SOURCE = [
     differs(
         "endingOffsets",
         "R",
-        "latest",
         "latest",
         'Where a batch read stops (exclusive): `latest`, or offsets as JSON such as `{"orders":{"0":50}}`. An '
         "offset past the log end is detected when the query is planned; the connector first waits for "
@@ -84,14 +81,12 @@ SOURCE = [
         "minPartitions",
         "RS",
         "none",
-        "none",
         "Minimum number of Spark partitions that a read is split into. The connector treats it as a hint; "
         "Odradek always reaches it if there are enough offsets.",
     ),
     differs(
         "maxRecordsPerPartition",
         "RS",
-        "none",
         "none",
         "Maximum number of records in one Spark partition; larger offset ranges are split. Unlike the "
         "connector, Odradek also splits batch reads that end at `latest`.",
@@ -119,13 +114,11 @@ SOURCE = [
         "kafkaConsumer.pollTimeoutMs",
         "RS",
         "120000",
-        "120000",
         "How long a task waits for records or for a partition leader before it fails, in ms.",
     ),
     differs(
         "fetchOffset.numRetries",
         "RS",
-        "3",
         "3",
         "Number of retries of a failed offset lookup. After a leader change, Odradek keeps retrying until "
         "`kafka.default.api.timeout.ms` has passed.",
@@ -134,23 +127,22 @@ SOURCE = [
         "fetchOffset.retryIntervalMs",
         "RS",
         "10",
-        "10",
         "Delay between retries of an offset lookup, in ms. Odradek waits at least 100 ms.",
     ),
     needless(
         "groupIdPrefix",
         "RS",
-        "spark-kafka-source",
         "no group",
         "Has no effect, because reads do not join a consumer group and so generate no group ID.",
+        connector="spark-kafka-source",
     ),
     needless(
         "kafka.group.id",
         "RS",
-        "generated",
         "no group",
         "Has no effect, because reads do not join a consumer group. To commit offsets to a group, set "
         "`odradek.group.id`.",
+        connector="generated",
     ),
     ours(
         "odradek.group.id",
@@ -212,9 +204,9 @@ SOURCE = [
     differs(
         "kafka.receive.buffer.bytes",
         "RS",
-        "65536",
         "-1",
         "Socket receive buffer size for fetches, in bytes. With -1, the operating system chooses the size.",
+        connector="65536",
     ),
     same(
         "kafka.isolation.level",
@@ -229,13 +221,12 @@ SOURCE = [
         "none",
         "Rack of the Spark tasks, which lets brokers direct fetches to a replica in the same rack.",
     ),
-    Option(
+    same(
         "kafka.client.id",
         "RSW",
-        "generated",
         "odradek-spark",
-        Taken.HONOURED,
         "Client ID sent with each request. Brokers use it in logs and quotas.",
+        connector="generated",
     ),
     same(
         "kafka.fetch.max.bytes",
@@ -246,10 +237,10 @@ SOURCE = [
     differs(
         "kafka.max.partition.fetch.bytes",
         "RS",
-        "1048576",
         "8388608",
         "Maximum number of bytes fetched from one partition per request. Odradek's default is larger because "
         "large responses decode faster. A task uses a few times this much memory.",
+        connector="1048576",
     ),
     same(
         "kafka.fetch.min.bytes",
