@@ -15,6 +15,7 @@ FLAGS = frozenset({"required", "requisite", "sufficient", "optional"})
 
 _SPACE = re.compile(r"(?:[\x00-\x20]+|/\*.*?(?:\*/|$)|//[^\r\n]*|/[^\r\n]*)+", re.DOTALL)
 _WORD = re.compile(r"[A-Za-z_$\u00a0-\U0010ffff][A-Za-z0-9_$.\-\u00a0-\U0010ffff]*")
+_PLAIN_KEY = re.compile(r"[A-Za-z][\w.-]*", re.ASCII)
 _ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
 _TO_ESCAPE = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n", "\r": r"\r"})
 _OCTAL = re.compile(r"[0-3][0-7]{0,2}|[0-7]{1,2}")
@@ -60,10 +61,14 @@ def parse_single(text: str) -> LoginModule:
     return modules[0]
 
 
-def format_module(name: str, options: Mapping[str, str]) -> str:
-    """A value of `sasl.jaas.config` whose options are read back unchanged, and never as placeholders."""
-    texts = {key: text.translate(_TO_ESCAPE).replace("${", r"$\{") for key, text in options.items()}
-    return f"{name} required" + "".join(f' {key}="{text}"' for key, text in texts.items()) + ";"
+def format_module(name: str, options: Mapping[str, str], *, keep_placeholders: bool = False) -> str:
+    """A value of `sasl.jaas.config` whose options are read back unchanged, and by default never as placeholders."""
+
+    def quoted(text: str) -> str:
+        return '"' + text.translate(_TO_ESCAPE).replace("${", "${" if keep_placeholders else r"$\{") + '"'
+
+    pairs = (f" {key if _PLAIN_KEY.fullmatch(key) else quoted(key)}={quoted(text)}" for key, text in options.items())
+    return f"{name} required{''.join(pairs)};"
 
 
 def parse_file(text: str) -> dict[str, list[LoginModule]]:

@@ -10,7 +10,7 @@ from odradek.container.bitnami_tls import zookeeper_protocol
 from odradek.container.plan import Image, Plan, RefusedError, has_placeholder, items, read_file
 from odradek.network import config_providers
 from odradek.network.sasl.clients import LOGIN_MODULES
-from odradek.network.sasl.jaas import JaasError
+from odradek.network.sasl.jaas import JaasError, format_module
 from odradek.network.sasl.java_options import JaasFile
 from odradek.timer.plurals import counted
 
@@ -106,7 +106,7 @@ def _add_jaas(plan: Plan, listener: str, clients: dict[str, str]) -> None:
                 plan.scram_users[user] = password
         if mechanism == "PLAIN":
             options |= {f"user_{user}": password for user, password in users.items()}
-        plan.settings[key] = _login_module(LOGIN_MODULES[mechanism], options)
+        plan.settings[key] = format_module(LOGIN_MODULES[mechanism], options, keep_placeholders=True)
 
 
 def _check_same_users(plan: Plan, where: str, modules: list[Mapping[str, str]], clients: dict[str, str]) -> None:
@@ -119,15 +119,6 @@ def _check_same_users(plan: Plan, where: str, modules: list[Mapping[str, str]], 
                 f"{where} and KAFKA_CLIENT_USERS disagree on the user {name.removeprefix('user_')}; "
                 "define users in only one of them"
             )
-
-
-def _login_module(module: str, options: Mapping[str, str]) -> str:
-    names = {name: name if re.fullmatch(r"[A-Za-z][\w.-]*", name, re.ASCII) else _quoted(name) for name in options}
-    return " ".join([module, "required", *(f"{names[name]}={_quoted(value)}" for name, value in options.items())]) + ";"
-
-
-def _quoted(text: str) -> str:
-    return '"' + text.replace("\\", r"\\").replace('"', r"\"").replace("\n", r"\n").replace("\r", r"\r") + '"'
 
 
 def log_in_to_zookeeper(plan: Plan) -> None:
@@ -143,6 +134,6 @@ def log_in_to_zookeeper(plan: Plan) -> None:
         raise RefusedError("SASL to ZooKeeper needs KAFKA_ZOOKEEPER_USER and KAFKA_ZOOKEEPER_PASSWORD")
     existing = "" if jaas.path is None else read_file("KAFKA_OPTS", jaas.path)
     path = plan.layout.runtime / "jaas.conf"
-    module = _login_module(_DIGEST_MODULE, {"username": user, "password": password})
+    module = format_module(_DIGEST_MODULE, {"username": user, "password": password}, keep_placeholders=True)
     plan.files[path] = f"{existing}\nClient {{ {module} }};\n"
     java_options.use_jaas_file(plan, path)

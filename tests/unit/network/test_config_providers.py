@@ -95,6 +95,14 @@ def test_a_generated_login_module_has_no_placeholder():
     assert parse_single(text).options == options
 
 
+@pytest.mark.parametrize("keep", [False, True])
+def test_a_generated_login_module_quotes_names_and_keeps_placeholders_on_request(keep):
+    options = {"user_a@b.example": "${env:HOME}", 'user_"x y': "z"}
+    text = format_module("Module", options, keep_placeholders=keep)
+    assert has_placeholder(text) == keep
+    assert parse_single(text).options == options
+
+
 def test_a_broker_resolves_once_and_describes_no_secret(monkeypatch):
     monkeypatch.setenv("SECRET", "s3cret${a:b}")
     monkeypatch.setenv("ID", "7")
