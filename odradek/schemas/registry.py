@@ -18,6 +18,7 @@ from odradek.network.json_text import parse_json
 from odradek.network.text_files import read_text
 from odradek.schemas.errors import RegistryError as RegistryError
 from odradek.schemas.errors import UnknownSchemaError as UnknownSchemaError
+from odradek.schemas.errors import UnsupportedSchemaError
 from odradek.timer.clock import SystemClock
 
 AVRO, PROTOBUF, JSON = "AVRO", "PROTOBUF", "JSON"
@@ -43,6 +44,13 @@ class Schema(NamedTuple):
     text: str
     references: tuple[tuple[str, str], ...] = ()
     """In an order in which each comes after those that it refers to."""
+
+    def check_kind(self, message: str | None) -> None:
+        """Raises UnsupportedSchemaError for an unknown kind, or if a message is named outside Protobuf."""
+        if message is not None and self.kind != PROTOBUF:
+            raise UnsupportedSchemaError(f"a message was named, but schema {self.id} is {self.kind}, not Protobuf")
+        if self.kind not in (AVRO, PROTOBUF, JSON):
+            raise UnsupportedSchemaError(f"schema {self.id} has the unknown type {self.kind}")
 
 
 class Registry(Protocol):

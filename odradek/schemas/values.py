@@ -17,7 +17,7 @@ from odradek.schemas.errors import (
 from odradek.schemas.framing import HEAD, MAX_SCHEMA_ID, frame_head, is_framed, schema_id
 from odradek.schemas.json_codec import JsonCodec
 from odradek.schemas.protobuf_codec import ProtobufCodec
-from odradek.schemas.registry import AVRO, JSON, PROTOBUF, Registry, Schema
+from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema
 
 __all__ = [
     "Decoded", "MissingPackageError", "RecordError", "RegistryError", "SchemaError", "UnsupportedSchemaError",
@@ -96,15 +96,10 @@ def subject_and_version(text: str) -> tuple[str, str]:
 
 
 def _codec(schema: Schema, message: str | None) -> _Codec:
+    schema.check_kind(message)
     if schema.kind == PROTOBUF:
         return ProtobufCodec(schema, message)
-    if message is not None:
-        raise UnsupportedSchemaError(f"a message was named, but schema {schema.id} is {schema.kind}, not Protobuf")
-    if schema.kind == AVRO:
-        return AvroCodec(schema)
-    if schema.kind == JSON:
-        return JsonCodec(schema)
-    raise UnsupportedSchemaError(f"schema {schema.id} has the unknown type {schema.kind}")
+    return AvroCodec(schema) if schema.kind == AVRO else JsonCodec(schema)
 
 
 def _codec_or_reason(schema: Schema) -> _Codec | str:

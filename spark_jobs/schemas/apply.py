@@ -9,7 +9,7 @@ from typing import Any
 
 import pyarrow as pa
 
-from odradek.schemas.registry import AVRO, JSON, PROTOBUF, Registry, Schema, UnknownSchemaError
+from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema, UnknownSchemaError
 from odradek.spark_jobs.schemas.avro import AvroDecoder
 from odradek.spark_jobs.schemas.decoders import Decoder, MissingPackageError, RecordError, UnsupportedSchemaError
 from odradek.spark_jobs.schemas.framing import take_apart
@@ -36,15 +36,10 @@ class DecodingError(Exception):
 def make_decoder(place: str, reader: Schema, message: str | None) -> Decoder:
     """The decoder of a reader schema for records of that registry, made once in a process as it remembers what it
     has made of writers' schemas. Raises UnsupportedSchemaError."""
-    if message is not None and reader.kind != PROTOBUF:
-        raise UnsupportedSchemaError(f"a message was named, but schema {reader.id} is {reader.kind}, not Protobuf")
-    if reader.kind == AVRO:
-        return AvroDecoder(reader)
+    reader.check_kind(message)
     if reader.kind == PROTOBUF:
         return ProtobufDecoder(reader, message)
-    if reader.kind == JSON:
-        return JsonDecoder(reader)
-    raise UnsupportedSchemaError(f"schema {reader.id} has the unknown type {reader.kind}")
+    return AvroDecoder(reader) if reader.kind == AVRO else JsonDecoder(reader)
 
 
 @dataclass
