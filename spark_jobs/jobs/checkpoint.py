@@ -6,7 +6,7 @@ import json
 
 from odradek.spark_jobs.jobs.session import Files
 from odradek.spark_jobs.options import Partition
-from odradek.spark_jobs.planning import from_json
+from odradek.spark_jobs.position import Position
 
 
 class Checkpoint:
@@ -32,10 +32,12 @@ class Checkpoint:
     def offsets(self) -> dict[Partition, int]:
         """The end offsets of the last planned batch."""
         batch = self.planned()
-        if batch is None:
-            return {}
+        return {} if batch is None else dict(self.position(batch).offsets)
+
+    def position(self, batch: int) -> Position:
+        """The end of a planned batch."""
         # The lines are the format's version, the batch's metadata, and the offsets of the only source.
-        return from_json(json.loads(self.files.read(f"{self.name}/offsets/{batch}").splitlines()[2]))
+        return Position.parse(json.loads(self.files.read(f"{self.name}/offsets/{batch}").splitlines()[2]))
 
     def _last(self, log: str) -> int | None:
         return max((int(each) for each in self.files.children(f"{self.name}/{log}") if each.isdigit()), default=None)

@@ -38,7 +38,6 @@ from odradek.spark_jobs.mirror.tails import record_ends, tail_expression
 from odradek.spark_jobs.mirror.topics import BROKERS_DEFAULT, bring_topics
 from odradek.spark_jobs.mirror.translation import Stretch, extended, from_json, to_json
 from odradek.spark_jobs.options import EARLIEST, LATEST, Partition, ReadOptions
-from odradek.spark_jobs.position import Position
 from odradek.timer import plurals
 
 CHECKPOINT = "checkpoint"
@@ -100,6 +99,7 @@ class Mirror:
         self._prefix, self._groups = prefix, groups
         self._replication_factor = replication_factor
         self._known: set[Partition] = set()
+        self._checkpoint = Checkpoint(self._files, CHECKPOINT)
         self.table = Table(self._files)
         self.totals = {"batches": 0, "records": 0, "group_offsets": 0}
 
@@ -112,8 +112,7 @@ class Mirror:
                 )
         options = {**committed_by_default(self._source), "includeHeaders": "true"}
         options.setdefault("startingOffsets", "earliest")
-        position = Checkpoint(self._files, CHECKPOINT).offsets()
-        await_open_transactions(ReadOptions.parse(options, streaming=True), position)
+        await_open_transactions(ReadOptions.parse(options, streaming=True), self._checkpoint.offsets())
         stream = self._spark.readStream.format("odradek").options(**options).load()
         writer = stream.writeStream.foreachBatch(self.write).option("checkpointLocation", f"{self._state}/{CHECKPOINT}")
         return (writer.trigger(processingTime=every) if every else writer.trigger(availableNow=True)).start()
@@ -193,17 +192,16 @@ class Mirror:
 
     def _ranges(self, batch: int) -> tuple[dict[Partition, int], dict[Partition, int]]:
         """Where a batch begins and ends, from the query's own log."""
-        until = self._logged(batch)
+        until = self._checkpoint.position(batch)
         ends = dict(until.offsets)
-        starts = self._logged(batch - 1).offsets_valid_in(until) if batch else dict(until.query_start or {})
+        starts = (
+            self._checkpoint.position(batch - 1).offsets_valid_in(until) if batch else dict(until.query_start or {})
+        )
         new = [place for place in ends if place not in starts]
         if new:
             with ClusterMetadata(self._options(self._source, {topic for topic, _ in new})) as cluster:
                 starts |= cluster.offsets(dict.fromkeys(new, EARLIEST))
         return starts, ends
-
-    def _logged(self, batch: int) -> Position:
-        return Position.parse(json.loads(self._files.read(f"{CHECKPOINT}/offsets/{batch}").splitlines()[-1]))
 
     def _target_ends(self, places: Mapping[Partition, int]) -> dict[Partition, int]:
         wanted = {(self._prefix + topic, partition): (topic, partition) for topic, partition in places}
