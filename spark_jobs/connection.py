@@ -15,6 +15,7 @@ from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.security import ClientSecurity
 from odradek.network.config_providers import PROVIDERS, resolve
+from odradek.spark_jobs._numbers import count, positive
 from odradek.spark_jobs.option_table import OptionError
 from odradek.timer.clock import SystemClock
 
@@ -56,6 +57,19 @@ class ClientSettings:
             topic_patience_ms=topic_patience_ms,
             wrap=socket_wrapper(security, clock),
         )
+
+
+def client_settings(given: Mapping[str, str]) -> ClientSettings:
+    """The timeouts and backoffs in lower-cased options. Raises OptionError."""
+    default = ClientSettings()
+    return ClientSettings(
+        request_timeout_ms=positive(given, "kafka.request.timeout.ms") or default.request_timeout_ms,
+        api_timeout_ms=positive(given, "kafka.default.api.timeout.ms") or default.api_timeout_ms,
+        connect_timeout_ms=positive(given, "kafka.socket.connection.setup.timeout.ms") or default.connect_timeout_ms,
+        retry_backoff_ms=count(given, "kafka.retry.backoff.ms", default.retry_backoff_ms),
+        retry_backoff_max_ms=count(given, "kafka.retry.backoff.max.ms", default.retry_backoff_max_ms),
+        metadata_max_age_ms=count(given, "kafka.metadata.max.age.ms", default.metadata_max_age_ms),
+    )
 
 
 def client_security_of(given: Mapping[str, str]) -> ClientSecurity:
@@ -107,6 +121,4 @@ def connection_options(options: Mapping[str, str]) -> dict[str, str]:
 def open_cluster(options: Mapping[str, str]) -> ClusterClient:
     """A client of that cluster, for what a job asks beside reading and writing. Raises OptionError."""
     given = {name.lower(): value for name, value in options.items()}
-    clock = SystemClock()
-    wrap = socket_wrapper(client_security_of(given), clock)
-    return ClusterClient(required_bootstrap(given), CLIENT_ID, clock, wrap=wrap)
+    return client_settings(given).open(required_bootstrap(given), CLIENT_ID, client_security_of(given), SystemClock())

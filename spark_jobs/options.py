@@ -13,7 +13,11 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from odradek.network.client.security import ClientSecurity
+from odradek.spark_jobs._numbers import count as count
+from odradek.spark_jobs._numbers import is_number
+from odradek.spark_jobs._numbers import positive as positive
 from odradek.spark_jobs.connection import CLIENT_ID, ClientSettings, client_security_of, required_bootstrap
+from odradek.spark_jobs.connection import client_settings as client_settings
 from odradek.spark_jobs.option_table import OptionError, check_names
 from odradek.spark_jobs.topic_pattern import PatternError, compile_java
 
@@ -167,19 +171,6 @@ class ReadOptions:
 ALL_COLUMNS = ("key", "value", "topic", "partition", "offset", "timestamp", "timestampType")
 
 
-def client_settings(given: Mapping[str, str]) -> ClientSettings:
-    """The timeouts and backoffs in lower-cased options. Raises OptionError."""
-    default = ClientSettings()
-    return ClientSettings(
-        request_timeout_ms=positive(given, "kafka.request.timeout.ms") or default.request_timeout_ms,
-        api_timeout_ms=positive(given, "kafka.default.api.timeout.ms") or default.api_timeout_ms,
-        connect_timeout_ms=positive(given, "kafka.socket.connection.setup.timeout.ms") or default.connect_timeout_ms,
-        retry_backoff_ms=count(given, "kafka.retry.backoff.ms", default.retry_backoff_ms),
-        retry_backoff_max_ms=count(given, "kafka.retry.backoff.max.ms", default.retry_backoff_max_ms),
-        metadata_max_age_ms=count(given, "kafka.metadata.max.age.ms", default.metadata_max_age_ms),
-    )
-
-
 def _buffer_bytes(given: Mapping[str, str], name: str) -> int:
     """The size of a socket buffer; -1 is the operating system's."""
     return -1 if given.get(name, "").strip() == "-1" else count(given, name, -1)
@@ -270,21 +261,12 @@ def _by_partition(text: str, option: str) -> dict[Partition, int]:
         if not isinstance(partitions, dict):
             raise OptionError(f"option {option}: {topic!r} needs an object of partitions; {example}")
         for partition, value in partitions.items():
-            if not _is_number(partition) or type(value) is not int:
+            if not is_number(partition) or type(value) is not int:
                 raise OptionError(
                     f"option {option}: invalid entry {partition!r}: {value!r} for topic {topic!r}; {example}"
                 )
             found[topic, int(partition)] = value
     return found
-
-
-def _is_number(text: str) -> bool:
-    """Digits only. `int` rejects some of those: superscripts, and more than 4,300."""
-    try:
-        int(text)
-    except ValueError:
-        return False
-    return text.isdigit()
 
 
 def _json_object(text: str, option: str, example: str) -> dict[str, object]:
@@ -329,26 +311,6 @@ def flag(given: Mapping[str, str], name: str, default: bool) -> bool:
     if text.strip().lower() in ("true", "false"):
         return text.strip().lower() == "true"
     raise OptionError(f"option {name} is {text!r}; expected true or false")
-
-
-def positive(given: Mapping[str, str], name: str) -> int | None:
-    """A positive integer of lower-cased options, None without it. Raises OptionError."""
-    text = given.get(name.lower())
-    if text is None:
-        return None
-    if _is_number(text.strip()) and int(text) > 0:
-        return int(text)
-    raise OptionError(f"option {name} is {text!r}; expected a positive integer")
-
-
-def count(given: Mapping[str, str], name: str, default: int) -> int:
-    """A non-negative integer of lower-cased options. Raises OptionError."""
-    text = given.get(name.lower())
-    if text is None:
-        return default
-    if _is_number(text.strip()):
-        return int(text)
-    raise OptionError(f"option {name} is {text!r}; expected an integer of at least 0")
 
 
 _UNITS_MS = {"us": 0.001, "ms": 1, "s": 1000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}

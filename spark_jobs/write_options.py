@@ -71,6 +71,7 @@ class WriteOptions:
             raise OptionError(
                 f"option kafka.compression.type is not a supported codec; choose from {', '.join(_CODECS)}"
             )
+        client = client_settings(given)
         return cls(
             bootstrap_servers=required_bootstrap(given),
             security=client_security_of(given),
@@ -84,14 +85,14 @@ class WriteOptions:
             buffer_bytes=positive(given, "kafka.buffer.memory") or 32 * 1024 * 1024,
             client_id=given.get("kafka.client.id", CLIENT_ID),
             delivery_timeout_ms=positive(given, "kafka.delivery.timeout.ms") or 120_000,
-            request_timeout_ms=positive(given, "kafka.request.timeout.ms") or 30_000,
+            request_timeout_ms=client.request_timeout_ms,
             max_block_ms=positive(given, "kafka.max.block.ms") or 60_000,
             effectively_once=once,
             write_id=write_id,
             compare_rows=_choice(given, "odradek.replay.check", ("content", "count")) == "content",
             transaction_timeout_ms=positive(given, "kafka.transaction.timeout.ms") or 900_000,
             batch_id=count(given, "odradek.batch.id", 0) if "odradek.batch.id" in given else None,
-            client=client_settings(given),
+            client=client,
         )
 
 

@@ -189,6 +189,12 @@ def test_timeouts_and_backoffs_are_read_for_both_sides():
     assert read_options(**given).client == WriteOptions.parse({**BASE, **given}).client == expected
 
 
+def test_the_requests_of_jobs_follow_the_timeout_options(monkeypatch):
+    monkeypatch.setattr(connection, "ClusterClient", lambda *_, **settings: settings)
+    settings = connection.open_cluster({**BASE, "Kafka.Request.Timeout.Ms": "7", "kafka.retry.backoff.ms": "8"})
+    assert (settings["request_timeout_ms"], settings["retry_backoff_ms"]) == (7, 8)
+
+
 def test_the_page_of_options_is_current() -> None:
     page = Path(__file__).parents[3] / "docs" / "spark" / "options.md"
     assert page.read_text() == option_table.markdown(), (
