@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 
 from odradek.broker.assembly._administration import follow_configs, start_administration
-from odradek.broker.assembly._cluster import make_controller, register, start_controller_channel
+from odradek.broker.assembly._cluster import hand_over_leadership, make_controller, register, start_controller_channel
 from odradek.broker.assembly._coordinators import start_coordinators, start_shares
 from odradek.broker.assembly._security import secure_listeners, start_authorization
 from odradek.broker.assembly._storage import make_log_manager, make_storage, start_conversions
@@ -28,7 +28,6 @@ from odradek.broker.assembly.telemetry import make_telemetry
 from odradek.broker.assembly.tokens import make_tokens
 from odradek.broker.assembly.topics import make_zk_admin
 from odradek.broker.cluster._stored_topics import StoredTopics
-from odradek.broker.cluster.controlled_shutdown import controlled_shutdown
 from odradek.broker.cluster.feature_listener import FeatureListener
 from odradek.broker.cluster.features import Features
 from odradek.broker.cluster.metadata_cache import MetadataCache
@@ -217,14 +216,8 @@ class BrokerServer:
         return sampler.lag
 
     def _connect_zookeeper(self) -> None:
-        config, context = self.config, self.context
-        session = self._new_session(
-            config.get_str("zookeeper.connect"),
-            **session_options(config),
-            clock=self.clock,
-            metrics=self.metrics,
-            workers=context.workers,
-        )
+        context, connect, options = self.context, self.config.get_str("zookeeper.connect"), session_options(self.config)
+        session = self._new_session(connect, **options, clock=self.clock, metrics=self.metrics, workers=context.workers)
         session.start()
         self.session = session
         self.watchdog.progress = partial(zookeeper_progress, session, context.workers)
@@ -334,16 +327,7 @@ class BrokerServer:
                 logger.warning("skipping the controlled shutdown: this broker is the controller and has a stuck thread")
             elif self.config.get_bool("controlled.shutdown.enable"):
                 self.state = BrokerState.PENDING_CONTROLLED_SHUTDOWN
-                stop_quietly(
-                    "controlled shutdown",
-                    lambda: controlled_shutdown(
-                        self.config,
-                        self.context.metadata_cache,
-                        lambda: self.context.broker_epoch,
-                        self.clock,
-                        self.context.peer_security.to_controller,
-                    ),
-                )
+                stop_quietly("controlled shutdown", partial(hand_over_leadership, self.context))
             self._stop_everything()
 
     def watch(self) -> float:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from odradek.broker.cluster.controlled_shutdown import controlled_shutdown
 from odradek.broker.cluster.controller_channel import ControllerChannel, connector
 from odradek.broker.cluster.feature_listener import FeatureListener
 from odradek.broker.cluster.metadata_cache import LiveBroker
@@ -76,3 +77,8 @@ def make_controller(
         await_feature_version=lambda epoch: watch.await_epoch(epoch, timeout_ms),
         workers=context.workers,
     )
+
+
+def hand_over_leadership(context: BrokerContext) -> None:
+    wrap = context.peer_security.to_controller
+    controlled_shutdown(context.config, context.metadata_cache, lambda: context.broker_epoch, context.clock, wrap)
