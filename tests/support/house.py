@@ -11,8 +11,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import _odradek_aliases
+
 ROOT = Path(__file__).resolve().parents[2]
-PACKAGES = ("timer", "network", "log", "controller", "broker", "spark_jobs", "odradek")
+PACKAGES = (*sorted(_odradek_aliases.PACKAGES), "odradek")
 
 _NAMEDTUPLE = {"_replace", "_asdict", "_fields", "_make"}
 _CLOCK = {

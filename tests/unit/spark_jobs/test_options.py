@@ -204,7 +204,7 @@ def test_the_page_of_options_is_current() -> None:
 
 def test_every_option_that_is_taken_is_in_the_table_and_is_read() -> None:
     """Names that the code asks for, against names that the table takes."""
-    sources = [Path(module.__file__ or "").read_text() for module in (options, write_options)]
+    sources = [Path(module.__file__ or "").read_text() for module in (connection, options, write_options)]
     asked = {connection.BOOTSTRAP}
     asked |= {name.lower() for source in sources for name in re.findall(r'given[^"\n]*"([\w.]+)"', source)}
     asked |= {f"{side}{kind}" for side in ("starting", "ending") for kind in ("timestamp", "offsets")}
