@@ -216,7 +216,8 @@ class BrokerServer:
         return sampler.lag
 
     def _connect_zookeeper(self) -> None:
-        context, connect, options = self.context, self.config.get_str("zookeeper.connect"), session_options(self.config)
+        context = self.context
+        connect, options = self.config.get_str("zookeeper.connect"), session_options(self.config)
         session = self._new_session(connect, **options, clock=self.clock, metrics=self.metrics, workers=context.workers)
         session.start()
         self.session = session

@@ -13,12 +13,7 @@ from odradek.broker.fetching.fetch_session import FetchSessionCache
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.requests._subsystems import Storage
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.server_settings import (
-    cleaner_config,
-    log_config,
-    log_manager_settings,
-    producer_state_config,
-)
+from odradek.broker.server_settings import cleaner_config, log_config, log_manager_settings, producer_state_config
 from odradek.broker.stopping import Started
 from odradek.broker.topics.stray_assignment import find_assignment
 from odradek.log.management.manager import LogManager

@@ -192,11 +192,10 @@ class Mirror:
 
     def _ranges(self, batch: int) -> tuple[dict[Partition, int], dict[Partition, int]]:
         """Where a batch begins and ends, from the query's own log."""
-        until = self._checkpoint.position(batch)
+        position = self._checkpoint.position
+        until = position(batch)
         ends = dict(until.offsets)
-        starts = (
-            self._checkpoint.position(batch - 1).offsets_valid_in(until) if batch else dict(until.query_start or {})
-        )
+        starts = position(batch - 1).offsets_valid_in(until) if batch else dict(until.query_start or {})
         new = [place for place in ends if place not in starts]
         if new:
             with ClusterMetadata(self._options(self._source, {topic for topic, _ in new})) as cluster:
