@@ -2,29 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
-from odradek.broker.admin.configs import BROKER_RESOURCE, DELETE, LOGGER_RESOURCE, SET
+from odradek.broker.admin.configs import BROKER_RESOURCE, LOGGER_RESOURCE
 from odradek.broker.config.view import Source
 from odradek.cli.config_entities import Entity
+from odradek.client._configs import alter_configs, describe_configs
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages import alter_client_quotas as alter_quotas
 from odradek.network.protocol.messages.describe_client_quotas import ComponentData, DescribeClientQuotasRequest
 from odradek.network.protocol.messages.describe_configs import (
-    DescribeConfigsRequest,
-    DescribeConfigsResource,
     DescribeConfigsResourceResult,
-)
-from odradek.network.protocol.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
 )
 
 _EXACT, _DEFAULT, _ANY = 0, 1, 2
@@ -63,9 +55,7 @@ class Value:
 def configs_of(client: ClusterClient, entity: Entity, name: str) -> list[Value]:
     """Every config of one entity that is no quota. Raises CommandError."""
     kind = entity.kind
-    resource = DescribeConfigsResource(resource_type=kind.resource, resource_name=name, configuration_keys=None)
-    request = DescribeConfigsRequest(resources=[resource], include_synonyms=True)
-    (found,) = _call(client, kind.resource, name, request).results
+    (found,) = describe_configs(client, kind.resource, [_checked(kind.resource, name)], include_synonyms=True)
     if found.error_code:
         raise CommandError(_problem(f"{kind.singular} {name}", found.error_code, found.error_message))
     own = Source.DYNAMIC_DEFAULT if kind.resource == BROKER_RESOURCE and name == "" else kind.source
@@ -118,16 +108,11 @@ def change(client: ClusterClient, entity: Entity, changes: Mapping[str, str | No
     if entity.has_quotas:
         _change_quotas(client, entity, changes, validate_only)
         return
-    kind, name = entity.kind, entity.name or ""
-    configs = [
-        AlterableConfig(name=key, config_operation=DELETE if value is None else SET, value=value)
-        for key, value in changes.items()
-    ]
-    resource = AlterConfigsResource(resource_type=kind.resource, resource_name=name, configs=configs)
-    request = IncrementalAlterConfigsRequest(resources=[resource], validate_only=validate_only)
-    (result,) = _call(client, kind.resource, name, request).responses
-    if result.error_code:
-        raise CommandError(_problem(str(entity), result.error_code, result.error_message))
+    kind = entity.kind.resource
+    name = _checked(kind, entity.name or "")
+    code, message = alter_configs(client, kind, name, changes.items(), validate_only=validate_only)
+    if code:
+        raise CommandError(_problem(str(entity), code, message))
 
 
 def _change_quotas(
@@ -153,18 +138,10 @@ def _change_quotas(
         raise CommandError(_problem(str(entity), result.error_code, result.error_message))
 
 
-def _call(client: ClusterClient, resource: int, name: str, request: Request) -> Any:
-    """Configs and loggers of a broker are its own business, all else any broker's."""
-    if resource in (BROKER_RESOURCE, LOGGER_RESOURCE) and name:
-        return client.call_broker(_broker_id(name), request)
-    send: Callable[[Request], Any] = client.call_any
-    return send(request)
-
-
-def _broker_id(name: str) -> int:
-    if not name.isdecimal():
+def _checked(resource: int, name: str) -> str:
+    if resource in (BROKER_RESOURCE, LOGGER_RESOURCE) and name and not name.isdecimal():
         raise CommandError(f"a broker is named by its numeric id, not {name!r}", exit_code=2)
-    return int(name)
+    return name
 
 
 def _problem(what: str, code: int, message: str | None) -> str:

@@ -14,6 +14,7 @@ from enum import IntEnum
 from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.cli.log_dirs import directories_of
 from odradek.cli.reassignments import ongoing
+from odradek.client._configs import describe_configs
 from odradek.client._offsets import DEBUGGING_REPLICA, LATEST, ask_broker
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
@@ -21,7 +22,6 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.timer.plurals import counted
 
@@ -241,15 +241,7 @@ def _skew(picture: Picture) -> int:
 def _min_isr(client: ClusterClient, topics: list[str]) -> dict[str, int]:
     found: Mapping[str, int] = {}
     for first in range(0, len(topics), _AT_ONCE):
-        request = DescribeConfigsRequest(
-            resources=[
-                DescribeConfigsResource(
-                    resource_type=TOPIC_RESOURCE, resource_name=name, configuration_keys=["min.insync.replicas"]
-                )
-                for name in topics[first : first + _AT_ONCE]
-            ]
-        )
-        results = client.call_any(request).results
+        results = describe_configs(client, TOPIC_RESOURCE, topics[first : first + _AT_ONCE], ["min.insync.replicas"])
         found = {**found, **{each.resource_name: int(entry.value) for each in results for entry in each.configs}}
     return dict(found)
 

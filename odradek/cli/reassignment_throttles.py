@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 import click
 
-from odradek.broker.admin.configs import BROKER_RESOURCE, DELETE, SET, TOPIC_RESOURCE
+from odradek.broker.admin.configs import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.cli.reassignments import Ongoing
+from odradek.client._configs import alter_configs, describe_configs
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
@@ -21,20 +21,13 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError
-from odradek.network.protocol.message import Request
-from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
-from odradek.network.protocol.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-)
 from odradek.timer.clock import SystemClock
 
 LEADER_RATE, FOLLOWER_RATE = "leader.replication.throttled.rate", "follower.replication.throttled.rate"
 LEADER_REPLICAS, FOLLOWER_REPLICAS = "leader.replication.throttled.replicas", "follower.replication.throttled.replicas"
 LOG_DIR_RATE = "replica.alter.log.dirs.io.max.bytes.per.second"
 _RATES, _REPLICAS = [LEADER_RATE, FOLLOWER_RATE], [LEADER_REPLICAS, FOLLOWER_REPLICAS]
-_BROKER_TIMEOUT_MS = 10_000
+_TIMEOUTS_MS = {BROKER_RESOURCE: 10_000}
 _APPLY_MS = 30_000
 # Sources of a dynamic value of the resource itself, in DescribeConfigs.
 _OWN = {TOPIC_RESOURCE: 1, BROKER_RESOURCE: 2}
@@ -139,30 +132,15 @@ def _clear(client: ClusterClient, kind: int, name: str, keys: list[str]) -> bool
 
 def _own(client: ClusterClient, kind: int, name: str, keys: list[str]) -> dict[str, str | None]:
     """Those of the configs that are set for the resource itself."""
-    resource = DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=keys)
-    request = DescribeConfigsRequest(resources=[resource])
-    (found,) = _call(client, kind, name, request).results
+    (found,) = describe_configs(client, kind, [name], keys, _TIMEOUTS_MS.get(kind))
     return {entry.name: entry.value for entry in found.configs if entry.config_source == _OWN[kind]}
 
 
 def _alter(client: ClusterClient, kind: int, name: str, configs: Mapping[str, str | None]) -> None:
     """Set configs, or delete those without a value."""
-    changes = [
-        AlterableConfig(name=key, config_operation=DELETE if value is None else SET, value=value)
-        for key, value in configs.items()
-    ]
-    if not changes:
+    if not configs:
         return
-    resource = AlterConfigsResource(resource_type=kind, resource_name=name, configs=changes)
-    request = IncrementalAlterConfigsRequest(resources=[resource])
-    (result,) = _call(client, kind, name, request).responses
-    if result.error_code:
+    code, message = alter_configs(client, kind, name, configs.items(), _TIMEOUTS_MS.get(kind))
+    if code:
         what = "topic" if kind == TOPIC_RESOURCE else "broker"
-        raise CommandError(f"configs of {what} {name}: {describe(result.error_code, result.error_message)}")
-
-
-def _call(client: ClusterClient, kind: int, name: str, request: Request) -> Any:
-    """Topics are any broker's business, configs of a broker its own."""
-    if kind == TOPIC_RESOURCE:
-        return client.call_any(request)
-    return client.call_broker(int(name), request, _BROKER_TIMEOUT_MS)
+        raise CommandError(f"configs of {what} {name}: {describe(code, message)}")

@@ -6,11 +6,11 @@ import re
 
 import click
 
-from odradek.broker.admin.configs import DELETE, SET
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.config_texts import config_value
 from odradek.cli.output import say
 from odradek.cli.presence import check_targets, no_topics
+from odradek.client._configs import TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client._topics import BROKER_DEFAULT, create_topic
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -19,15 +19,8 @@ from odradek.network.client.cluster_metadata import PartitionMetadata, TopicMeta
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
-from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
-from odradek.network.protocol.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-)
 from odradek.network.protocol.uuids import ZERO_UUID, to_text
 
-TOPIC_RESOURCE = 2
 DYNAMIC_TOPIC_CONFIG = 1
 
 
@@ -173,8 +166,7 @@ def alter(
     """Add partitions to TOPIC or change its configuration."""
     if partitions is None and not configs and not deleted:
         raise CommandError("nothing to change: specify --partitions, --config or --delete-config", exit_code=2)
-    changes = [AlterableConfig(name=k, config_operation=SET, value=v) for k, v in _pairs(configs)]
-    changes += [AlterableConfig(name=key, config_operation=DELETE, value=None) for key in deleted]
+    changes = [*_pairs(configs), *((key, None) for key in deleted)]
     with cluster(bootstrap_server) as client:
         _check(client.metadata([topic]).topics[topic].error, topic)
         if partitions is not None:
@@ -183,9 +175,7 @@ def alter(
             (result,) = client.call_controller(request).results
             _check(result.error_code, result.error_message)
         if changes:
-            resource = AlterConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=topic, configs=changes)
-            (answer,) = client.call_any(IncrementalAlterConfigsRequest(resources=[resource])).responses
-            _check(answer.error_code, answer.error_message)
+            _check(*alter_configs(client, TOPIC_RESOURCE, topic, changes))
     say(f"Altered topic {topic}.", topic=topic, altered=True)
 
 
@@ -213,19 +203,11 @@ def delete(topics: tuple[str, ...], bootstrap_server: str, if_exists: bool) -> N
 
 
 def _overrides(client: ClusterClient, topics: list[str]) -> dict[str, dict[str, str]]:
-    if not topics:
-        return {}
-    request = DescribeConfigsRequest(
-        resources=[
-            DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=name, configuration_keys=None)
-            for name in topics
-        ]
-    )
     return {
         result.resource_name: {
             entry.name: entry.value or "" for entry in result.configs if entry.config_source == DYNAMIC_TOPIC_CONFIG
         }
-        for result in client.call_any(request).results
+        for result in describe_configs(client, TOPIC_RESOURCE, topics)
     }
 
 

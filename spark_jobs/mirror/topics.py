@@ -4,20 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from odradek.client._configs import TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client._topics import create_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
-from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
-from odradek.network.protocol.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-)
 from odradek.timer.plurals import counted
 
-_TOPIC = 2
-_SET = 0
 _TIMEOUT_MS = 60_000
 _OF_THE_TOPIC = 1  # a config's source: set on the topic itself
 BROKERS_DEFAULT = -1
@@ -42,9 +35,8 @@ class TopicMismatchError(Exception):
 
 def topic_configs(client: ClusterClient, topics: Iterable[str]) -> dict[str, dict[str, str]]:
     """What is set on these topics themselves. Raises ApiError."""
-    resources = [DescribeConfigsResource(resource_type=_TOPIC, resource_name=name) for name in topics]
     found: dict[str, dict[str, str]] = {}
-    for result in client.call_any(DescribeConfigsRequest(resources=resources)).results:
+    for result in describe_configs(client, TOPIC_RESOURCE, list(topics)):
         _check(result.error_code, result.error_message, f"configs of {result.resource_name}")
         found[result.resource_name] = {
             each.name: each.value
@@ -108,14 +100,7 @@ def _set_configs(target: ClusterClient, name: str, wanted: Mapping[str, str]) ->
     changed = {key: value for key, value in sorted(wanted.items()) if has.get(key) != value}
     if not changed:
         return []
-    resource = AlterConfigsResource(
-        resource_type=_TOPIC,
-        resource_name=name,
-        configs=[AlterableConfig(name=key, config_operation=_SET, value=value) for key, value in changed.items()],
-    )
-    request = IncrementalAlterConfigsRequest(resources=[resource], validate_only=False)
-    for result in target.call_controller(request).responses:
-        _check(result.error_code, result.error_message, f"configs of {name}")
+    _check(*alter_configs(target, TOPIC_RESOURCE, name, changed.items()), f"configs of {name}")
     return [f"{name} has new configs: {', '.join(changed)}"]
 
 

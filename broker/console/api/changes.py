@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from odradek.broker.admin.configs import DELETE, SET, TOPIC_RESOURCE
+from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.broker.console.api.question import Question, cluster_refused, refused
+from odradek.client._configs import alter_configs
 from odradek.client._topics import create_topic as create
 from odradek.client.errors import CommandError
 from odradek.client.group_offsets import Target, commit_offsets, committed_offsets, new_offsets
@@ -20,11 +21,6 @@ from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsTopic,
 )
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
-from odradek.network.protocol.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-)
 
 if TYPE_CHECKING:
     from odradek.broker.console.room import Reader
@@ -64,16 +60,7 @@ def alter_config(client: ClusterClient, question: Question) -> Any:
     """One key of one topic; without a value it goes back to its default."""
     name, value = question.text("key"), question.text("value", maximum=10_000)
     resets = bool(question.number("reset", 0, high=1))
-    change = AlterableConfig(
-        name=name,
-        config_operation=DELETE if resets else SET,
-        value=None if resets else value,
-    )
-    resource = AlterConfigsResource(
-        resource_type=TOPIC_RESOURCE, resource_name=question.text("topic"), configs=[change]
-    )
-    (result,) = client.call_controller(IncrementalAlterConfigsRequest(resources=[resource])).responses
-    _check(result.error_code, result.error_message)
+    _check(*alter_configs(client, TOPIC_RESOURCE, question.text("topic"), [(name, None if resets else value)]))
     return {}
 
 

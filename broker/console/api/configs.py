@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from odradek.broker.admin.configs import BROKER_RESOURCE
 from odradek.broker.config.view import Source
+from odradek.client._configs import describe_configs
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import AuthenticationFailed, ConnectionFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 
 SOURCES = {
     Source.TOPIC: "topic",
@@ -24,20 +23,12 @@ _TIMEOUT_MS = 3_000
 
 def configs(client: ClusterClient, kind: int, name: str) -> Any:
     """Keys in order, or a text that says why there are none."""
-    request = DescribeConfigsRequest(
-        resources=[DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=None)],
-        include_documentation=True,
-    )
     try:
-        if kind == BROKER_RESOURCE:
-            answer = client.call_broker(int(name), request, _TIMEOUT_MS)
-        else:
-            answer = client.call_any(request, _TIMEOUT_MS)
+        (result,) = describe_configs(client, kind, [name], None, _TIMEOUT_MS, include_documentation=True)
     except AuthenticationFailed:
         raise
     except (ConnectionFailed, ApiError) as error:
         return str(error)
-    (result,) = answer.results
     if result.error_code:
         return result.error_message or ErrorCode.of(result.error_code).message
     return [

@@ -92,7 +92,7 @@ class SlowBrokers:
     def brokers(self) -> dict[int, int]:
         return self.left
 
-    def call_any(self, request: Any) -> Any:
+    def call_any(self, request: Any, timeout_ms: int | None = None) -> Any:
         assert not self.rates, "topics come first"
         return IncrementalAlterConfigsResponse(responses=[AlterConfigsResourceResponse()])
 

@@ -1,0 +1,56 @@
+"""Describes and changes the configs of topics, brokers and other resources."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.message import Request
+from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
+from odradek.network.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
+
+TOPIC_RESOURCE, BROKER_RESOURCE, LOGGER_RESOURCE = 2, 4, 8
+_SET, _DELETE = 0, 1
+
+
+def describe_configs(
+    client: ClusterClient,
+    kind: int,
+    names: list[str],
+    keys: list[str] | None = None,
+    timeout_ms: int | None = None,
+    **include: bool,
+) -> list[Any]:
+    """The result for each resource, with its error code. A broker has to be described alone."""
+    resources = [DescribeConfigsResource(resource_type=kind, resource_name=n, configuration_keys=keys) for n in names]
+    request = DescribeConfigsRequest(resources=resources, **include)
+    return _call(client, kind, names[0], request, timeout_ms).results if names else []
+
+
+def alter_configs(
+    client: ClusterClient,
+    kind: int,
+    name: str,
+    changes: Iterable[tuple[str, str | None]],
+    timeout_ms: int | None = None,
+    *,
+    validate_only: bool = False,
+) -> tuple[int, str | None]:
+    """Set configs, and delete those without a value. Returns the error code and message."""
+    configs = [AlterableConfig(name=k, config_operation=_DELETE if v is None else _SET, value=v) for k, v in changes]
+    resource = AlterConfigsResource(resource_type=kind, resource_name=name, configs=configs)
+    request = IncrementalAlterConfigsRequest(resources=[resource], validate_only=validate_only)
+    (result,) = _call(client, kind, name, request, timeout_ms).responses
+    return result.error_code, result.error_message
+
+
+def _call(client: ClusterClient, kind: int, name: str, request: Request, timeout_ms: int | None) -> Any:
+    """Only a broker itself serves its configs and loggers."""
+    if kind in (BROKER_RESOURCE, LOGGER_RESOURCE) and name:
+        return client.call_broker(int(name), request, timeout_ms)
+    return client.call_any(request, timeout_ms)
