@@ -267,9 +267,10 @@ class ClusterClient:
     def broker_connection(
         self, broker_id: int | BrokerAddress, timeout_ms: int | None = None
     ) -> contextlib.AbstractContextManager[tuple[Connection, Versions]]:
-        """Like `leader_connection`, to one broker. An address needs no metadata."""
-        address = broker_id if isinstance(broker_id, BrokerAddress) else self._address(broker_id)
-        return self._pool.borrowed(address, self._deadline(timeout_ms))
+        """Like `leader_connection`, to one broker. An address costs no request, so its versions may be empty."""
+        if isinstance(broker_id, BrokerAddress):
+            return self._pool.borrowed(broker_id, self._deadline(timeout_ms), negotiate=False)
+        return self._pool.borrowed(self._address(broker_id), self._deadline(timeout_ms))
 
     def coordinator(self, key: str, key_type: int = GROUP_COORDINATOR, *, refresh: bool = False) -> BrokerAddress:
         """The broker that coordinates a group or a transactional id. Raises `ApiError` when the answer is an error

@@ -84,38 +84,35 @@ class ConnectionPool:
 
         Raises `ConnectionFailed`, `UnsupportedVersion`, `ProtocolError`.
         """
-        connection = self._take(broker, deadline_ms)
-        try:
-            versions = self._versions.get((broker.host, broker.port))
-            if versions is None:  # forgotten, to stay within the bound
-                connection, versions = self._negotiate(broker, connection, deadline_ms)
+        with self.borrowed(broker, deadline_ms) as (connection, versions):
             version = choose_version(message.API_KEY, versions, max_version)
             return connection.call(message, version, self._left(deadline_ms))
-        finally:
-            self._give_back(broker, connection)
 
     @contextlib.contextmanager
-    def borrowed(self, broker: BrokerAddress, deadline_ms: int) -> Iterator[tuple[Connection, Versions]]:
+    def borrowed(
+        self, broker: BrokerAddress, deadline_ms: int, *, negotiate: bool = True
+    ) -> Iterator[tuple[Connection, Versions]]:
         """A connection for one user who has several requests in flight on it, and what its broker serves.
 
-        One with unanswered requests is closed at the end. Raises `ConnectionFailed`, `UnsupportedVersion`.
+        Without `negotiate`, the versions are empty unless they are known already. A connection with unanswered
+        requests is closed at the end. Raises `ConnectionFailed`, `UnsupportedVersion`.
         """
-        connection = self._take(broker, deadline_ms)
+        connection = self._take(broker, deadline_ms, negotiate)
         try:
             versions = self._versions.get((broker.host, broker.port))
-            if versions is None:  # forgotten, to stay within the bound
+            if versions is None and negotiate:  # never requested, or forgotten to stay within the bound
                 connection, versions = self._negotiate(broker, connection, deadline_ms)
-            yield connection, dict(versions)
+            yield connection, dict(versions or {})
         finally:
             self._give_back(broker, connection)
 
     def versions(self, broker: BrokerAddress, deadline_ms: int) -> Versions:
         """API key to (first, last) version that the broker serves."""
         known = self._versions.get((broker.host, broker.port))
-        if known is None:
-            self._give_back(broker, self._take(broker, deadline_ms))
-            known = self._versions[(broker.host, broker.port)]
-        return dict(known)
+        if known is not None:
+            return dict(known)
+        with self.borrowed(broker, deadline_ms) as (_, versions):
+            return versions
 
     def close(self) -> None:
         """Close every connection; calls that wait for an answer fail."""
@@ -130,7 +127,7 @@ class ConnectionPool:
     def _left(self, deadline_ms: int) -> int:
         return max(1, deadline_ms - self._clock.monotonic_ms())
 
-    def _take(self, broker: BrokerAddress, deadline_ms: int) -> Connection:
+    def _take(self, broker: BrokerAddress, deadline_ms: int, negotiate: bool) -> Connection:
         address = (broker.host, broker.port)
         with self._condition:
             while True:
@@ -151,7 +148,8 @@ class ConnectionPool:
         opened: Connection | None = None
         try:
             opened = self._connect(broker, deadline_ms)
-            opened, _ = self._negotiate(broker, opened, deadline_ms)
+            if negotiate:
+                opened, _ = self._negotiate(broker, opened, deadline_ms)
             return opened
         except BaseException:
             if opened is not None:

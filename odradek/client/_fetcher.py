@@ -163,7 +163,8 @@ class Fetcher(Generic[T]):
     ) -> None:
         """Take new leaders (-1 for none), and retry the partitions that failed.
 
-        With its id, a topic is not confused with a successor of the same name. An address saves a Metadata request.
+        With its id, a topic is not confused with a successor of the same name. An address saves the Metadata and
+        ApiVersions requests; a broker that is too old closes the connection, and the retry negotiates.
         """
         counts: Counter[int] = Counter()
         self._routes, self._redirected, self.needs_leaders = {}, set(), False
@@ -259,7 +260,9 @@ class Fetcher(Generic[T]):
                 lane = self._lanes.get(route) or self._connect(route)
                 lane.sent_ns = self._clock.monotonic_ns()
                 connection, versions, _ = lane.channel
-                connection.send_request(request, choose_version(request.API_KEY, versions, newest))
+                connection.send_request(
+                    request, choose_version(request.API_KEY, versions, newest) if versions else newest
+                )
             except (OSError, ApiError) as error:
                 self._disconnect(route, error, offsets)
             else:

@@ -18,6 +18,18 @@ def test_a_new_leader_continues_at_the_position(client, topic):
     assert list(values) == NUMBERS[1:]
 
 
+def test_a_known_leader_is_sent_nothing_but_fetches(cluster, client, topic, monkeypatch):
+    topic.write(*NUMBERS)
+    with cluster.client() as planner:
+        leader, topic_id = planner.brokers()[0], planner.topic(topic.name).topic_id
+    fetcher = fetcher_of(client)
+    fetcher.route({topic.first: 0}, {topic.name: topic_id}, [leader])
+    responses = lose_responses(monkeypatch, object, lambda number: False)
+    assert list(values_of(fetcher.read_all({topic.first: 0}, {topic.first: 6}))) == NUMBERS
+    assert list(map(type, responses)) == [FetchResponse] * 6
+    assert client.topic(topic.name).topic_id == topic_id
+
+
 def test_lost_responses_repeat_and_skip_nothing(client, topic, monkeypatch):
     topic.write(*NUMBERS)
     responses = lose_responses(monkeypatch, FetchResponse, lambda number: number % 3 == 1)
