@@ -127,6 +127,8 @@ def _take_join(session, member, response):
     if not response.error_code:
         member.id, member.protocol = response.member_id, response.protocol_name
         member.advance(response.generation_id)
+        if all(each.id != member.id for each in session.clients):
+            session.clients.append(member)  # A consumer group admits strangers, for whom a rebalance then waits.
         session.leader = response.leader
         if len(response.members) == 1:
             session.founder = member.instance or member.client
