@@ -44,7 +44,7 @@ def current():
     found |= {f"metric {name}" for name in dashboard_series()}
     for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")):
         found |= {f"import {each}" for each in documented_imports(page.read_text())}
-    for package in PACKAGES[:-1]:
+    for package in PACKAGES:
         for file in (ROOT / package).rglob("*.py"):
             found |= {f"logger {name}" for name in re.findall(r'getLogger\("([\w.]+)"\)', file.read_text())}
     return found
