@@ -139,6 +139,7 @@ class Sender:
     def _send(self, partition: int) -> None:
         self._producer.send((self._topic, partition), [self._batch(self._pending[partition])])
         self._producer.flush()
+        self._producer.close()  # returns the connection to the client, as a sender is never closed
         del self._pending[partition]
         self._buffered -= self._sizes[partition]
         self._sizes[partition] = 0

@@ -21,7 +21,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient, ClusterUnavailable
 from odradek.network.client.connection import Connection
 from odradek.network.client.connection_pool import choose_version
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.timer.clock import Clock
@@ -137,7 +137,7 @@ class Producer:
             self._step()
 
     def close(self) -> None:
-        """Release the connections without waiting for responses."""
+        """Return the connections to the client, without waiting for responses. After `flush`, `send` may follow."""
         while self._channels:
             self._channels.popitem()[1].close()
 
@@ -289,12 +289,15 @@ class Producer:
         for topic in response.responses:
             for result in topic.partition_responses:
                 partition = TopicPartition(topic.name, result.index)
+                waiting = request.batches.pop(partition)
                 if result.error_code in _STORED:
-                    self._stored(partition, request.batches[partition], result.base_offset)
+                    self._stored(partition, waiting, result.base_offset)
                 else:
                     details = " ".join(each.batch_index_error_message or "" for each in result.record_errors).strip()
                     refusal = ApiError(ErrorCode.of(result.error_code), details or result.error_message)
-                    self._recover(partition, request.batches[partition], refusal)
+                    self._recover(partition, waiting, refusal)
+        if request.batches:
+            raise ProtocolError(f"the Produce response of broker {request.leader} lacks {min(request.batches)}")
 
     def _stored(self, partition: TopicPartition, waiting: _Waiting, offset: int) -> None:
         batch = waiting.batch
