@@ -1,6 +1,7 @@
 """The differences from Kafka that are intended. Each name is a case in the table of docs/kafka/kafka-4.md."""
 
 import json
+from itertools import takewhile
 from typing import NamedTuple
 
 
@@ -51,6 +52,16 @@ def _refused_join_or_reset_changes_nothing(scenes):
     return states == expected and is_refused and now.ours["group"] == before.ours["group"]
 
 
+def _refused_commit_creates_no_group(scenes):
+    """Kafka creates one in memory, which descriptions show after the next write to its partition of the offsets."""
+
+    def lacks_group(scene):
+        return scene.ours["group"].get("error_code") == "GROUP_ID_NOT_FOUND"
+
+    responses = [each.kafka["responses"] for each in takewhile(lacks_group, reversed(scenes))]
+    return scenes[-1].kafka["group"].get("group_state") == "Empty" and "METADATA_TOO_LARGE" in json.dumps(responses)
+
+
 def _only_subscribers_get_partitions(scenes):
     """Kafka assigns as if all members had the same subscription: the new member's empty one, or the others'."""
     before, now = scenes[-2:]
@@ -92,19 +103,20 @@ def _fenced_producer_is_told(scenes, delta):
 
 
 def _refused_write_changes_nothing(scenes):
-    """After it has refused a version 2 write, Kafka requires sequence 0 of a version 1 producer with the same id."""
+    """After it has refused a write, Kafka checks the first sequence of the same producer id by that write's version."""
     now, versions = scenes[-1], _versions(scenes)
-    if now.step != "produce" or versions[now.options["producer"]] != 1 or now.options.get("skips") != 1:
+    if now.step != "produce" or now.options.get("skips") != 1 or now.options["producer"] not in versions:
         return False
     was_refused = any(
         scene.step == "produce"
         and scene.options["partition"] == now.options["partition"]
-        and versions[scene.options["producer"]] == 2
         and "error_code" in json.dumps(scene.kafka["responses"])
+        and versions[scene.options["producer"]] != versions[now.options["producer"]]
         for scene in scenes
     )
-    ours, kafka = (json.dumps(state["responses"]) for state in (now.ours, now.kafka))
-    return was_refused and "error_code" not in ours and "OUT_OF_ORDER_SEQUENCE_NUMBER" in kafka
+    refusals = ["OUT_OF_ORDER_SEQUENCE_NUMBER" in json.dumps(state["responses"]) for state in (now.ours, now.kafka)]
+    is_version_2 = versions[now.options["producer"]] == 2
+    return was_refused and refusals == [is_version_2, not is_version_2]
 
 
 def _versions(scenes):
@@ -187,8 +199,13 @@ VALUES = {
 }
 DIVERGENCES = {
     "A member joins without topics while an assignment is due": _only_subscribers_get_partitions,
-    "A join, a reset or a write is refused": lambda scenes: (
-        _refused_join_or_reset_changes_nothing(scenes) or _refused_write_changes_nothing(scenes)
+    "A request is refused": lambda scenes: any(
+        applies(scenes)
+        for applies in (
+            _refused_join_or_reset_changes_nothing,
+            _refused_commit_creates_no_group,
+            _refused_write_changes_nothing,
+        )
     ),
     "A static restart or a join without topics migrates a rebalancing group": _restart_finishes_the_rebalance,
     "Share state is deleted or reset while a former member is connected": _deleted_state_is_gone,
