@@ -9,12 +9,13 @@ Versions: 1 a throttled client waits by itself (KIP-219); 2 PRODUCER_FENCED in p
 from __future__ import annotations
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
+from odradek.broker.requests._access import require
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.broker.transactions.coordinator import ExpectedProducer
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest, AddOffsetsToTxnResponse
 
 
@@ -22,11 +23,8 @@ from odradek.network.protocol.messages.add_offsets_to_txn import AddOffsetsToTxn
 def handle(call: Call[AddOffsetsToTxnRequest]) -> AddOffsetsToTxnResponse | None:
     """Add the group's partition; answers once the change is replicated."""
     request, broker = call.request, call.broker
-    allowed = broker.authorizer.authorize
-    if not allowed(call.connection, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id):
-        raise ApiError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-    if not allowed(call.connection, Operation.READ, ResourceType.GROUP, request.group_id):
-        raise ApiError(ErrorCode.GROUP_AUTHORIZATION_FAILED)
+    require(call, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id)
+    require(call, Operation.READ, ResourceType.GROUP, request.group_id)
     partition = TopicPartition(OFFSETS_TOPIC, broker.group_coordinator.partition_for(request.group_id))
 
     def respond(error: ErrorCode) -> None:

@@ -15,12 +15,13 @@ from collections.abc import Callable
 from functools import partial
 
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
+from odradek.broker.requests._access import require
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.broker.transactions.coordinator import ExpectedProducer
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnPartitionResult,
     AddPartitionsToTxnRequest,
@@ -51,8 +52,7 @@ def handle(call: Call[AddPartitionsToTxnRequest]) -> AddPartitionsToTxnResponse 
     if call.version < 4:
         return _handle_client(call)
     broker = call.broker
-    if not broker.authorizer.authorize(call.connection, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME):
-        raise ApiError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
+    require(call, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
     transactions = call.request.transactions
     if not transactions:
         return AddPartitionsToTxnResponse()
@@ -103,8 +103,7 @@ def _handle_client(call: Call[AddPartitionsToTxnRequest]) -> AddPartitionsToTxnR
     transactional_id = request.v3_and_below_transactional_id
     wanted = _partitions(request.v3_and_below_topics)
     allowed = broker.authorizer.authorize
-    if not allowed(call.connection, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, transactional_id):
-        raise ApiError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+    require(call, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, transactional_id)
     faults: Errors = {}
     for tp in wanted:
         if tp.topic in INTERNAL_TOPICS or not allowed(call.connection, Operation.WRITE, ResourceType.TOPIC, tp.topic):

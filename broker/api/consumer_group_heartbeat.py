@@ -12,12 +12,12 @@ from __future__ import annotations
 from odradek.broker.config.kafka4 import consumer_protocol_switch
 from odradek.broker.groups.consumer.model import by_topic, from_topics
 from odradek.broker.groups.consumer.requests import HeartbeatRequest, HeartbeatResult
+from odradek.broker.requests._access import require
 from odradek.broker.requests.group_checks import java_address, may, require_group
 from odradek.broker.requests.kafka4 import refuse_disabled
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.consumer_group_heartbeat import (
     Assignment,
     ConsumerGroupHeartbeatRequest,
@@ -34,8 +34,7 @@ def handle(call: Call[ConsumerGroupHeartbeatRequest]) -> None:
     request = call.request
     require_group(call, Operation.READ, request.group_id)
     for topic in request.subscribed_topic_names or ():
-        if not may(call, Operation.DESCRIBE, ResourceType.TOPIC, topic):
-            raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+        require(call, Operation.DESCRIBE, ResourceType.TOPIC, topic)
     heartbeat = HeartbeatRequest(
         group_id=request.group_id,
         member_id=request.member_id,

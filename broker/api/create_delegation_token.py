@@ -6,6 +6,7 @@ for it (KIP-373).
 
 from __future__ import annotations
 
+from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.requests.token_callers import caller_of, require_proof, require_tokens
 from odradek.broker.security.authorization import Operation, ResourceType
@@ -52,13 +53,11 @@ def _owner(call: Call[CreateDelegationTokenRequest]) -> Principal:
 
 @api(ApiKey.CREATE_DELEGATION_TOKEN, versions=(0, 3), error_form=_error_form)
 def handle(call: Call[CreateDelegationTokenRequest]) -> CreateDelegationTokenResponse:
-    broker, request = call.broker, call.request
+    request = call.request
     owner, caller = _owner(call), caller_of(call)
     renewers = tuple(Principal(each.principal_type, each.principal_name) for each in request.renewers)
     require_proof(call)
-    if owner != caller and not broker.authorizer.authorize(
-        call.connection, Operation.CREATE_TOKENS, ResourceType.USER, str(owner)
-    ):
+    if owner != caller and not may(call, Operation.CREATE_TOKENS, ResourceType.USER, str(owner)):
         raise ApiError(ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED)
     if any(renewer.type != _USER for renewer in renewers):
         raise ApiError(ErrorCode.INVALID_PRINCIPAL_TYPE)

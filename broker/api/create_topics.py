@@ -14,9 +14,11 @@ from __future__ import annotations
 from collections import Counter
 from functools import partial
 
+from odradek.broker.requests._access import may_create_topic
 from odradek.broker.requests.controller_only import require_controller
+from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.broker.topics.topic_admin import Charge, free
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
@@ -52,7 +54,7 @@ def handle(call: Call[CreateTopicsRequest]) -> None:
             failed[name] = _failed(name, ErrorCode.INVALID_REQUEST, f"Creation of internal topic {name} is prohibited.")
         elif counts[name] > 1:
             failed[name] = _failed(name, ErrorCode.INVALID_REQUEST, "Found multiple entries for this topic.")
-        elif not _may_create(call, name):
+        elif not may_create_topic(call, name):
             failed[name] = _failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED, "Authorization failed.")
         else:
             good.append(topic)
@@ -100,14 +102,4 @@ def _finish(call: Call[CreateTopicsRequest], topic: CreatableTopic, result: Crea
 
 
 def _may_see_configs(call: Call[CreateTopicsRequest], name: str) -> bool:
-    authorizer = call.broker.authorizer
-    return authorizer.allows_everything or authorizer.authorize(
-        call.connection, Operation.DESCRIBE_CONFIGS, ResourceType.TOPIC, name, explicit=False
-    )
-
-
-def _may_create(call: Call[CreateTopicsRequest], name: str) -> bool:
-    authorizer, connection = call.broker.authorizer, call.connection
-    return authorizer.authorize(
-        connection, Operation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME, explicit=False
-    ) or authorizer.authorize(connection, Operation.CREATE, ResourceType.TOPIC, name)
+    return may(call, Operation.DESCRIBE_CONFIGS, ResourceType.TOPIC, name, explicit=False)

@@ -24,6 +24,7 @@ from odradek.broker.config.view import (
     client_metrics_entries,
     logger_entries,
 )
+from odradek.broker.requests._access import require
 from odradek.broker.requests.config_resources import failure_of, require_group_configs
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
@@ -86,20 +87,17 @@ def handle(call: Call[DescribeConfigsRequest]) -> DescribeConfigsResponse:
 def _entries(call: Call[DescribeConfigsRequest], resource: DescribeConfigsResource) -> Iterable[ConfigEntry]:
     broker, name = call.broker, resource.resource_name
     if resource.resource_type == TOPIC_RESOURCE:
-        if not broker.authorizer.authorize(call.connection, Operation.DESCRIBE_CONFIGS, ResourceType.TOPIC, name):
-            raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+        require(call, Operation.DESCRIBE_CONFIGS, ResourceType.TOPIC, name)
         check_topic_name(name)
         if not broker.metadata_cache.contains_topic(name):
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return broker.config_view.topic_entries(broker.config_admin.stored(TOPIC_RESOURCE, name))
     if resource.resource_type == GROUP_RESOURCE:
-        if not broker.authorizer.authorize(call.connection, Operation.DESCRIBE_CONFIGS, ResourceType.GROUP, name):
-            raise ApiError(ErrorCode.GROUP_AUTHORIZATION_FAILED)
+        require(call, Operation.DESCRIBE_CONFIGS, ResourceType.GROUP, name)
         if name == "":
             raise ApiError(ErrorCode.INVALID_REQUEST, "Group name must not be empty")
         return broker.config_view.group_entries(broker.config_admin.stored(GROUP_RESOURCE, name))
-    if not broker.authorizer.authorize(call.connection, Operation.DESCRIBE_CONFIGS, ResourceType.CLUSTER, CLUSTER_NAME):
-        raise ApiError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
+    require(call, Operation.DESCRIBE_CONFIGS, ResourceType.CLUSTER, CLUSTER_NAME)
     if resource.resource_type == BROKER_RESOURCE:
         if name == "":
             return broker.config_view.default_broker_entries(broker.config_admin.stored(BROKER_RESOURCE, ""))

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.requests.token_callers import caller_of, require_proof, require_tokens
 from odradek.broker.security.authorization import Operation, ResourceType
@@ -32,14 +33,11 @@ def handle(call: Call[DescribeDelegationTokenRequest]) -> DescribeDelegationToke
         return DescribeDelegationTokenResponse()
     owners = None if wanted is None else [Principal(each.principal_type, each.principal_name) for each in wanted]
 
-    def may(operation: Operation, resource: ResourceType, name: str) -> bool:
-        return call.broker.authorizer.authorize(call.connection, operation, resource, name)
-
     admits = shown_to(
         caller_of(call),
         owners,
-        lambda token_id: may(Operation.DESCRIBE, ResourceType.DELEGATION_TOKEN, token_id),
-        lambda owner: may(Operation.DESCRIBE_TOKENS, ResourceType.USER, str(owner)),
+        lambda token_id: may(call, Operation.DESCRIBE, ResourceType.DELEGATION_TOKEN, token_id),
+        lambda owner: may(call, Operation.DESCRIBE_TOKENS, ResourceType.USER, str(owner)),
     )
     return DescribeDelegationTokenResponse(
         tokens=[_described(call.version, token, mac) for token, mac in tokens.tokens(admits)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from odradek.broker.requests._access import require
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.controller.topic_names import check_topic_name
@@ -57,8 +58,7 @@ def _describe(call: Call[DescribeProducersRequest], topic: str, partition: int) 
 def _producers(call: Call[DescribeProducersRequest], topic: str, partition: int) -> list[ProducerState]:
     broker = call.broker
     check_topic_name(topic)
-    if not broker.authorizer.authorize(call.connection, Operation.READ, ResourceType.TOPIC, topic):
-        raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+    require(call, Operation.READ, ResourceType.TOPIC, topic)
     tp = TopicPartition(topic, partition)
     known = broker.metadata_cache.contains(topic, partition)
     if broker.replica_manager.partitions.get(tp) is None:

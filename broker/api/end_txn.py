@@ -10,11 +10,12 @@ producer id and epoch of the next transaction.
 
 from __future__ import annotations
 
+from odradek.broker.requests._access import require
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.broker.transactions.coordinator import ExpectedProducer, InitResult
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
 
 
@@ -22,10 +23,7 @@ from odradek.network.protocol.messages.end_txn import EndTxnRequest, EndTxnRespo
 def handle(call: Call[EndTxnRequest]) -> EndTxnResponse | None:
     """Decide the transaction."""
     request = call.request
-    if not call.broker.authorizer.authorize(
-        call.connection, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id
-    ):
-        raise ApiError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+    require(call, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id)
 
     def respond(error: ErrorCode) -> None:
         if call.version < 2 and error is ErrorCode.PRODUCER_FENCED:

@@ -10,6 +10,7 @@ Versions: 1 key type, error message and throttle time; 2 a throttled client wait
 from __future__ import annotations
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTION_TOPIC, partition_for
+from odradek.broker.requests._access import require
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
@@ -43,8 +44,7 @@ def _error_form(call: Call[FindCoordinatorRequest], code: ErrorCode, message: st
 def handle(call: Call[FindCoordinatorRequest]) -> FindCoordinatorResponse:
     request, version = call.request, call.version
     if request.key_type == _SHARE and version >= 6:
-        if not may(call, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME):
-            raise ApiError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
+        require(call, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
         if not call.broker.features.has_kafka4:
             raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "")
         return _response(call, [_find_share_coordinator(call, key) for key in request.coordinator_keys])

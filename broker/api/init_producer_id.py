@@ -9,6 +9,7 @@ epoch raised (KIP-360); 4 PRODUCER_FENCED in place of INVALID_PRODUCER_EPOCH; 5 
 
 from __future__ import annotations
 
+from odradek.broker.requests._access import require
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.broker.transactions.coordinator import ExpectedProducer, InitResult
@@ -28,10 +29,7 @@ def handle(call: Call[InitProducerIdRequest]) -> None:
     if (request.producer_id == -1) != (request.producer_epoch == -1):
         raise ApiError(ErrorCode.INVALID_REQUEST)
     if request.transactional_id is not None:
-        if not authorizer.authorize(
-            connection, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id
-        ):
-            raise ApiError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+        require(call, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id)
     elif not (
         authorizer.authorize(connection, Operation.IDEMPOTENT_WRITE, ResourceType.CLUSTER, CLUSTER_NAME, explicit=False)
         or authorizer.authorize_any(connection, Operation.WRITE, ResourceType.TOPIC)

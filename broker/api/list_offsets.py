@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from odradek.broker.replication import partition_reads
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID
+from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.fetch_data import FetchIsolation
@@ -57,9 +58,7 @@ def handle(call: Call[ListOffsetsRequest]) -> ListOffsetsResponse:
             (duplicates if key in seen else seen).add(key)
     topics = []
     for topic in request.topics:
-        denied = not call.broker.authorizer.authorize(
-            call.connection, Operation.DESCRIBE, ResourceType.TOPIC, topic.name
-        )
+        denied = not may(call, Operation.DESCRIBE, ResourceType.TOPIC, topic.name)
         answers = []
         for partition in topic.partitions:
             if denied:

@@ -19,7 +19,9 @@ from functools import partial
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot, PartitionMetadata, Partitions
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
+from odradek.broker.requests._access import may_create_topic
 from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import (
     CLUSTER_NAME,
@@ -64,7 +66,9 @@ def handle(call: Call[MetadataRequest]) -> MetadataResponse:
         raise ApiError(ErrorCode.INVALID_REQUEST)
     topics: list[MetadataResponseTopic] = []
     if request.topics is None or (version == 0 and not request.topics):
-        names = [name for name in snapshot.topics if _may_describe(call, name, explicit=False)]
+        names = [
+            name for name in snapshot.topics if may(call, Operation.DESCRIBE, ResourceType.TOPIC, name, explicit=False)
+        ]
         topics.extend(_topic(call, snapshot, name) for name in names)
     elif version >= 12 and any(topic.topic_id != ZERO_UUID for topic in request.topics):
         # Entries without an id are overlooked then.
@@ -97,18 +101,11 @@ def _cluster_operations(call: Call[MetadataRequest]) -> int:
     return 0
 
 
-def _may_describe(call: Call[MetadataRequest], name: str, *, explicit: bool = True) -> bool:
-    authorizer = call.broker.authorizer
-    return authorizer.allows_everything or authorizer.authorize(
-        call.connection, Operation.DESCRIBE, ResourceType.TOPIC, name, explicit=explicit
-    )
-
-
 def _topic_by_id(call: Call[MetadataRequest], snapshot: MetadataSnapshot, topic_id: bytes) -> MetadataResponseTopic:
     name = snapshot.topic_names.get(topic_id)
     if name is None:
         return MetadataResponseTopic(error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None, topic_id=topic_id)
-    if not _may_describe(call, name):
+    if not may(call, Operation.DESCRIBE, ResourceType.TOPIC, name):
         return MetadataResponseTopic(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED, name=None, topic_id=topic_id)
     return _topic(call, snapshot, name)
 
@@ -124,7 +121,7 @@ def _topics_by_name(
     failed: list[MetadataResponseTopic] = []
     missing: list[str] = []
     for name in names:
-        if not _may_describe(call, name):
+        if not may(call, Operation.DESCRIBE, ResourceType.TOPIC, name):
             failed.append(_failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
         elif name in snapshot.topics:
             found.append(_topic(call, snapshot, name))
@@ -133,7 +130,7 @@ def _topics_by_name(
             failed.append(
                 _failed(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if valid else ErrorCode.INVALID_TOPIC_EXCEPTION)
             )
-        elif not _may_create(call, name):
+        elif not may_create_topic(call, name):
             failed.append(_failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
         else:
             missing.append(name)
@@ -142,15 +139,6 @@ def _topics_by_name(
         results = broker.auto_topic_creation.create(missing, charge)
         failed.extend(_failed(name, results[name]) for name in missing)
     return found + failed
-
-
-def _may_create(call: Call[MetadataRequest], name: str) -> bool:
-    authorizer, connection = call.broker.authorizer, call.connection
-    if authorizer.allows_everything:
-        return True
-    return authorizer.authorize(
-        connection, Operation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME, explicit=False
-    ) or authorizer.authorize(connection, Operation.CREATE, ResourceType.TOPIC, name)
 
 
 def _failed(name: str, error: ErrorCode) -> MetadataResponseTopic:

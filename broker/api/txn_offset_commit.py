@@ -16,12 +16,13 @@ from odradek.broker.groups.offsets.commits import Offsets, Results
 from odradek.broker.groups.offsets.committer import Committer, TransactionalProducer
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
-from odradek.broker.requests.group_checks import by_topic, may, require_group, sort_out
+from odradek.broker.requests._access import require
+from odradek.broker.requests.group_checks import by_topic, require_group, sort_out
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequest,
     TxnOffsetCommitResponse,
@@ -47,8 +48,7 @@ def _error_form(call: Call[TxnOffsetCommitRequest], code: ErrorCode, message: st
 @api(ApiKey.TXN_OFFSET_COMMIT, versions=(0, 6), kafka4_from=5, error_form=_error_form)
 def handle(call: Call[TxnOffsetCommitRequest]) -> None:
     request = call.request
-    if not may(call, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id):
-        raise ApiError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+    require(call, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, request.transactional_id)
     require_group(call, Operation.READ, request.group_id)
     now, snapshot = call.broker.clock.wall_ms(), call.broker.metadata_cache.snapshot
     topics = request.topics

@@ -14,6 +14,7 @@ from odradek.broker.admin.configs import (
     NO_GROUP_CONFIGS,
     TOPIC_RESOURCE,
 )
+from odradek.broker.requests._access import require
 from odradek.broker.requests.kafka4 import refuse_disabled
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
@@ -72,19 +73,15 @@ def require_group_configs(call: Call[Any]) -> None:
 
 def authorize_alter_configs(call: Call[Any], resource_type: int, name: str) -> None:
     """Raises INVALID_REQUEST for a type that cannot be altered, or the authorization error of the resource."""
-    authorizer, connection = call.broker.authorizer, call.connection
     if resource_type == TOPIC_RESOURCE:
-        if not authorizer.authorize(connection, Operation.ALTER_CONFIGS, ResourceType.TOPIC, name):
-            raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+        require(call, Operation.ALTER_CONFIGS, ResourceType.TOPIC, name)
         return
     if resource_type == GROUP_RESOURCE:
         require_group_configs(call)
-        if not authorizer.authorize(connection, Operation.ALTER_CONFIGS, ResourceType.GROUP, name):
-            raise ApiError(ErrorCode.GROUP_AUTHORIZATION_FAILED)
+        require(call, Operation.ALTER_CONFIGS, ResourceType.GROUP, name)
         return
     if resource_type not in (BROKER_RESOURCE, CLIENT_METRICS_RESOURCE):
         raise ApiError(ErrorCode.INVALID_REQUEST, f"Unknown resource type {resource_type}")
-    if not authorizer.authorize(connection, Operation.ALTER_CONFIGS, ResourceType.CLUSTER, CLUSTER_NAME):
-        raise ApiError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
+    require(call, Operation.ALTER_CONFIGS, ResourceType.CLUSTER, CLUSTER_NAME)
     if resource_type == CLIENT_METRICS_RESOURCE and not call.broker.config_admin.serves_client_metrics:
         raise ApiError(ErrorCode.INVALID_REQUEST, "Client metrics are only supported on KRaft clusters")

@@ -1,0 +1,22 @@
+"""Authorization rules that several handlers apply."""
+
+from typing import Any
+
+from odradek.broker.requests.registry import Call
+from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.network.protocol.errors import ApiError, ErrorCode
+
+
+def require(call: Call[Any], operation: Operation, resource: ResourceType, name: str) -> None:
+    """Raises ApiError with the resource type's own code, such as TOPIC_AUTHORIZATION_FAILED, for a denial."""
+    authorizer = call.broker.authorizer
+    if not (authorizer.allows_everything or authorizer.authorize(call.connection, operation, resource, name)):
+        raise ApiError(ErrorCode[f"{resource.name}_AUTHORIZATION_FAILED"])
+
+
+def may_create_topic(call: Call[Any], name: str) -> bool:
+    """Whether the caller has `Create` on the cluster or on the topic."""
+    authorizer, connection = call.broker.authorizer, call.connection
+    return authorizer.authorize(
+        connection, Operation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME, explicit=False
+    ) or authorizer.authorize(connection, Operation.CREATE, ResourceType.TOPIC, name)
