@@ -15,7 +15,7 @@ from odradek.broker.config.kafka4 import never
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.topic_config import validate_topic_overrides
 from odradek.broker.topics._creation_retries import CreationRetries
-from odradek.broker.topics.delayed_topics import DelayedCreatePartitions, DelayedDeleteTopics
+from odradek.broker.topics.delayed_topics import DelayedCreatePartitions, DelayedDeleteTopics, HasError
 from odradek.controller.replica_placement import assign_replicas
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsTopic, CreatePartitionsTopicResult
@@ -113,16 +113,19 @@ class TopicAdmin:
         timeout_ms: int,
     ) -> None:
         good = {name: result.num_partitions for name, result in results.items() if result.error_code == ErrorCode.NONE}
-        if validate_only or not good:
-            respond(results)
+        self._respond_with_leaders(results, {} if validate_only else good, timeout_ms, partial(respond, results))
+
+    def _respond_with_leaders(
+        self, results: Mapping[str, HasError], counts: dict[str, int], timeout_ms: int, respond: Callable[[], None]
+    ) -> None:
+        """Respond when each topic of `counts` has leaders for that many partitions, or at the timeout."""
+        if counts and timeout_ms > 0:
+            operation = DelayedCreatePartitions(timeout_ms, results, counts, self._metadata_cache, respond)
+            self._purgatory.try_complete_else_watch(operation, list(counts))
             return
-        if timeout_ms <= 0:
-            for name in good:
-                results[name].error_code = ErrorCode.REQUEST_TIMED_OUT
-            respond(results)
-            return
-        operation = DelayedCreatePartitions(timeout_ms, results, good, self._metadata_cache, lambda: respond(results))
-        self._purgatory.try_complete_else_watch(operation, list(good))
+        for name in counts:
+            results[name].error_code = ErrorCode.REQUEST_TIMED_OUT
+        respond()
 
     def _create_one(self, topic: CreatableTopic, validate_only: bool, charge: Charge) -> CreatableTopicResult:
         name = topic.name
@@ -241,16 +244,7 @@ class TopicAdmin:
                     logger.error("adding partitions to %s failed", topic.name, exc_info=error)
             else:
                 counts[topic.name] = topic.count
-        if validate_only or not counts:
-            respond(results)
-            return
-        if timeout_ms <= 0:
-            for name in counts:
-                results[name].error_code = ErrorCode.REQUEST_TIMED_OUT
-            respond(results)
-            return
-        operation = DelayedCreatePartitions(timeout_ms, results, counts, self._metadata_cache, lambda: respond(results))
-        self._purgatory.try_complete_else_watch(operation, list(counts))
+        self._respond_with_leaders(results, {} if validate_only else counts, timeout_ms, partial(respond, results))
 
     # ------------------------------------------------------------------ delete
 
