@@ -66,11 +66,7 @@ class LeaderElections:
         """Run what `/admin/preferred_replica_election` asks for, remove it and look again."""
         if not self._core.zk.exists(paths.PREFERRED_ELECTION):
             return
-        try:
-            partitions = self._core.zk.preferred_election()
-        except PayloadError as error:
-            logger.warning("Ignoring an invalid %s: %s", paths.PREFERRED_ELECTION, error)
-            partitions = []
+        partitions = self._asked_in_znode()
         try:
             self._run(partitions, ElectionType.PREFERRED, ElectionTrigger.ZNODE)
         finally:
@@ -79,14 +75,9 @@ class LeaderElections:
     def pending_at_failover(self) -> None:
         """Elections of the znode that the previous controller did not get to; the znode is removed in any case."""
         context = self._core.context
-        try:
-            asked = self._core.zk.preferred_election()
-        except PayloadError as error:
-            logger.warning("Ignoring an invalid %s: %s", paths.PREFERRED_ELECTION, error)
-            asked = []
         pending = [
             item
-            for item in asked
+            for item in self._asked_in_znode()
             if context.replicas(item)
             and not context.is_led_by_preferred(item)
             and not context.is_queued_for_deletion(item.topic)
@@ -95,6 +86,13 @@ class LeaderElections:
             self._elect(pending, ElectionType.PREFERRED, ElectionTrigger.ZNODE)
         finally:
             self.finish_znode()
+
+    def _asked_in_znode(self) -> list[TopicPartition]:
+        try:
+            return self._core.zk.preferred_election()
+        except PayloadError as error:
+            logger.warning("Ignoring an invalid %s: %s", paths.PREFERRED_ELECTION, error)
+            return []
 
     def finish_znode(self) -> None:
         self._core.zk.delete_preferred_election(self._core.fence)

@@ -115,20 +115,16 @@ class PartitionStateMachine:
         return rule
 
     def reassignment_rule(self) -> Rule:
-        def rule(states: dict[TopicPartition, PartitionState]) -> dict[TopicPartition, Election | Exception]:
-            context = self._context
-            return {
-                item: elect_for_reassignment(context.assignment(item), state, context.online_replicas(item))
-                for item, state in states.items()
-            }
-
-        return rule
+        return self._among_online_replicas(elect_for_reassignment)
 
     def preferred_rule(self) -> Rule:
+        return self._among_online_replicas(elect_preferred)
+
+    def _among_online_replicas(self, elect: Callable[..., Election]) -> Rule:
         def rule(states: dict[TopicPartition, PartitionState]) -> dict[TopicPartition, Election | Exception]:
             context = self._context
             return {
-                item: elect_preferred(context.assignment(item), state, context.online_replicas(item))
+                item: elect(context.assignment(item), state, context.online_replicas(item))
                 for item, state in states.items()
             }
 
