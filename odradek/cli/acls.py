@@ -12,7 +12,7 @@ from odradek.broker.security.acls import ALL_OPERATIONS, ALLOW, ANY, DENY, LITER
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.output import line, listing, say
-from odradek.client.cures import describe
+from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
 from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from odradek.network.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
@@ -253,5 +253,4 @@ def _facts(about: tuple[int, str, int], acl: Any) -> dict[str, object]:
 
 def _check(errors: Iterable[tuple[int, str | None]]) -> None:
     for code, message in errors:
-        if code:
-            raise CommandError(describe(code, message))
+        check_code(code, message)

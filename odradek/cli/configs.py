@@ -22,7 +22,7 @@ from odradek.cli.config_entities import Entity, chosen, entity_options
 from odradek.cli.config_texts import add_config, config_value, key_value, properties
 from odradek.cli.output import line, listing, say
 from odradek.cli.table import escaped
-from odradek.client.cures import describe
+from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection_pool import UnsupportedVersion
@@ -79,8 +79,7 @@ def _all_names(client: ClusterClient, entity: Entity) -> list[str]:
         return sorted({group.group_id for groups in listed for group in groups} | _configured_groups(client))
     if kind.resource == CLIENT_METRICS_RESOURCE:
         subscriptions = client.call_any(ListClientMetricsResourcesRequest())
-        if subscriptions.error_code:
-            raise CommandError(f"{entity}: {describe(subscriptions.error_code, None)}")
+        check_code(subscriptions.error_code, None, f"{entity}")
         return sorted(each.name for each in subscriptions.client_metrics_resources)
     raise CommandError(f"specify the name of the {kind.singular} with --entity-name", exit_code=2)
 

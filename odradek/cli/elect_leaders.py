@@ -8,6 +8,7 @@ from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.option_types import MAX_TIMEOUT_MS, Milliseconds
 from odradek.cli.output import say
 from odradek.cli.reassignment_files import by_topic, names, read_partitions
+from odradek.client._refusals import check_code
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
@@ -66,8 +67,7 @@ def command(
             numbers = client.topic(topic).partitions if partition is None else [partition]
             wanted = [TopicPartition(topic, number) for number in numbers]
         response = client.call_controller(_request(kind, wanted, timeout_ms), timeout_ms + 10_000)
-    if response.error_code:
-        raise CommandError(describe(response.error_code, None))
+    check_code(response.error_code, None)
     elected, unneeded, failed = [], [], []
     for result in response.replica_election_results:
         for each in result.partition_result:

@@ -7,12 +7,11 @@ import click
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.output import listing, say, warn
 from odradek.cli.table import print_table
-from odradek.client.cures import describe
+from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
 from odradek.controller.feature_levels import KAFKA4, lacking_message
 from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from odradek.network.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from odradek.timer.clock import SystemClock
@@ -110,5 +109,4 @@ def _update(client: ClusterClient, *, validate_only: bool) -> None:
     update = FeatureUpdateKey(feature=KAFKA4, max_version_level=1)
     response = client.call_controller(UpdateFeaturesRequest(feature_updates=[update], validate_only=validate_only))
     for result in (response, *response.results):
-        if result.error_code:
-            raise CommandError(describe(ErrorCode.of(result.error_code), result.error_message))
+        check_code(result.error_code, result.error_message)

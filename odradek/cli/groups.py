@@ -13,6 +13,7 @@ from odradek.cli.offset_import import offsets_of_file, within_logs
 from odradek.cli.offsets_csv import Offsets, source_name, to_csv
 from odradek.cli.output import is_for_people, note, prefer, rows, say, warn
 from odradek.cli.table import escaped
+from odradek.client._refusals import check_code
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.group_offsets import (
@@ -161,8 +162,7 @@ def _delete_committed(client: ClusterClient, group: str, partitions: list[TopicP
         ],
     )
     answer = client.call_coordinator(group, GROUP_COORDINATOR, request)
-    if answer.error_code:
-        raise CommandError(f"{group}: {describe(answer.error_code, None)}")
+    check_code(answer.error_code, None, group)
     return {
         TopicPartition(topic.name, each.partition_index): describe(each.error_code, None)
         for topic in answer.topics

@@ -11,6 +11,7 @@ from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.output import listing
 from odradek.cli.presence import no_brokers, no_topics
 from odradek.cli.table import print_table
+from odradek.client._refusals import check_code
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
@@ -68,8 +69,7 @@ def directories_of(
     if topics is not None:
         asked = [DescribableLogDirTopic(topic=name, partitions=each) for name, each in topics.items()]
     response = client.call_broker(broker, DescribeLogDirsRequest(topics=asked), TIMEOUT_MS)
-    if response.error_code:
-        raise CommandError(f"log directories of broker {broker}: {describe(response.error_code, None)}")
+    check_code(response.error_code, None, f"log directories of broker {broker}")
     return sorted(response.results, key=lambda result: result.log_dir)
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from odradek.cli.reassignment_files import by_topic, names
 from odradek.cli.replica_sizes import Sizes, sizes_on
+from odradek.client._refusals import check_code
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
@@ -116,8 +117,7 @@ def submit(client: ClusterClient, targets: Mapping[TopicPartition, Sequence[int]
         ],
     )
     response = client.call_controller(request, TIMEOUT_MS + 10_000)
-    if response.error_code:
-        raise CommandError(describe(response.error_code, response.error_message))
+    check_code(response.error_code, response.error_message)
     failed = [
         f"{topic.name}-{each.partition_index}: {describe(each.error_code, each.error_message)}"
         for topic in response.responses

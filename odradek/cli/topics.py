@@ -11,6 +11,7 @@ from odradek.cli.config_texts import config_value
 from odradek.cli.output import say
 from odradek.cli.presence import check_targets, no_topics
 from odradek.client._configs import TOPIC_RESOURCE, alter_configs, describe_configs
+from odradek.client._refusals import check_code
 from odradek.client._topics import BROKER_DEFAULT, create_topic
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -96,7 +97,7 @@ def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: 
         missing = [name for name, topic in every.items() if topic.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
         found = {name: topic for name, topic in sorted(every.items()) if name not in missing}
         for name, topic in found.items():
-            _check(topic.error, name)
+            check_code(topic.error, name)
         configs = _overrides(client, list(found))
     for name, topic in found.items():
         shown = [
@@ -168,14 +169,14 @@ def alter(
         raise CommandError("nothing to change: specify --partitions, --config or --delete-config", exit_code=2)
     changes = [*_pairs(configs), *((key, None) for key in deleted)]
     with cluster(bootstrap_server) as client:
-        _check(client.metadata([topic]).topics[topic].error, topic)
+        check_code(client.metadata([topic]).topics[topic].error, topic)
         if partitions is not None:
             grown = CreatePartitionsTopic(name=topic, count=partitions, assignments=None)
             request = CreatePartitionsRequest(topics=[grown], timeout_ms=30_000, validate_only=False)
             (result,) = client.call_controller(request).results
-            _check(result.error_code, result.error_message)
+            check_code(result.error_code, result.error_message)
         if changes:
-            _check(*alter_configs(client, TOPIC_RESOURCE, topic, changes))
+            check_code(*alter_configs(client, TOPIC_RESOURCE, topic, changes))
     say(f"Altered topic {topic}.", topic=topic, altered=True)
 
 
@@ -230,8 +231,3 @@ def _assignments(text: str | None) -> list[list[int]]:
             exit_code=2,
         )
     return [list(map(int, replicas.split(":"))) for replicas in text.split(",")]
-
-
-def _check(code: int, message: str | None) -> None:
-    if code:
-        raise CommandError(describe(code, message))

@@ -7,7 +7,7 @@ import click
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.option_types import Milliseconds
 from odradek.cli.output import rows, say
-from odradek.client.cures import describe
+from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
@@ -47,7 +47,7 @@ def list_(bootstrap_server: str, states: tuple[str, ...], running_longer_than_ms
     with cluster(bootstrap_server) as client:
         for broker_id in sorted(client.brokers()):
             response = client.call_broker(broker_id, request)
-            _check(response.error_code, None)
+            check_code(response.error_code, None)
             for name in response.unknown_state_filters:
                 raise CommandError(
                     f"unknown transaction state {name!r}; see `odradek transactions list --help`", exit_code=2
@@ -71,7 +71,7 @@ def describe_(transactional_id: str, bootstrap_server: str) -> None:
             f"there is no transactional id {transactional_id} (TRANSACTIONAL_ID_NOT_FOUND); `odradek "
             "transactions list` shows the existing ids"
         )
-    _check(state.error_code, None)
+    check_code(state.error_code, None)
     started = None if state.transaction_start_time_ms < 0 else state.transaction_start_time_ms
     facts: dict[str, object] = {
         "CoordinatorId": coordinator.id,
@@ -110,7 +110,7 @@ def abort(bootstrap_server: str, topic: str, partition: int, start_offset: int) 
             coordinator_epoch=max(0, found[0].coordinator_epoch),
         )
         response = client.call_leader(topic, partition, WriteTxnMarkersRequest(markers=[marker]))
-        _check(response.markers[0].topics[0].partitions[0].error_code, None)
+        check_code(response.markers[0].topics[0].partitions[0].error_code, None)
     producer_id = found[0].producer_id
     say(
         f"Aborted the transaction of producer {producer_id} in {topic}-{partition}.",
@@ -138,7 +138,7 @@ def find_hanging(bootstrap_server: str, topic: str | None, max_transaction_timeo
     with cluster(bootstrap_server) as client:
         known = _known_producers(client)
         for name, each in sorted(client.metadata([topic] if topic else None).topics.items()):
-            _check(each.error, name)
+            check_code(each.error, name)
             for partition in each.partitions:
                 for producer in _producers(client, name, partition).active_producers:
                     stale = now - producer.last_timestamp > max_transaction_timeout_ms
@@ -179,10 +179,5 @@ def _known_producers(client: ClusterClient) -> dict[int, set[tuple[str, int]]]:
 def _producers(client: ClusterClient, topic: str, partition: int) -> PartitionResponse:
     request = DescribeProducersRequest(topics=[TopicRequest(name=topic, partition_indexes=[partition])])
     answer: PartitionResponse = client.call_leader(topic, partition, request).topics[0].partitions[0]
-    _check(answer.error_code, answer.error_message)
+    check_code(answer.error_code, answer.error_message)
     return answer
-
-
-def _check(code: int, message: str | None) -> None:
-    if code != ErrorCode.NONE:
-        raise CommandError(describe(code, message))

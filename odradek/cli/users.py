@@ -8,7 +8,7 @@ import click
 
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.output import rows, say
-from odradek.client.cures import describe
+from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
 from odradek.client.users import new_password
 from odradek.network.protocol.errors import ErrorCode
@@ -46,10 +46,10 @@ def list_(users: tuple[str, ...], bootstrap_server: str) -> None:
     request = DescribeUserScramCredentialsRequest(users=[UserName(name=user) for user in users] or None)
     with cluster(bootstrap_server) as client:
         answer = client.call_any(request)
-    _check(answer.error_code, answer.error_message)
+    check_code(answer.error_code, answer.error_message)
     found = []
     for result in answer.results:
-        _check(result.error_code, result.error_message)
+        check_code(result.error_code, result.error_message)
         found += [(result.user, BY_CODE[info.mechanism].name, info.iterations) for info in result.credential_infos]
     rows(("USER", "MECHANISM", "ITERATIONS"), found)
 
@@ -107,9 +107,6 @@ def _first_line(file: BinaryIO) -> str:
 def _alter(bootstrap_server: str, request: Request) -> None:
     with cluster(bootstrap_server) as client:
         (result,) = client.call_controller(request).results
-    _check(result.error_code, f"user {result.user}: {result.error_message or ErrorCode.of(result.error_code).message}")
-
-
-def _check(code: int, message: str | None) -> None:
-    if code != ErrorCode.NONE:
-        raise CommandError(describe(code, message))
+    check_code(
+        result.error_code, f"user {result.user}: {result.error_message or ErrorCode.of(result.error_code).message}"
+    )

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
+from odradek.client._refusals import check_code
 from odradek.client._topics import create_topic as create
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -85,8 +86,7 @@ def delete_topic(cluster: DevCluster, clock: Clock, name: str) -> None:
         # Both fields say the same in different versions of the request.
         request = DeleteTopicsRequest(topics=[DeleteTopicState(name=name)], topic_names=[name], timeout_ms=_TIMEOUT_MS)
         (result,) = client.call_controller(request).responses
-    if result.error_code:
-        raise CommandError(f"topic {name}: {describe(result.error_code, result.error_message)}")
+    check_code(result.error_code, result.error_message, f"topic {name}")
     _wait(cluster, clock, name, known=False)
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 
 from odradek.broker.security.acls import ALLOW, ANY, LITERAL, WILDCARD
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.client.cures import describe
+from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
 from odradek.client.users import new_password
 from odradek.dev.cluster import DevBroker, DevCluster
@@ -95,8 +95,7 @@ def _make(client: ClusterClient, users: list[str], security: DevSecurity) -> Non
 
 def _check(outcomes: Iterable[tuple[int, str | None]]) -> None:
     for code, message in outcomes:
-        if code:
-            raise CommandError(f"cannot create the users: {describe(code, message)}")
+        check_code(code, message, "cannot create the users")
 
 
 def _is_known(cluster: DevCluster, security: DevSecurity, clock: Clock, broker: DevBroker, user: str) -> bool:
