@@ -8,13 +8,13 @@ another broker that is alive shows only by the registration staying longer than 
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
 from odradek.controller.zk.brokers import BrokerIdInUseError
 from odradek.log.errors import LogError
 from odradek.log.files.meta_properties import read_meta_properties
+from odradek.timer._pause import pause
 from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.registration")
@@ -63,7 +63,6 @@ def register_when_free(
     limit_ms = session_timeout_ms + MARGIN_MS
     first = began = clock.monotonic_ms()
     times_away = 0
-    condition = threading.Condition()
     told = False
     while True:
         asked = clock.monotonic_ms()
@@ -85,5 +84,4 @@ def register_when_free(
             return epoch
         if must_stop():
             raise StoppedAtStartError("stopped while waiting for another ZooKeeper session to expire")
-        with condition:
-            clock.wait(condition, RETRY_MS)
+        pause(clock, RETRY_MS)

@@ -17,7 +17,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import threading
 import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -34,6 +33,7 @@ from odradek.spark_jobs.encode import records as enc
 from odradek.spark_jobs.encode.encoder import Slices
 from odradek.spark_jobs.options import Partition
 from odradek.spark_jobs.write_options import WriteOptions
+from odradek.timer._pause import pause
 from odradek.timer.clock import Clock
 from odradek.timer.plurals import counted
 
@@ -170,7 +170,6 @@ def last_marker(client: ClusterClient, clock: Clock, options: WriteOptions, grou
     Raises ApiError, also when that lasts longer than kafka.max.block.ms, and OSError.
     """
     deadline = clock.monotonic_ms() + options.max_block_ms
-    pause = threading.Condition()
     while True:
         places: dict[Partition, Committed] = {}
         try:
@@ -183,8 +182,7 @@ def last_marker(client: ClusterClient, clock: Clock, options: WriteOptions, grou
         code = min(wrong, key=lambda each: each.retriable)
         if not code.retriable or clock.monotonic_ms() >= deadline:
             raise ApiError(code, f"cannot read the commit markers of group {group}")
-        with pause:
-            clock.wait(pause, _BACKOFF_MS)
+        pause(clock, _BACKOFF_MS)
     found = [
         Marker(each.offset - 1, topic, **json.loads(each.metadata))
         for (topic, _), each in places.items()

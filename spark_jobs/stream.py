@@ -7,7 +7,6 @@ batch 0 and stored in it (:mod:`spark_jobs.position`): a replay of that batch re
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -27,6 +26,7 @@ from odradek.spark_jobs.planning import GROUP_REPORT, OffsetJson, Offsets, Range
 from odradek.spark_jobs.position import INITIAL, Position
 from odradek.spark_jobs.resolve import TopicMetadata, earliest, latest, named_in, resolve
 from odradek.spark_jobs.tasks import read_range, tasks
+from odradek.timer._pause import pause
 from odradek.timer.clock import Clock, SystemClock
 
 if TYPE_CHECKING:
@@ -51,7 +51,6 @@ class StreamPlanner:
         self._report = data_loss_reporter(options, logger.warning)
         self._is_available_now = False
         self._target: Position | None = None
-        self._pause = threading.Condition()
         self._last_batch_ms: int | None = None
         self.last_known: dict[Partition, int] = {}
 
@@ -111,8 +110,7 @@ class StreamPlanner:
             if attempts >= self._options.fetch_retries and self._clock.monotonic_ms() >= deadline:
                 break
             attempts += 1
-            with self._pause:
-                self._clock.wait(self._pause, max(self._options.fetch_retry_interval_ms, SUSPICION_STEP_MS))
+            pause(self._clock, max(self._options.fetch_retry_interval_ms, SUSPICION_STEP_MS))
             end = self._latest()
         for loss in losses:
             self._report(loss)

@@ -5,7 +5,6 @@ How the controller moves them: `controller/broker_changes.py`."""
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Callable
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
@@ -13,6 +12,7 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.network.client.connection import Connection, ConnectionFailed, SocketWrapper
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest
+from odradek.timer._pause import pause
 from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.cluster.controlled_shutdown")
@@ -29,15 +29,13 @@ def controlled_shutdown(
     secures the connection to the controller."""
     attempts = config.get_int("controlled.shutdown.max.retries")
     backoff_ms = config.get_int("controlled.shutdown.retry.backoff.ms")
-    never = threading.Condition()
     for attempt in range(1, attempts + 1):
         if _attempt(config, metadata_cache, broker_epoch(), clock, wrap):
             logger.info("controlled shutdown succeeded")
             return True
         if attempt < attempts:
             logger.info("controlled shutdown attempt %d did not succeed, trying again", attempt)
-            with never:
-                clock.wait(never, backoff_ms)
+            pause(clock, backoff_ms)
     logger.warning(
         "proceeding with an unclean shutdown: controlled shutdown did not succeed after %d attempts", attempts
     )

@@ -7,7 +7,6 @@ first try, as in Kafka. Of what the endpoint answers nothing is told but the sta
 from __future__ import annotations
 
 import ssl
-import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -17,6 +16,7 @@ from odradek.network.http_client import Answer, Timeouts, basic_credentials, pos
 from odradek.network.json_text import parse_json
 from odradek.network.oauth.access_token import NoTokenNow, TokenError
 from odradek.network.oauth.keys import shown
+from odradek.timer._pause import pause
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock
@@ -83,7 +83,7 @@ class TokenEndpoint:
                 left = deadline - self._clock.monotonic_ms()
                 if left <= 0:
                     raise
-            self._pause(min(wait, left))
+            pause(self._clock, min(wait, left))
             wait *= 2
 
     def _ask(self) -> str:
@@ -110,11 +110,6 @@ class TokenEndpoint:
         if not isinstance(found, str) or not found.strip():
             raise TokenError(f"{self._name} returned no access_token")
         return found.strip()
-
-    def _pause(self, duration_ms: float) -> None:
-        condition = threading.Condition()
-        with condition:
-            self._clock.wait(condition, duration_ms)
 
 
 def _is_truncated(answer: Answer) -> bool:

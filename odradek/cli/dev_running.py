@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from odradek.dev.cluster import HOST
 from odradek.dev.log_tail import LogTail
 from odradek.dev.processes import is_listening
 from odradek.dev.running import RunningCluster, failure_log, log_file, running_clusters, stop_cluster
+from odradek.timer._pause import pause
 from odradek.timer.clock import SystemClock
 
 _FOLLOW_MS = 200
@@ -64,13 +64,12 @@ def logs(port: int | None, broker: int | None, lines: int, follow: bool) -> None
     tails = {prefix: LogTail(path) for prefix, path in _log_files(cluster, broker).items()}
     for prefix, tail in tails.items():
         _print(prefix, tail.last(lines))
-    clock, pause = SystemClock(), threading.Condition()
+    clock = SystemClock()
     while follow:
         follow = cluster in running_clusters()
         for prefix, tail in tails.items():
             _print(prefix, tail.new_lines())
-        with pause:
-            clock.wait(pause, _FOLLOW_MS)
+        pause(clock, _FOLLOW_MS)
 
 
 def _log_files(cluster: RunningCluster, broker: int | None) -> dict[str, Path]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 import re
 import ssl
-import threading
 import urllib.parse
 from collections import OrderedDict
 from collections.abc import Mapping
@@ -19,6 +18,7 @@ from odradek.network.text_files import read_text
 from odradek.schemas.errors import RegistryError as RegistryError
 from odradek.schemas.errors import UnknownSchemaError as UnknownSchemaError
 from odradek.schemas.errors import UnsupportedSchemaError
+from odradek.timer._pause import pause
 from odradek.timer.clock import SystemClock
 
 AVRO, PROTOBUF, JSON = "AVRO", "PROTOBUF", "JSON"
@@ -162,7 +162,7 @@ class HttpRegistry:
                 except (OSError, ValueError) as error:
                     failure = error
             if attempt + 1 < _TRIES:
-                _pause(_BACKOFF_MS << attempt)
+                pause(SystemClock(), _BACKOFF_MS << attempt)
         raise RegistryError(f"the request for {path} to the schema registry at {self.url} failed: {failure}")
 
     def _ask(self, base: str, path: str) -> dict[str, Any]:
@@ -239,12 +239,6 @@ def _in_context(subject: str | None, context: str | None) -> str | None:
 def _known(place: str) -> OrderedDict[int, Schema]:
     """Schemas of a registry that this process has seen, the last used last. Python workers live longer than a task."""
     return OrderedDict()
-
-
-def _pause(duration_ms: int) -> None:
-    condition = threading.Condition()
-    with condition:
-        SystemClock().wait(condition, duration_ms)
 
 
 @dataclass

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import threading
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
@@ -18,6 +17,7 @@ from odradek.spark_jobs.jobs.isolation import committed_by_default
 from odradek.spark_jobs.jobs.session import Files, is_connect, say
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import LATEST, Partition, ReadOptions
+from odradek.timer._pause import pause
 from odradek.timer.clock import SystemClock
 
 Write = Callable[[Any, int], Mapping[str, int]]
@@ -107,7 +107,7 @@ def await_open_transactions(options: ReadOptions, position: Mapping[Partition, i
     """
     if not options.read_committed or not position:
         return
-    clock, pause = SystemClock(), threading.Condition()
+    clock = SystemClock()
     deadline = clock.monotonic_ms() + OPEN_TRANSACTION_WAIT_MS
     with ClusterMetadata(options) as stable, ClusterMetadata(replace(options, read_committed=False)) as written:
         existing = [each for each in stable.partitions(options, tolerate_missing=True) if each in position]
@@ -128,8 +128,7 @@ def await_open_transactions(options: ReadOptions, position: Mapping[Partition, i
             if not is_reported:
                 say(f"waiting for an open transaction on {names} to end")
                 is_reported = True
-            with pause:
-                clock.wait(pause, _POLL_MS)
+            pause(clock, _POLL_MS)
 
 
 @contextlib.contextmanager
