@@ -57,9 +57,6 @@ class DelayedCreatePartitions(DelayedOperation):
             self._results[topic].error_code = ErrorCode.REQUEST_TIMED_OUT
         self._callback()
 
-    def on_expiration(self) -> None:
-        """The answer has been given on completion."""
-
 
 class DelayedDeleteTopics(DelayedOperation):
     """Complete when no topic that was deleted without error is in the metadata any more."""
@@ -87,6 +84,3 @@ class DelayedDeleteTopics(DelayedOperation):
         for topic in self._waiting():
             self._results[topic] = ErrorCode.REQUEST_TIMED_OUT
         self._callback()
-
-    def on_expiration(self) -> None:
-        """The answer has been given on completion."""

@@ -114,7 +114,6 @@ class ClusterClient:
         self._closed = False
         self._brokers: dict[int, BrokerAddress] = {}
         self._controller_id = -1
-        self._cluster_id: str | None = None
         self._topics: dict[str, tuple[TopicMetadata, int]] = {}  # with the time it was read
         self._coordinators: dict[tuple[int, str], BrokerAddress] = {}
         self._turn = 0
@@ -163,7 +162,6 @@ class ClusterClient:
         with self._condition:
             self._brokers = dict(result.brokers)
             self._controller_id = result.controller_id
-            self._cluster_id = result.cluster_id
             if wanted is None:
                 self._topics.clear()
             for name, topic in result.topics.items():

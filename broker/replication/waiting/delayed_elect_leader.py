@@ -48,6 +48,3 @@ class DelayedElectLeader(DelayedOperation):
                 ErrorCode.REQUEST_TIMED_OUT, "Timed out waiting for the metadata to show the election"
             )
         self._callback(self._results)
-
-    def on_expiration(self) -> None:
-        """The answer has been given on completion."""
