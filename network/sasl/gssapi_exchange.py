@@ -9,7 +9,7 @@ from collections.abc import Callable
 from enum import Enum
 from typing import ClassVar, Protocol
 
-from odradek.network.sasl.mechanism import SaslError
+from odradek.network.sasl.mechanism import SaslError, ServerMechanism
 
 NAME = "GSSAPI"
 
@@ -58,14 +58,10 @@ Authorize = Callable[[str, str], str]
 of who it is from now on. Raises `SaslError`."""
 
 
-class GssapiServer:
+class GssapiServer(ServerMechanism):
     """The server's side."""
 
     def __init__(self, context: SecurityContext, authorize: Authorize) -> None:
-        self.complete = False
-        self.authorization_id = ""
-        self.expires_ms: int | None = None
-        self.token_authenticated = False
         self._context = context
         self._authorize = authorize
         self._stage = Stage.CONTEXT

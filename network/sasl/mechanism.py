@@ -21,12 +21,12 @@ class SaslError(Exception):
 class ServerMechanism(Protocol):
     """The server's side of one exchange."""
 
-    complete: bool
-    authorization_id: str
+    complete: bool = False
+    authorization_id: str = ""
     """Who has been authenticated; meaningful once complete."""
-    expires_ms: int | None
+    expires_ms: int | None = None
     """Until when the credential is valid, in milliseconds of the wall clock; None for one that does not expire."""
-    token_authenticated: bool
+    token_authenticated: bool = False
     """Whether a delegation token was the credential."""
 
     def evaluate(self, response: bytes) -> bytes | None:

@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from odradek.network.sasl.mechanism import SaslAuthenticationError, SaslError
+from odradek.network.sasl.mechanism import SaslAuthenticationError, SaslError, ServerMechanism
 
 NAME = "OAUTHBEARER"
 
@@ -53,14 +53,10 @@ def any_extensions(token: OAuthToken, extensions: Mapping[str, str]) -> Mapping[
     return {}
 
 
-class OAuthBearerServer:
+class OAuthBearerServer(ServerMechanism):
     """The server's side."""
 
     def __init__(self, validate: ValidateToken, check_extensions: ValidateExtensions = any_extensions) -> None:
-        self.complete = False
-        self.authorization_id = ""
-        self.expires_ms: int | None = None
-        self.token_authenticated = False
         self.refusal: str | None = None
         """Why the token was not taken, for our log."""
         self._validate = validate

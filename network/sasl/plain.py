@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from odradek.network.sasl.mechanism import SaslAuthenticationError, same_secret
+from odradek.network.sasl.mechanism import SaslAuthenticationError, ServerMechanism, same_secret
 
 NAME = "PLAIN"
 _USER_OPTION = "user_"
@@ -14,14 +14,10 @@ CheckPassword = Callable[[str, str], bool]
 """Whether the user's password is this one; what it raises counts as no."""
 
 
-class PlainServer:
+class PlainServer(ServerMechanism):
     """`authorization id NUL user NUL password`; the authorization id is empty or the user."""
 
     def __init__(self, check: CheckPassword) -> None:
-        self.complete = False
-        self.authorization_id = ""
-        self.expires_ms: int | None = None
-        self.token_authenticated = False
         self._check = check
 
     def evaluate(self, response: bytes) -> bytes:

@@ -13,7 +13,7 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from odradek.network.sasl.mechanism import SaslAuthenticationError, SaslError, same_secret
+from odradek.network.sasl.mechanism import SaslAuthenticationError, SaslError, ServerMechanism, same_secret
 from odradek.network.sasl.scram_credential import (
     MIN_ITERATIONS,
     ScramCredential,
@@ -65,16 +65,12 @@ Nonce = Callable[[], str]
 """Printable ASCII without a comma, new and unforeseeable at each call."""
 
 
-class ScramServer:
+class ScramServer(ServerMechanism):
     """The server's side. `find_token` of None means that there are no delegation tokens."""
 
     def __init__(
         self, mechanism: ScramMechanism, find: FindCredential, find_token: FindToken | None, nonce: Nonce
     ) -> None:
-        self.complete = False
-        self.authorization_id = ""
-        self.expires_ms: int | None = None
-        self.token_authenticated = False
         self._mechanism = mechanism
         self._find = find
         self._find_token = find_token
