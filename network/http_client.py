@@ -187,8 +187,11 @@ def _left(deadline_ms: int, clock: Clock) -> float:
     return left / 1000
 
 
-class _Bounded:
-    """What `http.client` needs of a socket, with one deadline for everything."""
+class _Bounded(io.RawIOBase):
+    """What `http.client` needs of a socket and of its file, with one deadline for everything.
+
+    Closing it leaves the socket open, which is closed by who made it.
+    """
 
     def __init__(self, sock: socket.socket, deadline_ms: int, clock: Clock) -> None:
         self._socket = sock
@@ -201,17 +204,7 @@ class _Bounded:
 
     def makefile(self, mode: str) -> io.BufferedReader:
         assert mode == "rb"
-        return io.BufferedReader(_Reader(self._socket, self._deadline_ms, self._clock))
-
-    def close(self) -> None:
-        """The socket is closed by who made it."""
-
-
-class _Reader(io.RawIOBase):
-    def __init__(self, sock: socket.socket, deadline_ms: int, clock: Clock) -> None:
-        self._socket = sock
-        self._deadline_ms = deadline_ms
-        self._clock = clock
+        return io.BufferedReader(_Bounded(self._socket, self._deadline_ms, self._clock))
 
     def readable(self) -> bool:
         return True
