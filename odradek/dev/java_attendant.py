@@ -19,7 +19,7 @@ _TAIL_BYTES = 4_096
 def main(host: str, port: str, log: str, temporary: str = "") -> None:
     """Until Java has ended."""
     try:
-        while not _is_serving(host, int(port)):
+        while not answers_srvr(host, int(port)):
             if select.select([0], [], [], _LOOK_S)[0]:
                 print(f"odradek: ZooKeeper exited during startup:\n{_tail(log)}", file=sys.stderr)
                 return
@@ -30,9 +30,10 @@ def main(host: str, port: str, log: str, temporary: str = "") -> None:
             shutil.rmtree(temporary, ignore_errors=True)
 
 
-def _is_serving(host: str, port: int) -> bool:
+def answers_srvr(host: str, port: int, timeout_s: float = 1.0) -> bool:
     try:
         with socket.create_connection((host, port), 1.0) as connection:
+            connection.settimeout(timeout_s)
             connection.sendall(b"srvr")
             answer = b""
             while chunk := connection.recv(4_096):

@@ -6,7 +6,6 @@ import importlib.util
 import os
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -213,13 +212,4 @@ def is_serving(host: str, port: int) -> bool:
 
     It says `imok` to `ruok` before that, and a session asked for in between may never be answered; `srvr` tells.
     """
-    try:
-        with socket.create_connection((host, port), 1.0) as connection:
-            connection.settimeout(2.0)
-            connection.sendall(b"srvr")
-            answer = b""
-            while chunk := connection.recv(4096):
-                answer += chunk
-            return b"Mode:" in answer
-    except OSError:
-        return False
+    return java_attendant.answers_srvr(host, port, timeout_s=2.0)
