@@ -14,13 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from odradek.log.errors import CorruptIndexError, InvalidRecordError, LogError
-from odradek.log.files.checkpoint import (
-    CLEANER_CHECKPOINT,
-    HIGH_WATERMARK_CHECKPOINT,
-    LOG_START_OFFSET_CHECKPOINT,
-    RECOVERY_POINT_CHECKPOINT,
-    OffsetCheckpoint,
-)
+from odradek.log.files.checkpoint import OFFSET_CHECKPOINTS, OffsetCheckpoint
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
 from odradek.log.files.partition_metadata import PARTITION_METADATA, PartitionMetadataFile
 from odradek.log.files.producer_snapshot import read_snapshot
@@ -38,12 +32,6 @@ RecordDecoder = Callable[[Record], tuple[str | None, str | None]]
 _OFFSET_ENTRY = struct.Struct(">ii")
 _TIME_ENTRY = struct.Struct(">qi")
 _TIMESTAMP_NAMES = {CREATE_TIME: "CreateTime", LOG_APPEND_TIME: "LogAppendTime"}
-_OFFSET_CHECKPOINTS = {
-    RECOVERY_POINT_CHECKPOINT,
-    LOG_START_OFFSET_CHECKPOINT,
-    HIGH_WATERMARK_CHECKPOINT,
-    CLEANER_CHECKPOINT,
-}
 
 
 @dataclass(slots=True)
@@ -84,7 +72,7 @@ def dump_file(path: str | os.PathLike[str], options: DumpOptions) -> Iterator[It
         raise ValueError(f"{path}: invalid file name; the name of a segment file begins with its base offset")
     if kind in _READERS_BY_SUFFIX:
         yield from _READERS_BY_SUFFIX[kind](path, options)
-    elif name in _OFFSET_CHECKPOINTS:
+    elif name in OFFSET_CHECKPOINTS:
         for (topic, partition), offset in OffsetCheckpoint(path).read().items():
             yield Item("offset", {"topic": topic, "partition": partition, "offset": offset})
     elif name in _READERS_BY_NAME:

@@ -11,13 +11,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from odradek.log.errors import CorruptSnapshotError, LogError
-from odradek.log.files.checkpoint import (
-    CLEANER_CHECKPOINT,
-    HIGH_WATERMARK_CHECKPOINT,
-    LOG_START_OFFSET_CHECKPOINT,
-    RECOVERY_POINT_CHECKPOINT,
-    OffsetCheckpoint,
-)
+from odradek.log.files.checkpoint import OFFSET_CHECKPOINTS, OffsetCheckpoint
 from odradek.log.files.handles import file_names
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
 from odradek.log.files.names import (
@@ -43,12 +37,6 @@ from odradek.log.records.record_walk import walk_records
 
 _OFFSET_ENTRY = struct.Struct(">ii")
 _TIME_ENTRY = struct.Struct(">qi")
-_CHECKPOINTS = (
-    RECOVERY_POINT_CHECKPOINT,
-    LOG_START_OFFSET_CHECKPOINT,
-    HIGH_WATERMARK_CHECKPOINT,
-    CLEANER_CHECKPOINT,
-)
 
 
 class Severity(StrEnum):
@@ -156,7 +144,7 @@ class Verifier:
                 yield Finding(Severity.NOTE, str(path / META_PROPERTIES), "is missing")
         except LogError as error:
             yield Finding(Severity.ERROR, str(path / META_PROPERTIES), str(error))
-        for name in _CHECKPOINTS:
+        for name in OFFSET_CHECKPOINTS:
             try:
                 entries = OffsetCheckpoint(path / name).read()
             except LogError as error:
