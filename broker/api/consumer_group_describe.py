@@ -19,7 +19,7 @@ from odradek.broker.groups.consumer.model import by_topic
 from odradek.broker.requests._group_operations import group_operations
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType
+from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.consumer_group_describe import (
@@ -67,9 +67,6 @@ def _describe(call: Call[ConsumerGroupDescribeRequest], group_id: str) -> Descri
                 error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED,
                 error_message="a member of the group subscribes to a topic that you are not authorized to describe",
             )
-    operations = NOT_ASKED
-    if call.request.include_authorized_operations:
-        operations = group_operations(call, group_id)
     names = call.broker.metadata_cache.snapshot.topic_names
     return DescribedGroup(
         group_id=group_id,
@@ -78,7 +75,7 @@ def _describe(call: Call[ConsumerGroupDescribeRequest], group_id: str) -> Descri
         assignment_epoch=found.target_epoch,
         assignor_name=found.assignor,
         members=[_member(member, names) for member in found.members],
-        authorized_operations=operations,
+        authorized_operations=group_operations(call, group_id),
     )
 
 

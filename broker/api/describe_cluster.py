@@ -6,13 +6,10 @@ brokers on request (KIP-1073): there are none, as a broker's registration ends w
 
 from __future__ import annotations
 
+from odradek.broker.requests._access import operations_on_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import (
-    CLUSTER_NAME,
     NOT_ASKED,
-    Operation,
-    ResourceType,
-    authorized_operations,
 )
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
@@ -36,11 +33,7 @@ def handle(call: Call[DescribeClusterRequest]) -> DescribeClusterResponse:
     if request.endpoint_type != _BROKERS:
         code = ErrorCode.INVALID_REQUEST if call.version == 0 else ErrorCode.UNSUPPORTED_ENDPOINT_TYPE
         return _refused(code, f"Unsupported endpoint type {request.endpoint_type}")
-    operations = NOT_ASKED
-    if request.include_cluster_authorized_operations:
-        operations = 0
-        if broker.authorizer.authorize(call.connection, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME):
-            operations = authorized_operations(broker.authorizer, call.connection, ResourceType.CLUSTER, CLUSTER_NAME)
+    operations = operations_on_cluster(call) if request.include_cluster_authorized_operations else NOT_ASKED
     nodes = broker.metadata_cache.snapshot.nodes(call.connection.listener_name)
     controller = broker.metadata_cache.controller_id
     return DescribeClusterResponse(

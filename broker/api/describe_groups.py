@@ -49,9 +49,7 @@ def _describe(call: Call[DescribeGroupsRequest], group_id: str) -> DescribedGrou
             group_id=group_id,
             group_state=found.state,
         )
-    operations = NOT_ASKED
-    if call.request.include_authorized_operations and found.error is ErrorCode.NONE:
-        operations = group_operations(call, group_id)
+    operations = group_operations(call, group_id) if found.error is ErrorCode.NONE else NOT_ASKED
     # Kafka 3.9 hides the last assignments during a rebalance.
     shows_assignments = call.broker.features.has_kafka4 or found.state == GroupState.STABLE.value
     return DescribedGroup(

@@ -19,12 +19,11 @@ from functools import partial
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot, PartitionMetadata, Partitions
 from odradek.broker.internal_topic_names import INTERNAL_TOPICS
-from odradek.broker.requests._access import may_create_topic
+from odradek.broker.requests._access import may_create_topic, operations_on_cluster
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import (
-    CLUSTER_NAME,
     NOT_ASKED,
     Operation,
     ResourceType,
@@ -82,7 +81,7 @@ def handle(call: Call[MetadataRequest]) -> MetadataResponse:
     nodes = snapshot.nodes(call.connection.listener_name)
     cluster_operations = NOT_ASKED
     if request.include_cluster_authorized_operations and 8 <= version <= 10:
-        cluster_operations = _cluster_operations(call)
+        cluster_operations = operations_on_cluster(call)
     return MetadataResponse(
         brokers=[
             MetadataResponseBroker(node_id=node.id, host=node.host, port=node.port, rack=node.rack) for node in nodes
@@ -92,13 +91,6 @@ def handle(call: Call[MetadataRequest]) -> MetadataResponse:
         topics=topics,
         cluster_authorized_operations=cluster_operations,
     )
-
-
-def _cluster_operations(call: Call[MetadataRequest]) -> int:
-    authorizer = call.broker.authorizer
-    if authorizer.authorize(call.connection, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME):
-        return authorized_operations(authorizer, call.connection, ResourceType.CLUSTER, CLUSTER_NAME)
-    return 0
 
 
 def _topic_by_id(call: Call[MetadataRequest], snapshot: MetadataSnapshot, topic_id: bytes) -> MetadataResponseTopic:

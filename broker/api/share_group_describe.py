@@ -13,7 +13,7 @@ from odradek.broker.requests._group_operations import group_operations
 from odradek.broker.requests.group_checks import require_group, topic_error
 from odradek.broker.requests.kafka4 import require_kafka4
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.security.authorization import NOT_ASKED, Operation
+from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.share_group_describe import (
@@ -55,9 +55,6 @@ def _describe(call: Call[ShareGroupDescribeRequest], group_id: str) -> Described
         raise ApiError(
             ErrorCode.TOPIC_AUTHORIZATION_FAILED, "the group consumes a topic that you are not authorized to describe"
         )
-    operations = NOT_ASKED
-    if call.request.include_authorized_operations:
-        operations = group_operations(call, group_id)
     return DescribedGroup(
         group_id=group_id,
         group_state=found.state,
@@ -65,7 +62,7 @@ def _describe(call: Call[ShareGroupDescribeRequest], group_id: str) -> Described
         assignment_epoch=found.target_epoch,
         assignor_name=found.assignor,
         members=members,
-        authorized_operations=operations,
+        authorized_operations=group_operations(call, group_id),
     )
 
 

@@ -3,7 +3,7 @@
 from typing import Any
 
 from odradek.broker.requests.registry import Call
-from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType, authorized_operations
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 
@@ -20,3 +20,11 @@ def may_create_topic(call: Call[Any], name: str) -> bool:
     return authorizer.authorize(
         connection, Operation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME, explicit=False
     ) or authorizer.authorize(connection, Operation.CREATE, ResourceType.TOPIC, name)
+
+
+def operations_on_cluster(call: Call[Any]) -> int:
+    """The caller's authorized operations on the cluster; none without `Describe`."""
+    authorizer = call.broker.authorizer
+    if authorizer.authorize(call.connection, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME):
+        return authorized_operations(authorizer, call.connection, ResourceType.CLUSTER, CLUSTER_NAME)
+    return 0
