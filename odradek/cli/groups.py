@@ -12,6 +12,7 @@ from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.offset_import import offsets_of_file, within_logs
 from odradek.cli.offsets_csv import Offsets, source_name, to_csv
 from odradek.cli.output import is_for_people, note, prefer, rows, say, warn
+from odradek.cli.reassignment_files import by_topic
 from odradek.cli.table import escaped
 from odradek.client._refusals import check_code
 from odradek.client.cures import describe
@@ -148,9 +149,6 @@ def delete_offsets(group: str, bootstrap_server: str, topics: tuple[str, ...]) -
 
 def _delete_committed(client: ClusterClient, group: str, partitions: list[TopicPartition]) -> dict[TopicPartition, str]:
     """The error of each partition whose offset was not deleted."""
-    by_topic: dict[str, list[int]] = {}
-    for partition in partitions:
-        by_topic.setdefault(partition.topic, []).append(partition.partition)
     request = OffsetDeleteRequest(
         group_id=group,
         topics=[
@@ -158,7 +156,7 @@ def _delete_committed(client: ClusterClient, group: str, partitions: list[TopicP
                 name=name,
                 partitions=[OffsetDeleteRequestPartition(partition_index=index) for index in indexes],
             )
-            for name, indexes in by_topic.items()
+            for name, indexes in by_topic(partitions).items()
         ],
     )
     answer = client.call_coordinator(group, GROUP_COORDINATOR, request)
@@ -376,7 +374,4 @@ def _print_state(client: ClusterClient, group: GroupView) -> None:
 
 
 def _by_topic(partitions: list[TopicPartition]) -> str:
-    topics: dict[str, list[int]] = {}
-    for partition in partitions:
-        topics.setdefault(partition.topic, []).append(partition.partition)
-    return ", ".join(f"{name}({','.join(map(str, indexes))})" for name, indexes in topics.items())
+    return ", ".join(f"{name}({','.join(map(str, indexes))})" for name, indexes in by_topic(partitions).items())
