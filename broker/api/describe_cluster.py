@@ -8,9 +8,7 @@ from __future__ import annotations
 
 from odradek.broker.requests._access import operations_on_cluster
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.security.authorization import (
-    NOT_ASKED,
-)
+from odradek.broker.security.authorization import NOT_ASKED
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_cluster import (

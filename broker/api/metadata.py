@@ -23,12 +23,7 @@ from odradek.broker.requests._access import may_create_topic, operations_on_clus
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
-from odradek.broker.security.authorization import (
-    NOT_ASKED,
-    Operation,
-    ResourceType,
-    authorized_operations,
-)
+from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType, authorized_operations
 from odradek.broker.topics.topic_admin import free
 from odradek.controller.topic_names import topic_name_fault
 from odradek.network.protocol.api import ApiKey
@@ -41,6 +36,8 @@ from odradek.network.protocol.messages.metadata import (
     MetadataResponseTopic,
 )
 from odradek.network.protocol.uuids import ZERO_UUID
+
+_DESCRIBE, _TOPIC = Operation.DESCRIBE, ResourceType.TOPIC  # looked up once, not for each topic
 
 
 def _error_form(call: Call[MetadataRequest], code: ErrorCode, message: str | None) -> MetadataResponse:
@@ -65,9 +62,7 @@ def handle(call: Call[MetadataRequest]) -> MetadataResponse:
         raise ApiError(ErrorCode.INVALID_REQUEST)
     topics: list[MetadataResponseTopic] = []
     if request.topics is None or (version == 0 and not request.topics):
-        names = [
-            name for name in snapshot.topics if may(call, Operation.DESCRIBE, ResourceType.TOPIC, name, explicit=False)
-        ]
+        names = [name for name in snapshot.topics if may(call, _DESCRIBE, _TOPIC, name, explicit=False)]
         topics.extend(_topic(call, snapshot, name) for name in names)
     elif version >= 12 and any(topic.topic_id != ZERO_UUID for topic in request.topics):
         # Entries without an id are overlooked then.
@@ -97,7 +92,7 @@ def _topic_by_id(call: Call[MetadataRequest], snapshot: MetadataSnapshot, topic_
     name = snapshot.topic_names.get(topic_id)
     if name is None:
         return MetadataResponseTopic(error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None, topic_id=topic_id)
-    if not may(call, Operation.DESCRIBE, ResourceType.TOPIC, name):
+    if not may(call, _DESCRIBE, _TOPIC, name):
         return MetadataResponseTopic(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED, name=None, topic_id=topic_id)
     return _topic(call, snapshot, name)
 
@@ -113,7 +108,7 @@ def _topics_by_name(
     failed: list[MetadataResponseTopic] = []
     missing: list[str] = []
     for name in names:
-        if not may(call, Operation.DESCRIBE, ResourceType.TOPIC, name):
+        if not may(call, _DESCRIBE, _TOPIC, name):
             failed.append(_failed(name, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
         elif name in snapshot.topics:
             found.append(_topic(call, snapshot, name))
