@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from odradek.broker.requests._access import require
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.network.protocol.errors import ApiError, ErrorCode
 
 
 def require_cluster_action(call: Call[Any]) -> None:
@@ -22,7 +22,8 @@ def require_broker(call: Call[Any]) -> None:
 
 def require_cluster(call: Call[Any], operation: Operation) -> None:
     """Raises CLUSTER_AUTHORIZATION_FAILED unless the caller may do `operation` on the cluster."""
-    require(call, operation, ResourceType.CLUSTER, CLUSTER_NAME)
+    if not call.broker.authorizer.authorize(call.connection, operation, ResourceType.CLUSTER, CLUSTER_NAME):
+        raise ApiError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
 
 
 def is_stale_broker_epoch(call: Call[Any], request_epoch: int) -> bool:
