@@ -101,10 +101,13 @@ def test_a_share_group_with_a_member(kafka4, new_queue):
     group = ("--group", queue.group)
 
     assert {"GROUP": queue.group, "STATE": "Stable"} in table(share_groups(kafka4, "--list", "--state"))
+    member.beat()  # each tool starts a JVM, and four of those can outlast the session
     (row,) = table(share_groups(kafka4, "--describe", "--members", *group))
     assert (row["CONSUMER-ID"], row["CLIENT-ID"], row["ASSIGNMENT"]) == (member.id, "share", f"{queue.topic}:0")
+    member.beat()
     (row,) = table(share_groups(kafka4, "--describe", *group))
     assert (row["TOPIC"], row["PARTITION"], row["LAG"]) == (queue.topic, "0", "2")
+    member.beat()
     refused = run(kafka4, "consumer.group.ShareGroupCommand", "--delete", *group)
     assert "not EMPTY" in refused.stdout + refused.stderr
 

@@ -126,7 +126,9 @@ class Broker:
         self.is_paused = False
         self.directory.mkdir(parents=True, exist_ok=True)
         properties = self.directory / "server.properties"
-        properties.write_text("".join(f"{key}={value}\n" for key, value in self.settings.items()))
+        # Kafka 3.9 has no share coordinator, and would describe its settings as unknown configs.
+        keys = [key for key in self.settings if self.kind != "kafka" or not key.startswith("share.coordinator.")]
+        properties.write_text("".join(f"{key}={self.settings[key]}\n" for key in keys))
         if self.kind == "kafka":
             command = self.kafka_command(properties)
         else:

@@ -129,6 +129,13 @@ class ShareMember(ShareSession):
         self._member_epoch = 0
         eventually(lambda: self._is_assigned(topic), "an assignment")
 
+    def beat(self):
+        """Keep the membership, which fetches do not."""
+        request = ShareGroupHeartbeatRequest(group_id=self.group, member_id=self.id, member_epoch=self._member_epoch)
+        response = self.connection.call(request, 1)
+        assert not response.error_code, response
+        self._member_epoch = response.member_epoch
+
     def _is_assigned(self, topic):
         self.connection.call(FindCoordinatorRequest(coordinator_keys=[self.group]), 4)
         request = ShareGroupHeartbeatRequest(
