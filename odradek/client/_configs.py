@@ -24,7 +24,7 @@ def describe_configs(
     names: list[str],
     keys: list[str] | None = None,
     timeout_ms: int | None = None,
-    **include: bool,
+    **include: Any,
 ) -> list[Any]:
     """The result for each resource, with its error code. A broker has to be described alone."""
     resources = [DescribeConfigsResource(resource_type=kind, resource_name=n, configuration_keys=keys) for n in names]
