@@ -49,7 +49,6 @@ class Sender:
     """
 
     def __init__(self, client: ClusterClient, topic: str, partition: int | None, codec: int, acks: int) -> None:
-        self._client = client
         self._topic = topic
         self._codec = codec
         self._clock = SystemClock()
