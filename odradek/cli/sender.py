@@ -49,7 +49,6 @@ class Sender:
     """
 
     def __init__(self, client: ClusterClient, topic: str, partition: int | None, codec: int, acks: int) -> None:
-        self._client = client
         self._topic = topic
         self._codec = codec
         self._clock = SystemClock()
@@ -139,6 +138,7 @@ class Sender:
     def _send(self, partition: int) -> None:
         self._producer.send((self._topic, partition), [self._batch(self._pending[partition])])
         self._producer.flush()
+        self._producer.close()  # returns the connection to the client, as a sender is never closed
         del self._pending[partition]
         self._buffered -= self._sizes[partition]
         self._sizes[partition] = 0
