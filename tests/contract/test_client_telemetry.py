@@ -243,9 +243,10 @@ def test_librdkafka_and_the_java_client_push_unasked(world: World) -> None:
     assert wait_until(has_pushed, CLOCK, WAIT_MS)
     assert producer.flush(30) == 0
     sent = "org_apache_kafka_producer_record_send_total"
+    # The tool's own request timeout is 1.5 s, and Kafka 3.9's client disables telemetry after one disconnection.
     command = kafka.java_command(
         kafka.require(), "kafka.tools.ConsoleProducer", "--bootstrap-server", world.cluster.bootstrap,
-        "--topic", topic, "--producer-property", "client.id=java", tool=True,
+        "--topic", topic, "--producer-property", "client.id=java", "--request-timeout-ms", "30000", tool=True,
     )  # fmt: skip
     # A client can end before its first push, so this one runs until its input closes. Its pushes are differences,
     # and their sum is exact only if the broker loses none.

@@ -210,9 +210,9 @@ def test_a_client_that_takes_too_much_time_waits_for_at_most_a_window(secured: W
         assert alter(broker, [("client-id", "busy")], request_percentage=0.01)[0] == 0
         with wire.connected(broker, "busy") as connection:
             for _ in range(2_000):
+                began = time.monotonic()  # the delay starts before its response arrives
                 delay: int = connection.call(MetadataRequest(topics=None), 9).throttle_time_ms
                 if delay:
-                    began = time.monotonic()
                     connection.call(MetadataRequest(topics=None), 9)
                     assert (time.monotonic() - began) * 1000 >= delay * 0.9
                     return delay
