@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from types import TracebackType
 
 from odradek.client._offsets import find_offsets
-from odradek.client._routing import Failure, is_retriable, leader_of, pause
+from odradek.client._routing import Failure, is_retriable, leader_of
 from odradek.client._topics import NOT_YET, TOPIC_PATIENCE_MS, described_topics, missing_partitions
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -18,6 +18,7 @@ from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.spark_jobs.connection import ClientSettings
 from odradek.spark_jobs.group_offsets import COMMIT_TIMEOUT_MS, GroupCommits, committed_offsets
 from odradek.spark_jobs.options import EARLIEST, LATEST, Partition, ReadOptions
+from odradek.timer._pause import pause
 from odradek.timer.clock import Clock, SystemClock
 
 # How long offsets are asked for while partitions change their leader, by default.

@@ -10,16 +10,15 @@ from itertools import chain
 from typing import Protocol
 
 from odradek.client._fetcher import Fetcher, FetchError, FetchSettings, PartitionGone
-from odradek.client._routing import is_retriable, pause
+from odradek.client._routing import is_retriable
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_metadata import BrokerAddress
 from odradek.network.protocol.errors import ApiError
-from odradek.network.protocol.messages.fetch import (
-    PartitionData,
-)
+from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.options import EARLIEST, LATEST, ReadOptions
 from odradek.spark_jobs.planning import Range
+from odradek.timer._pause import pause
 from odradek.timer.clock import Clock
 
 logger = logging.getLogger("spark_jobs.fetcher")

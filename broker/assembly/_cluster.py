@@ -12,9 +12,7 @@ from odradek.broker.cluster.metadata_cache import LiveBroker
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.registration import register_when_free
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.server_settings import (
-    controller_config,
-)
+from odradek.broker.server_settings import controller_config
 from odradek.broker.stopping import Started
 from odradek.controller import broker_connection
 from odradek.controller.channel_manager import ChannelManager

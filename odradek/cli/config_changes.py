@@ -15,9 +15,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages import alter_client_quotas as alter_quotas
 from odradek.network.protocol.messages.describe_client_quotas import ComponentData, DescribeClientQuotasRequest
-from odradek.network.protocol.messages.describe_configs import (
-    DescribeConfigsResourceResult,
-)
+from odradek.network.protocol.messages.describe_configs import DescribeConfigsResourceResult
 
 _EXACT, _DEFAULT, _ANY = 0, 1, 2
 HIDDEN = "(hidden)"

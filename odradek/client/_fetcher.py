@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from odradek.client._routing import Channel, Failure, is_retriable, leader_of, pause
+from odradek.client._routing import Channel, Failure, is_retriable, leader_of
 from odradek.client._topics import TOPIC_PATIENCE_MS, described_topics, missing_partitions
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -21,6 +21,7 @@ from odradek.network.client.connection_pool import choose_version
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
 from odradek.network.protocol.uuids import ZERO_UUID
+from odradek.timer._pause import pause
 from odradek.timer.clock import Clock
 
 T = TypeVar("T")

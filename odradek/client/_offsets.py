@@ -6,13 +6,14 @@ import itertools
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from odradek.client._routing import Failure, leader_of, pause
+from odradek.client._routing import Failure, leader_of
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from odradek.timer._pause import pause
 from odradek.timer.clock import Clock
 
 EARLIEST, LATEST = -2, -1

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.client._outgoing import Batch
-from odradek.client._routing import Channel, Failure, is_retriable, leader_of, pause
+from odradek.client._routing import Channel, Failure, is_retriable, leader_of
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.log.records.batch import increment_sequence
@@ -24,6 +24,7 @@ from odradek.network.client.connection_pool import choose_version
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from odradek.timer._pause import pause
 from odradek.timer.clock import Clock
 
 if TYPE_CHECKING:

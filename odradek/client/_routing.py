@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import threading
 from collections.abc import Mapping
 from typing import NamedTuple
 
@@ -13,7 +12,6 @@ from odradek.network.client.cluster_metadata import BrokerAddress, TopicMetadata
 from odradek.network.client.connection import AuthenticationFailed, Connection
 from odradek.network.client.connection_pool import Versions
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.clock import Clock
 
 Failure = ApiError | OSError
 
@@ -37,12 +35,6 @@ def is_retriable(failure: Failure) -> bool:
         return not isinstance(failure, AuthenticationFailed)
     code = failure.code
     return code is ErrorCode.BROKER_NOT_AVAILABLE or (code.retriable and code is not ErrorCode.CORRUPT_MESSAGE)
-
-
-def pause(clock: Clock, duration_ms: int) -> None:
-    if duration_ms > 0:
-        with (idle := threading.Condition()):
-            clock.wait(idle, duration_ms)
 
 
 class Channel(NamedTuple):

@@ -10,7 +10,6 @@ import logging
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from odradek.client._routing import pause
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Request
@@ -23,6 +22,7 @@ from odradek.network.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
+from odradek.timer._pause import pause
 from odradek.timer.clock import Clock
 
 logger = logging.getLogger("spark_jobs.transaction")
