@@ -67,13 +67,9 @@ class Sender:
         self._buffered = 0
         self._offset_deltas: list[bytes] = []
         """Encoded, for the largest batch so far."""
-        self.sent = 0
+        self.sent = self.uncertain = 0
         self.last_sent = 0
         """The highest number of an acknowledged record."""
-
-    @property
-    def uncertain(self) -> int:
-        return self._producer.uncertain
 
     @property
     def first_unsent(self) -> int | None:
@@ -136,9 +132,12 @@ class Sender:
             self._send(partition)
 
     def _send(self, partition: int) -> None:
-        self._producer.send((self._topic, partition), [self._batch(self._pending[partition])])
-        self._producer.flush()
-        self._producer.close()  # returns the connection to the client, as a sender is never closed
+        try:
+            self._producer.send((self._topic, partition), [self._batch(self._pending[partition])])
+            self._producer.flush()
+        finally:
+            self.uncertain = self._producer.uncertain
+            self._producer.close()  # a sender is never closed, and builds a batch that failed again
         del self._pending[partition]
         self._buffered -= self._sizes[partition]
         self._sizes[partition] = 0

@@ -83,7 +83,7 @@ class _Request(NamedTuple):
 
 
 class Producer:
-    """`send`, `flush` and `close`. Not thread-safe, and unusable after it has raised.
+    """`send`, `flush` and `close`. Not thread-safe. After an error, `close` it before the next `send`.
 
     The methods raise ProduceError, AuthenticationFailed, and ClusterUnavailable for a leader that stays unreachable.
     `on_stored` gets each acknowledged batch with its base offset, which is -1 if the broker does not report it.
@@ -138,7 +138,8 @@ class Producer:
             self._step()
 
     def close(self) -> None:
-        """Return the connections to the client, without waiting for responses. After `flush`, `send` may follow."""
+        """Drop the unacknowledged batches and return the connections to the client. `send` may follow."""
+        self._queues, self._unacknowledged, self._in_flight, self._buffered = {}, set(), deque(), 0
         while self._channels:
             self._channels.popitem()[1].close()
 
@@ -185,8 +186,10 @@ class Producer:
     def _step(self) -> None:
         if self._in_flight:
             self._receive(self._in_flight.popleft())
-        else:
+        elif self._queues:
             self._back_off()
+        else:
+            raise ProduceError("a batch was not stored because of an earlier error")
         self._dispatch()
 
     def _back_off(self) -> None:
