@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from odradek.client._routing import Failure, leader_of
+from odradek.client._topics import described_topics
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
@@ -80,10 +81,10 @@ def find_offsets(
         unreachable = None
         if names and (retries or not all(name in topics for name in names)):
             try:
-                topics = client.metadata(names).topics
+                topics = described_topics(client, clock, names, timeout_ms)
             except AuthenticationFailed:
                 raise
-            except OSError as error:
+            except (OSError, ApiError) as error:
                 unreachable = error
         by_leader: dict[int, dict[TopicPartition, int]] = {}
         for partition in left:

@@ -70,11 +70,11 @@ def partition_count(client: ClusterClient, clock: Clock, topic: str, timeout_ms:
         if error.code not in NOT_YET:
             raise
     request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=True)
-    while code := ErrorCode.of(client.call_any(request).topics[0].error_code):
+    while code := ErrorCode.of((found := client.call_any(request).topics[0]).error_code):
         if code not in NOT_YET or clock.monotonic_ms() >= deadline:
             raise ApiError(code, topic)
         pause(clock, _BACKOFF_MS)
-    return len(client.topic(topic).partitions)
+    return len(found.partitions)
 
 
 def missing_partitions(

@@ -22,6 +22,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import SystemClock
 
 _LEADER_PATIENCE_MS = 15_000
+_LEFT_OUT = NOT_YET | {ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.INVALID_TOPIC_EXCEPTION}
 _CLOCK = SystemClock()
 
 
@@ -98,12 +99,12 @@ def list_offsets(
 ) -> dict[TopicPartition, int]:
     """Offsets for a timestamp (or EARLIEST, LATEST), asked of the leaders; -1 where no record is that late.
 
-    Partitions that do not exist or have no leader are left out. Raises CommandError for another error that lasts, and
-    OSError for a leader that stays unreachable.
+    Partitions that do not exist, may not be described or have no leader are left out. Raises CommandError for another
+    error that lasts, and OSError for a leader that stays unreachable.
     """
 
     def is_left_out(failure: Failure) -> bool:
-        return isinstance(failure, ApiError) and failure.code in NOT_YET
+        return isinstance(failure, ApiError) and failure.code in _LEFT_OUT
 
     def should_retry(failure: Failure, retries: int, elapsed_ms: int) -> bool:
         if is_left_out(failure):  # a leader may not know a new topic yet
