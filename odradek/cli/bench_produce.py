@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-import threading
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -58,7 +57,6 @@ class ProduceLoad:
         self._partitions = sorted(client.topic(topic).partitions)
         self._payload = bytes(_ALPHABET[n * 7 % 26] for n in range(record_size))
         self._in_a_batch = max(1, batch_bytes // (record_size + _RECORD_OVERHEAD))
-        self._pause = threading.Condition()
         settings = ProducerSettings(
             acks,
             idempotent=False,
@@ -111,8 +109,7 @@ class ProduceLoad:
             return most
         goes_ns = min(self._due_ns(self._sent + most - 1), self._due_ns(self._sent) + self._linger_ns)
         while (now := self._clock.monotonic_ns()) < goes_ns:
-            with self._pause:
-                self._clock.wait(self._pause, (goes_ns - now) / 1_000_000)
+            self._producer.wait((goes_ns - now) / 1_000_000)
         due = (now - self._started_ns) * self._throughput // 1_000_000_000 + 1
         return max(1, min(most, due - self._sent))
 

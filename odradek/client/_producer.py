@@ -7,6 +7,7 @@ producer keeps a batch's producer id and sequence through its retries, so that a
 from __future__ import annotations
 
 import logging
+import select
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -135,6 +136,13 @@ class Producer:
     def flush(self, leaving: int = 0) -> None:
         """Wait until at most `leaving` batches are unacknowledged."""
         while len(self._unacknowledged) > leaving:
+            self._step()
+
+    def wait(self, duration_ms: float) -> None:
+        """Pause, but only until a response arrives, which is then handled."""
+        if not self._in_flight:
+            pause(self._clock, duration_ms)
+        elif (oldest := self._in_flight[0].connection).closed or select.select([oldest], [], [], duration_ms / 1000)[0]:
             self._step()
 
     def close(self) -> None:

@@ -1,14 +1,19 @@
 """The behaviour that the command line and the console get from the shared client."""
 
+import pytest
+
 from odradek.broker.console.api.produce import RecordProducer
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import LATEST, offsets
 from odradek.broker.console.records.fetching import fetch
+from odradek.cli.bench_produce import ProduceLoad
 from odradek.cli.consume import Reader
 from odradek.cli.pipeline import Pipeline
 from odradek.client.group_offsets import EARLIEST
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.produce import ProduceResponse
 from odradek.timer.chance import SeededChance
+from odradek.timer.clock import ManualClock
 from tests.support import commands, wire
 from tests.support.lost_responses import forget_batch, lose_responses
 from tests.support.polling import eventually
@@ -70,3 +75,35 @@ def test_the_released_pipeline_reports_each_request(client, topic):
     assert {n: each.responses[0].partition_responses[0].base_offset for n, each in acknowledged.items()} == {
         0: 0, 1: 2, 2: 4
     }  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("refusal", "reported"),
+    [(ErrorCode.INVALID_RECORD, ErrorCode.INVALID_RECORD), (ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.NONE)],
+)
+def test_the_released_pipeline_reports_a_final_error_and_continues(client, topic, monkeypatch, refusal, reported):
+    acknowledged = {}
+    forget_batch(monkeypatch, 1, refusal)
+    pipeline = Pipeline(client, topic.name, 1, acknowledged.__setitem__)
+    for number, value in enumerate([b"a", b"b"]):
+        pipeline.send(number, 0, wire.produce_request(topic.name, wire.batch([value])))
+    pipeline.flush()
+    pipeline.close()
+    codes = {n: each.responses[0].partition_responses[0].error_code for n, each in acknowledged.items()}
+    assert codes == {0: reported, 1: ErrorCode.NONE}
+    assert topic.values() == ([b"b"] if reported else [b"a", b"b"])
+
+
+def test_the_latency_of_a_throttled_bench_excludes_the_wait_for_the_next_records(client, topic):
+    class Skipping(ManualClock):
+        """Only waits take time."""
+
+        def wait(self, condition, timeout_ms):
+            self.advance(round(timeout_ms))
+            return False
+
+    load = ProduceLoad(
+        client, Skipping(), topic.name, record_size=1, batch_bytes=1, codec="none", acks=-1, in_flight=5, linger_ms=0
+    )
+    load.run(10, 1, 60_000, 60_000, print)
+    assert (load.records, load.latencies.max_ms) == (10, 0)
