@@ -13,13 +13,7 @@ from odradek.cli.client import bootstrap_option, cluster, servers_option
 from odradek.cli.output import FORMS, line, note, say
 from odradek.cli.presence import check_targets, no_brokers
 from odradek.cli.progress import ByteProgress
-from odradek.cli.reassignment_files import (
-    Reassignment,
-    names,
-    read_reassignment,
-    read_topics,
-    to_json,
-)
+from odradek.cli.reassignment_files import Reassignment, names, read_reassignment, read_topics, to_json
 from odradek.cli.reassignments import (
     Ongoing,
     Watch,

@@ -14,10 +14,7 @@ import pyarrow as pa
 
 from odradek.schemas.avro import MAX_VALUES_WITHOUT_BYTES as MAX_VALUES_WITHOUT_BYTES
 from odradek.schemas.avro import parse_avro, read_payload
-from odradek.schemas.avro_hazards import (
-    endless,
-    expanded_size,
-)
+from odradek.schemas.avro_hazards import endless, expanded_size
 from odradek.schemas.registry import Schema
 from odradek.spark_jobs.schemas.avro_resolution import Plan, resolve
 from odradek.spark_jobs.schemas.avro_types import avro_type, column_type
