@@ -65,6 +65,7 @@ class BrokerChannel:
         self._closed = False
         self._connection: BrokerConnection | None = None
         self._failures = News(clock)
+        self._may_be_starting = broker.id == controller_id  # a broker can be elected just before it listens
         name = f"Controller-{controller_id}-to-broker-{broker.id}-send-thread"
         self._worker = Worker(name, self.step, clock, interrupt=self._interrupt, workers=workers)
         self._metrics = metrics
@@ -105,7 +106,8 @@ class BrokerChannel:
             response = self._connected().call(request, version)
         except (OSError, ProtocolError) as error:
             self._disconnect()
-            if not self._closed and self._failures.is_new(self.broker.id, of_error(error)):
+            is_expected, self._may_be_starting = self._may_be_starting, False
+            if not (self._closed or is_expected) and self._failures.is_new(self.broker.id, of_error(error)):
                 logger.warning(
                     "Controller's connection to broker %d failed, retrying the request: %s", self.broker.id, error
                 )
