@@ -64,7 +64,7 @@ _NOT_KAFKA = (
 def unreachable(servers: str, error: BaseException) -> str:
     """One line about brokers that could not be reached."""
     causes = list(_causes(error))
-    text = f"{servers}: {error}"
+    text = f"{servers}: " + str(error).removeprefix(f"{servers}: ")
     trusted = "CERTIFICATE_VERIFY_FAILED" not in text
     if trusted and any(isinstance(each, AuthenticationFailed) for each in causes):
         return f"{text}; check the user name and password in the --command-config file"

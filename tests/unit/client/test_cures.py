@@ -35,3 +35,7 @@ def test_names_of_topics() -> None:
 def test_a_topic_that_a_command_names() -> None:
     text = describe(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "nope")
     assert text.startswith("there is no topic or partition nope (UNKNOWN_TOPIC_OR_PARTITION); ")
+
+
+def test_an_address_is_named_once():
+    assert unreachable("a:1", OSError("a:1: closed by the peer")).count("a:1") == 1
