@@ -67,7 +67,7 @@ class MovingLeaders:
     def metadata(self, topics: list[str]) -> Any:
         self.now = self.leaders.pop(0) if len(self.leaders) > 1 else self.leaders[0]
         partitions = {number: SimpleNamespace(leader=leader) for number, leader in self.now.items()}
-        return SimpleNamespace(topics={"t": SimpleNamespace(error=0, partitions=partitions)})
+        return SimpleNamespace(brokers=[1, 2], topics={"t": SimpleNamespace(error=0, partitions=partitions)})
 
     def call_broker(self, broker: int, request: ListOffsetsRequest, timeout_ms: int) -> Any:
         asked = [each.partition_index for each in request.topics[0].partitions]
