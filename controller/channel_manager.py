@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 logger = logging.getLogger("controller.channel_manager")
 
 RETRY_BACKOFF_MS = 100
+_LISTEN_GRACE_NS = 5_000_000_000
+"""A starting broker registers before it listens, so a refused connection is no reason to warn for this long."""
 
 
 class BrokerConnection(Protocol):
@@ -105,7 +107,9 @@ class BrokerChannel:
             response = self._connected().call(request, version)
         except (OSError, ProtocolError) as error:
             self._disconnect()
-            if not self._closed and self._failures.is_new(self.broker.id, of_error(error)):
+            is_refused = isinstance(error.__cause__ or error, ConnectionRefusedError)
+            is_early = is_refused and self._clock.monotonic_ns() - queued_ns < _LISTEN_GRACE_NS
+            if not self._closed and not is_early and self._failures.is_new(self.broker.id, of_error(error)):
                 logger.warning(
                     "Controller's connection to broker %d failed, retrying the request: %s", self.broker.id, error
                 )
