@@ -1,63 +1,41 @@
-"""The released interface for several Produce requests in flight, on the client's producer."""
+"""A released way to send Produce requests. The commands use `odradek.client`, which also pipelines them."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Any
 
-from odradek.client._outgoing import Batch
-from odradek.client._producer import Producer, ProducerSettings
-from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.errors import ApiError
-from odradek.network.protocol.messages.produce import PartitionProduceResponse, ProduceResponse, TopicProduceResponse
+from odradek.network.client.connection_pool import choose_version
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.produce import ProduceRequest
 
 Acknowledged = Callable[[int, Any], None]
-
-
-@dataclass(slots=True)
-class _Finished(Batch):
-    number: int
-    request: Any
-
-    def stamp(self, *_: int, transactional: bool = False) -> None:
-        """The caller has written the header."""
-
-
-class _Reporting(Producer):
-    """Passes a broker's error to `on_stored`, in a response in place of the offset, instead of raising it."""
-
-    def _recover(self, partition: TopicPartition, waiting: Any, error: ApiError) -> None:
-        if error.code.retriable:
-            response = self._client.call_leader(*partition, waiting.batch.request)
-        else:
-            response = _response(partition, error_code=error.code, error_message=error.message, base_offset=-1)
-        self._stored(partition, waiting, response)
+"""Gets the number that `send` was given, and the response, which is None with acks=0."""
 
 
 class Pipeline:
-    """At most `depth` requests are unanswered. `acknowledged` gets the number given to `send`, and the response."""
+    """Sends requests to the leaders of one topic's partitions, one at a time whatever `depth` allows."""
 
     def __init__(self, client: ClusterClient, topic: str, depth: int, acknowledged: Acknowledged) -> None:
-        def stored(partition: TopicPartition, batch: _Finished, outcome: Any) -> None:
-            response = _response(partition, base_offset=outcome) if isinstance(outcome, int) else outcome
-            acknowledged(batch.number, response if batch.request.acks else None)
-
+        self._client = client
         self._topic = topic
-        settings = ProducerSettings(idempotent=False, max_in_flight=depth, fails_fast=True)
-        self._producer = _Reporting(client, client.clock, settings, on_stored=stored)
-        self.flush, self.close = self._producer.flush, self._producer.close
+        self._acknowledged = acknowledged
 
-    def send(self, number: int, partition: int, request: Any) -> None:
-        """Send the one partition of a ProduceRequest. An error of the broker is in the response."""
-        producer = self._producer
-        self.flush(producer.settings.max_in_flight - 1)
-        producer.settings = producer.settings._replace(acks=request.acks, request_timeout_ms=request.timeout_ms)
-        data = memoryview(request.topic_data[0].partition_data[0].records)
-        producer.send((self._topic, partition), [_Finished(data, 1, 0, 0, 0, number, request)])
+    def send(self, number: int, partition: int, request: ProduceRequest) -> None:
+        """Send a request, and once more after a retriable error. Raises `ConnectionFailed` and `ApiError`."""
+        if request.acks == 0:
+            with self._client.leader_connection(self._topic, partition) as (connection, versions):
+                connection.send_request(request, choose_version(request.API_KEY, versions), answered=False)
+            self._acknowledged(number, None)
+            return
+        response = self._client.call_leader(self._topic, partition, request)
+        if ErrorCode.of(response.responses[0].partition_responses[0].error_code).retriable:
+            response = self._client.call_leader(self._topic, partition, request)
+        self._acknowledged(number, response)
 
+    def flush(self) -> None:
+        """Nothing is in flight after `send`."""
 
-def _response(partition: TopicPartition, **fields: Any) -> ProduceResponse:
-    result = PartitionProduceResponse(index=partition.partition, **fields)
-    return ProduceResponse(responses=[TopicProduceResponse(name=partition.topic, partition_responses=[result])])
+    def close(self) -> None:
+        """The connections belong to the client."""
