@@ -81,11 +81,12 @@ def test_the_released_pipeline_reports_each_request(client, topic):
 def test_the_released_pipeline_sends_a_request_as_it_is(client, topic, acks):
     acknowledged = {}
     request = wire.produce_request(topic.name, wire.batch([b"a"]), acks=acks)
-    request.topic_data += wire.produce_request("missing", wire.batch([b"b"])).topic_data if acks else []
+    other = wire.produce_request(topic.name, wire.batch([b"b"]), partition=1)
+    request.topic_data[0].partition_data += other.topic_data[0].partition_data
     Pipeline(client, topic.name, 2, acknowledged.__setitem__).send(7, 0, request)
     eventually(lambda: topic.values() == [b"a"], "the record")
-    names = acknowledged[7] and {each.name for each in acknowledged[7].responses}
-    assert names == ({topic.name, "missing"} if acks else None)
+    partitions = acknowledged[7] and {each.index for each in acknowledged[7].responses[0].partition_responses}
+    assert partitions == ({0, 1} if acks else None)
 
 
 @pytest.mark.parametrize(

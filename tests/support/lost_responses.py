@@ -1,7 +1,14 @@
 """Loses responses on their way to Odradek's own client, in this process."""
 
+import copy
+
 from odradek.network.client.connection import Connection, ConnectionFailed
-from odradek.network.protocol.messages.produce import ProduceRequest, ProduceResponse
+from odradek.network.protocol.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    ProduceResponse,
+    TopicProduceData,
+)
 
 
 def lose_responses(monkeypatch, kind, is_lost):
@@ -32,7 +39,11 @@ def forget_batch(monkeypatch, number, error=0):
         if isinstance(message, ProduceRequest):
             requests.append(message)
             if len(requests) == number:
-                message.topic_data[0].partition_data[0].records = b""
+                empty = PartitionProduceData(index=message.topic_data[0].partition_data[0].index, records=b"")
+                message = copy.copy(message)  # the caller may send it again
+                first = message.topic_data[0]
+                first = TopicProduceData(name=first.name, partition_data=[empty, *first.partition_data[1:]])
+                message.topic_data = [first, *message.topic_data[1:]]
         return send(connection, message, version, **options)
 
     def receive_changed(connection, *arguments):
