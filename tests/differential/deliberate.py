@@ -53,13 +53,14 @@ def _refused_join_or_reset_changes_nothing(scenes):
 
 
 def _refused_commit_creates_no_group(scenes):
-    """Kafka creates one in memory, which descriptions show after the next write to its partition of the offsets."""
+    """Kafka creates one in memory, and later requests find it. Descriptions show it, and members that join it, only
+    after the next write to its partition of the offsets topic. The states agree again once both show the group."""
 
-    def lacks_group(scene):
-        return scene.ours["group"].get("error_code") == "GROUP_ID_NOT_FOUND"
+    def is_missing(scene):
+        return any(state["group"].get("error_code") == "GROUP_ID_NOT_FOUND" for state in (scene.ours, scene.kafka))
 
-    responses = [each.kafka["responses"] for each in takewhile(lacks_group, reversed(scenes))]
-    return scenes[-1].kafka["group"].get("group_state") == "Empty" and "METADATA_TOO_LARGE" in json.dumps(responses)
+    responses = [each.kafka["responses"] for each in takewhile(is_missing, reversed(scenes))]
+    return "METADATA_TOO_LARGE" in json.dumps(responses)
 
 
 def _only_subscribers_get_partitions(scenes):
