@@ -23,7 +23,7 @@ from odradek.network.protocol.messages.create_topics import CreatableTopic, Crea
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest
 from tests.simulation.real import tables, trimming
-from tests.simulation.real.client import PARTITIONS, Client
+from tests.simulation.real.client import PARTITIONS, Client, Stopped
 
 ORDER_MS = 2_000
 TOPICS = ("queue", "bank", trimming.TRIMMED, tables.TABLE)
@@ -106,7 +106,12 @@ class Operator(Client):
                 self.history.unsure.add(what)
             return None if code in _AGAIN else code
 
-        code: ErrorCode = self.until(attempt)
+        try:
+            code: ErrorCode = self.until(attempt)
+        except Stopped:
+            # No retry settled it, and a controller that is deposed after it stored an order responds NOT_CONTROLLER.
+            self.history.unsure.add(what)
+            raise
         return code
 
     def _elect(self) -> None:
