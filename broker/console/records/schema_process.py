@@ -7,32 +7,23 @@ pickles, because this process handles untrusted data.
 from __future__ import annotations
 
 import json
-import os
-import resource
-import signal
 import struct
-import sys
-from contextlib import suppress
 from enum import IntEnum
 from typing import BinaryIO, NamedTuple
 
-from odradek.log.helper_process import leave_signals_to_the_broker
+from odradek.log._limited_process import MEMORY_BYTES as MEMORY_BYTES
+from odradek.log._limited_process import OUT_OF_MEMORY as OUT_OF_MEMORY
+from odradek.log._limited_process import REQUEST as REQUEST
+from odradek.log._limited_process import read_request, respond, run_limited, set_alarm
 from odradek.schemas.depth import MAX_DEPTH, TOO_DEEP, measure
 from odradek.schemas.registry import open_registry
 from odradek.schemas.values import RegistryError, SchemaError, ValueDecoder
 
-MEMORY_BYTES = 512 << 20
 MAX_RESULT_BYTES = 1 << 20
 MAX_RESULT_VALUES = 100_000
-OUT_OF_MEMORY = 3
-"""An exit status."""
 
-REQUEST = struct.Struct(">I")
-"""The length of the body."""
 RESPONSE = struct.Struct(">BII")
 """The outcome, the number of JSON values in the body, and its length."""
-
-_GRACE_S = 1
 
 
 class Outcome(IntEnum):
@@ -76,57 +67,25 @@ def _decode(decoder: ValueDecoder, data: bytes) -> bytes:
     return _response(Outcome.DONE, body, values)
 
 
-def _request(requests: BinaryIO) -> bytes:
-    """Exits when the broker has closed the socket."""
-    head = requests.read(REQUEST.size)
-    if len(head) < REQUEST.size:
-        sys.exit()
-    return requests.read(REQUEST.unpack(head)[0])
-
-
 def _serve(requests: BinaryIO, responses: BinaryIO) -> None:
-    def send(response: bytes) -> None:
-        signal.setitimer(signal.ITIMER_REAL, 0)
-        responses.write(response)
-        responses.flush()
-
-    def set_alarm() -> None:
-        # A busy process does not notice that the broker has died. The kernel ends it, even inside compiled code.
-        signal.setitimer(signal.ITIMER_REAL, settings.record_ms / 1000 + _GRACE_S)
-
-    settings = Settings(*json.loads(_request(requests)))
-    set_alarm()
+    settings = Settings(*json.loads(read_request(requests)))
+    set_alarm(settings.record_ms)
     try:
         registry = open_registry(settings.registry, user=settings.user, password=settings.password, ca=settings.ca)
     except RegistryError as error:
-        send(_response(Outcome.BAD_REGISTRY, str(error).encode()))
+        respond(responses, _response(Outcome.BAD_REGISTRY, str(error).encode()))
         return
     decoder = ValueDecoder(registry)
-    send(_response(Outcome.DONE, b""))
+    respond(responses, _response(Outcome.DONE, b""))
     while True:
-        data = _request(requests)
-        set_alarm()
-        send(_decode(decoder, data))
-
-
-def _limit_resources() -> None:
-    for kind, limit in ((resource.RLIMIT_AS, MEMORY_BYTES), (resource.RLIMIT_CORE, 0)):
-        with suppress(ValueError, OSError):  # the hard limit is lower already, or the system has no such limit
-            resource.setrlimit(kind, (limit, limit))
-    signal.signal(signal.SIGALRM, signal.SIG_DFL)
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGALRM])
+        data = read_request(requests)
+        set_alarm(settings.record_ms)
+        respond(responses, _decode(decoder, data))
 
 
 def main() -> None:
     """Serve the broker until it closes the socket."""
-    leave_signals_to_the_broker()
-    _limit_resources()
-    os.dup2(sys.stdout.fileno(), sys.stderr.fileno())  # protoc would quote schemas into the broker's log
-    try:
-        with suppress(ConnectionError), open(os.dup(0), "rb") as requests, open(os.dup(0), "wb") as responses:
-            _serve(requests, responses)
-    except MemoryError:
-        sys.exit(OUT_OF_MEMORY)
+    run_limited(_serve)
 
 
 if __name__ == "__main__":

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from itertools import islice
 from typing import NamedTuple
 
 from odradek.schemas.errors import SchemaError
@@ -14,6 +17,8 @@ MAX_TOTAL_BYTES = 8 << 20
 MAX_NESTING = 200
 """Levels of objects and arrays in an Avro or JSON schema, and of braces in a Protobuf file."""
 MAX_REASONS = 50
+
+TOO_DEEP = f"the schema is nested more than {MAX_NESTING} levels deep"
 
 
 class InvalidSchemaError(SchemaError):
@@ -68,6 +73,26 @@ class Parsed(NamedTuple):
     """The text to store under ``normalize=true``. It is also the identity by which a lookup compares schemas."""
 
 
-def reason(code: str, place: str, description: str) -> str:
-    """One line of a verbose compatibility response."""
-    return f"{code} at {place}: {description}"
+class Reason(NamedTuple):
+    """One way in which a reader cannot read a writer's data."""
+
+    code: str
+    place: str
+    description: str
+
+    def __str__(self) -> str:
+        return str(SchemaError(f"{self.code} at {self.place}: {self.description}"))
+
+
+def below(step: str, reasons: Iterable[Reason]) -> list[Reason]:
+    """The first distinct reasons, with `step` put before each place."""
+    return [each._replace(place=step + each.place) for each in islice(dict.fromkeys(reasons), MAX_REASONS)]
+
+
+@contextmanager
+def in_reference(name: str) -> Iterator[None]:
+    """Name the reference in an InvalidSchemaError that is raised while it is parsed."""
+    try:
+        yield
+    except InvalidSchemaError as error:
+        raise InvalidSchemaError(f"in the reference {name}: {error}") from None

@@ -1,0 +1,87 @@
+"""Parsing and comparing in the calling process, without a limit on time or memory. A server uses `Pool` instead.
+
+Every function raises InvalidSchemaError, and MissingPackageError without the ``schemas`` extra. A format's libraries
+are imported when its first schema arrives.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from odradek._registry.formats import avro_rules
+from odradek._registry.formats.avro_schema import AvroSchema
+from odradek._registry.formats.values import InvalidSchemaError, Parsed, Reason, Source, below
+from odradek.schemas.errors import missing
+from odradek.schemas.registry import AVRO, JSON, PROTOBUF
+
+_MAX_CACHED_CHARACTERS = 32 << 10
+
+
+def parse(source: Source) -> Parsed:
+    """Validate a schema and print it."""
+    with _translated_errors():
+        parsed: Parsed = _load(source).printed()
+        # The registry stores these texts, and must be able to parse them again.
+        for text in parsed:
+            source._replace(text=text).check_limits()
+        return parsed
+
+
+def serialized(source: Source) -> str:
+    """A Protobuf schema's FileDescriptorProto in base64. For another kind, the text."""
+    with _translated_errors():
+        return str(_load(source).serialized()) if source.kind == PROTOBUF else source.text
+
+
+def reasons(reader: Source, writer: Source, lenient: bool = False) -> list[str]:
+    """Why `reader` cannot read the data of `writer`; empty if it can. `lenient` matters to JSON Schema only."""
+    with _translated_errors():
+        if reader.kind != writer.kind:
+            found = [
+                Reason("SCHEMA_TYPE_CHANGED", "the root", f"the reader is {reader.kind}, the writer {writer.kind}")
+            ]
+        elif reader.kind == AVRO:
+            found = avro_rules.reasons(_load(reader), _load(writer))
+        elif reader.kind == JSON:
+            from odradek._registry.formats import json_rules
+
+            found = json_rules.reasons(_load(reader), _load(writer), lenient)
+        else:
+            from odradek._registry.formats import protobuf_rules
+
+            found = protobuf_rules.reasons(_load(reader), _load(writer))
+    return [str(each) for each in below("", found)]
+
+
+def _load(source: Source) -> Any:
+    source.check_limits()
+    size = len(source.text) + sum(len(name) + len(text) for name, text in source.references)
+    return _cached(source) if size <= _MAX_CACHED_CHARACTERS else _build(source)
+
+
+def _build(source: Source) -> Any:
+    if source.kind == AVRO:
+        return AvroSchema(source)
+    if source.kind == JSON:
+        from odradek._registry.formats.json_schema import JsonSchema
+
+        return JsonSchema(source)
+    from odradek._registry.formats.protobuf_schema import ProtobufSchema
+
+    return ProtobufSchema(source)
+
+
+_cached = functools.lru_cache(maxsize=64)(_build)
+
+
+@contextmanager
+def _translated_errors() -> Iterator[None]:
+    try:
+        yield
+    except RecursionError:
+        raise InvalidSchemaError("the schema's types are nested too deeply") from None
+    except ModuleNotFoundError as error:
+        raise missing(str(error.name)) from None
