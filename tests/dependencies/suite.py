@@ -3,6 +3,7 @@
 _SMOKE = "tests/dependencies/smoke.py"
 _CODECS = "tests/unit/log/records/test_codec_properties.py"
 _SCHEMAS = "tests/unit/spark_jobs/test_schema_decoders.py"
+_JSON_SCHEMAS = "tests/registry/formats/test_json_schema.py"
 _COLUMNS = "tests/unit/spark_jobs/test_codecs.py"
 
 SUITE = {
@@ -34,6 +35,8 @@ SUITE = {
     "grpcio-tools": [_SCHEMAS],
     "fastjsonschema": [_SCHEMAS, _SMOKE],
     "googleapis-common-protos": ["tests/unit/spark_jobs/test_schema_protobuf_imports.py"],
+    "jsonschema": [_JSON_SCHEMAS],
+    "referencing": [_JSON_SCHEMAS],
     "pyspark": [_SMOKE],
     "pandas": [_SMOKE],
     "pyarrow": [_COLUMNS, _SCHEMAS, _SMOKE],

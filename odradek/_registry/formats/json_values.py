@@ -1,0 +1,158 @@
+"""Facts about the values that a translated JSON schema allows.
+
+`Parts` is a conjunction: a value must satisfy every part. Each function errs on the side of allowing more.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Iterable
+from typing import Any, TypeAlias
+
+import jsonschema
+
+from odradek._registry.formats.json_schema import Node
+
+Parts: TypeAlias = tuple[Node, ...]
+
+FRACTION = "number"
+"""As a member of TYPES, only the numbers that are not integers."""
+TYPES = ("null", "boolean", "integer", FRACTION, "string", "array", "object")
+
+
+def flattened(nodes: Iterable[Node]) -> Parts:
+    """The nodes and all members of their ``allOf``, except those that assert nothing of their own."""
+    found: dict[int, Node] = {}
+    pending = list(nodes)
+    for node in pending:
+        if id(node) not in found:
+            found[id(node)] = node
+            pending += node.get("allOf", ())
+    return tuple(each for each in found.values() if each.keys() - {"allOf"})
+
+
+def branches(part: Node) -> list[Node]:
+    """The alternatives of an ``anyOf`` or a ``oneOf``; empty for another part."""
+    return list(part.get("anyOf") or part.get("oneOf") or ())
+
+
+def types(parts: Parts) -> list[str]:
+    """The members of TYPES that every part's ``type`` allows."""
+    allowed = [{*each["type"], *["integer"] * (FRACTION in each["type"])} for each in parts if "type" in each]
+    return [kind for kind in TYPES if all(kind in each for each in allowed)]
+
+
+def type_of(value: Any) -> str:
+    """The member of TYPES that a value has."""
+    kinds = {type(None): "null", bool: "boolean", int: "integer", str: "string", list: "array", dict: "object"}
+    return kinds.get(type(value), FRACTION)
+
+
+def accepts(node: Node, value: Any) -> bool:
+    """Raises re.error for a pattern that Python cannot compile."""
+    return bool(jsonschema.Draft202012Validator(node).is_valid(value))
+
+
+def listed_values(parts: Parts, kind: str) -> list[Any] | None:
+    """All values of a type that the parts allow, or None if they are not listed."""
+    listing = next((each for each in parts if "enum" in each), None)
+    values = {"null": [None], "boolean": [False, True]}.get(kind) if listing is None else listing["enum"]
+    if values is None:
+        return None
+    # A value need not be searched for in the list that it comes from.
+    others = [{k: v for k, v in each.items() if k != "enum"} if each is listing else each for each in parts]
+    return [value for value in values if type_of(value) == kind and all(accepts(each, value) for each in others)]
+
+
+def at_least(parts: Parts, keyword: str) -> int:
+    """The highest value of a keyword such as ``minLength``."""
+    return int(max((each[keyword] for each in parts if keyword in each), default=0))
+
+
+def at_most(parts: Parts, keyword: str) -> float:
+    """The lowest value of a keyword such as ``maxLength``, or the limit that a closed tuple or object implies."""
+    limits = [each[keyword] for each in parts if keyword in each]
+    for each in parts:
+        if keyword == "maxItems" and is_nothing(each.get("items", {})):
+            limits.append(len(each.get("prefixItems", ())))
+        is_closed = is_nothing(each.get("additionalProperties", {})) and not each.get("patternProperties")
+        if keyword == "maxProperties" and is_closed:
+            limits.append(len(each.get("properties", ())))
+    found: float = min(limits, default=math.inf)
+    return found
+
+
+def bound(parts: Parts, kind: str, sign: int) -> tuple[Any, bool]:
+    """The lower bound of a number times `sign`, and whether it is exclusive. Of two bounds, the greater is stricter."""
+    inclusive, exclusive = ("minimum", "exclusiveMinimum") if sign > 0 else ("maximum", "exclusiveMaximum")
+    found = [(sign * each[key], key == exclusive) for each in parts for key in (inclusive, exclusive) if key in each]
+    if kind == "integer":
+        found = [(math.floor(limit) + 1 if is_open else math.ceil(limit), False) for limit, is_open in found]
+    return max(found, default=(-math.inf, False))
+
+
+def required(parts: Parts) -> set[str]:
+    """The properties that every object has."""
+    return {name for each in parts for name in each.get("required", ())}
+
+
+def declared_property(parts: Parts, name: str) -> list[Node]:
+    """The schemas that ``properties`` and ``patternProperties`` give a property. Raises re.error."""
+    found = [each["properties"][name] for each in parts if name in each.get("properties", ())]
+    patterns = [pair for each in parts for pair in each.get("patternProperties", {}).items()]
+    return found + [node for pattern, node in patterns if re.search(pattern, name)]
+
+
+def property_parts(parts: Parts, name: str) -> Parts:
+    """The conjunction that applies to a property. Raises re.error."""
+    return flattened(node for each in parts for node in declared_property((each,), name) or additional(each))
+
+
+def additional(part: Node) -> list[Node]:
+    """The schema of undeclared properties, if there is one."""
+    if "additionalProperties" in part:
+        return [part["additionalProperties"]]
+    return [part["unevaluatedProperties"]] if "unevaluatedProperties" in part and stands_alone(part) else []
+
+
+def item_parts(parts: Parts, index: int) -> Parts:
+    """The conjunction that applies to an item of an array."""
+    found = []
+    for each in parts:
+        if index < len(each.get("prefixItems", ())):
+            found.append(each["prefixItems"][index])
+        elif "items" in each:
+            found.append(each["items"])
+        elif "unevaluatedItems" in each and stands_alone(each):
+            found.append(each["unevaluatedItems"])
+    return flattened(found)
+
+
+def stands_alone(part: Node) -> bool:
+    """Whether no other schema can evaluate a property or an item for the part's ``unevaluated`` keywords."""
+    return part.keys().isdisjoint(("allOf", "if", "dependentSchemas", "contains"))
+
+
+def is_nothing(*parts: Node) -> bool:
+    """Whether a part is the schema ``false``."""
+    return any(each.get("enum") == [] or each.get("not") == {} for each in parts)
+
+
+def same(first: Any, second: Any) -> bool:
+    """Whether two translated schemas, or two values, are equal. Unlike `==` it handles cycles, and 1 is not true."""
+    seen = set()
+    pending = [(first, second)]
+    while pending:
+        one, other = pending.pop()
+        if type(one) is not type(other):
+            return False
+        if not isinstance(one, (dict, list)):
+            if one != other:
+                return False
+        elif one is not other and (id(one), id(other)) not in seen:
+            seen.add((id(one), id(other)))
+            if len(one) != len(other) or (isinstance(one, dict) and one.keys() != other.keys()):
+                return False
+            pending += [(one[key], other[key]) for key in (one if isinstance(one, dict) else range(len(one)))]
+    return True

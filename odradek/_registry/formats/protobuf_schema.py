@@ -1,0 +1,120 @@
+"""Protobuf schemas, given as ``.proto`` text or as a descriptor in base64, and always printed as text."""
+
+from __future__ import annotations
+
+import base64
+import errno
+import os
+import re
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import IO, Any
+
+from google.protobuf import descriptor_pb2, descriptor_pool
+
+from odradek._registry.formats.protobuf_text import normalized, proto_text
+from odradek._registry.formats.values import MAX_NESTING, TOO_DEEP, InvalidSchemaError, Parsed, Source, in_reference
+from odradek.schemas.errors import MissingPackageError, UnsupportedSchemaError
+from odradek.schemas.protobuf_files import MAIN, files_of, is_descriptor
+from odradek.schemas.protobuf_imports import built_in
+from odradek.schemas.registry import PROTOBUF, Schema
+
+_TOKEN = re.compile(
+    r"""//[^\n]*|/\*.*?(?:\*/|\Z)|("(?:[^"\\\n]|\\.)*+"?|'(?:[^'\\\n]|\\.)*+'?|\w+|\S)""", re.DOTALL | re.ASCII
+)
+_SERIALIZED_NAME = "default"
+_MAX_OUTPUT_BYTES = 1 << 16
+
+
+class ProtobufSchema:
+    """A valid schema. Raises InvalidSchemaError."""
+
+    def __init__(self, source: Source) -> None:
+        if not source.text.strip():
+            raise InvalidSchemaError("the schema is empty")
+        names = {name for name, _ in source.references}
+        for name, text in source.references:
+            with in_reference(name):
+                _check_reference_name(name)
+                _check_text(text, names)
+        text = source.text
+        if is_descriptor(text.strip()):
+            # Through its text, so that protoc judges it and both forms of a schema are stored alike.
+            text = proto_text(*_compile(source._replace(text=text.strip())))
+        _check_text(text, names)
+        self.file, self.pool = _compile(source._replace(text=text))
+        """The schema's FileDescriptorProto, and a descriptor pool in which its name is MAIN."""
+
+    def printed(self) -> Parsed:
+        """The canonical and the normalized text."""
+        return Parsed(proto_text(self.file, self.pool), proto_text(normalized(self.file), self.pool))
+
+    def serialized(self) -> str:
+        """The FileDescriptorProto in base64."""
+        file = descriptor_pb2.FileDescriptorProto()
+        file.CopyFrom(self.file)
+        file.name = _SERIALIZED_NAME
+        return base64.b64encode(file.SerializeToString()).decode()
+
+
+def _check_reference_name(name: str) -> None:
+    if name == MAIN or "\\" in name or not name.isprintable() or {"", ".", ".."} & set(name.split("/")):
+        raise InvalidSchemaError("the name must be a relative path without '.', '..' or a backslash")
+
+
+def _check_text(text: str, references: set[str]) -> None:
+    """Refuse every import that protoc would have to search for: it adds folders of its own to the include path."""
+    depth, is_import, name = 0, False, None
+    for token in filter(None, _TOKEN.findall(text)):
+        if is_import and token[0] in "\"'":
+            name = (name or "") + token[1:-1]
+            continue
+        if name is not None and name not in references and built_in(name) is None:
+            raise InvalidSchemaError(f"the schema imports {name}, but has no schema reference with that name")
+        is_import, name = token == "import" or (is_import and token in ("public", "weak", "option")), None
+        depth += (token in "{<") - (token in "}>")
+        if depth > MAX_NESTING:
+            raise InvalidSchemaError(TOO_DEEP)
+
+
+def _compile(source: Source) -> tuple[Any, Any]:
+    with _captured_errors() as output:
+        try:
+            files = list(files_of(Schema(0, PROTOBUF, source.text, source.references)))
+        except MissingPackageError:
+            raise
+        except UnsupportedSchemaError as error:
+            output.seek(0)
+            lines = output.read(_MAX_OUTPUT_BYTES).decode(errors="replace").splitlines()
+            raise InvalidSchemaError(_protoc_errors(lines) or str(error).replace("schema 0", "the schema", 1)) from None
+        except OSError as error:
+            if error.errno not in (errno.EEXIST, errno.EISDIR, errno.ENOTDIR, errno.ENAMETOOLONG):
+                raise
+            raise InvalidSchemaError(f"the names of the references cannot be file names: {error.strerror}") from None
+    pool = descriptor_pool.DescriptorPool()
+    try:
+        for each in files:
+            pool.Add(each)
+    except TypeError as error:
+        raise InvalidSchemaError(f"the schema is not a valid Protobuf file: {error}") from None
+    return next(each for each in files if each.name == MAIN), pool
+
+
+def _protoc_errors(lines: list[str]) -> str:
+    errors = [line.rpartition("/sources/")[2] for line in lines if ": warning: " not in line]
+    errors = [each for each in errors if re.match(r"[^:]+(:\d+:\d+)?: ", each)]
+    return " ".join(errors).replace(f"{MAIN}:", "schema:")
+
+
+@contextmanager
+def _captured_errors() -> Iterator[IO[bytes]]:
+    """protoc reports only on standard error."""
+    with tempfile.TemporaryFile() as output:
+        saved = os.dup(2)
+        try:
+            os.dup2(output.fileno(), 2)
+            yield output
+        finally:
+            os.dup2(saved, 2)
+            os.close(saved)
