@@ -125,6 +125,9 @@ def _topics_by_name(
         charge = partial(call.charge_mutations, strict=False) if call.has_quotas else free
         results = broker.auto_topic_creation.create(missing, charge)
         failed.extend(_failed(name, results[name]) for name in missing)
+    for topic in failed:
+        if topic.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+            topic.topic_authorized_operations = _operations(call, topic.name or "")
     return found + failed
 
 
@@ -132,16 +135,19 @@ def _failed(name: str, error: ErrorCode) -> MetadataResponseTopic:
     return MetadataResponseTopic(error_code=error, name=name, is_internal=name in INTERNAL_TOPICS)
 
 
-def _topic(call: Call[MetadataRequest], snapshot: MetadataSnapshot, name: str) -> MetadataResponseTopic:
-    operations = NOT_ASKED
+def _operations(call: Call[MetadataRequest], name: str) -> int:
     if call.version >= 8 and call.request.include_topic_authorized_operations:
-        operations = authorized_operations(call.broker.authorizer, call.connection, ResourceType.TOPIC, name)
+        return authorized_operations(call.broker.authorizer, call.connection, ResourceType.TOPIC, name)
+    return NOT_ASKED
+
+
+def _topic(call: Call[MetadataRequest], snapshot: MetadataSnapshot, name: str) -> MetadataResponseTopic:
     return MetadataResponseTopic(
         name=name,
         topic_id=snapshot.topic_id(name),
         is_internal=name in INTERNAL_TOPICS,
         partitions=partition_answers(snapshot, snapshot.topics[name], call.connection.listener_name, call.version),
-        topic_authorized_operations=operations,
+        topic_authorized_operations=_operations(call, name),
     )
 
 
