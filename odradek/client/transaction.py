@@ -142,6 +142,7 @@ class Transaction:
             committed=committed,
         )
         self._ask(request, lambda found: {found.error_code}, _END_VERSION)
+        self._enlisted.clear()  # the next transaction of this epoch enlists its own
 
     def _ask(
         self,
