@@ -194,6 +194,12 @@ def cluster(servers: str) -> Iterator[ClusterClient]:
             raise CommandError(unreachable(servers, error)) from None
 
 
+def command_settings() -> ClientSettings:
+    """The client settings of the running command."""
+    settings: ClientSettings = click.get_current_context().meta[_SETTINGS]
+    return settings
+
+
 def command_security() -> SocketWrapper | None:
     """What ``-X`` and the file of ``--command-config`` ask for; without that option, the file of the profile, the
     environment or the running `odradek dev`. Raises CommandError."""

@@ -33,6 +33,7 @@ COMMANDS = {
     "produce": ("odradek.cli.produce", "Send lines of standard input or of files to a topic."),
     "profile": ("odradek.cli.profile", "Manage named connection profiles."),
     "reassign": ("odradek.cli.reassign", "Move replicas between brokers."),
+    "registry": ("odradek.cli._registry", "Run a schema registry."),
     "server": ("odradek.cli.server", "Run one broker."),
     "spark": ("odradek.cli.spark", "Run the Spark jobs, or package them."),
     "topics": ("odradek.cli.topics", "Create, list, describe, alter and delete topics."),

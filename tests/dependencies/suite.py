@@ -34,6 +34,7 @@ SUITE = {
     "grpcio-tools": [_SCHEMAS],
     "fastjsonschema": [_SCHEMAS, _SMOKE],
     "googleapis-common-protos": ["tests/unit/spark_jobs/test_schema_protobuf_imports.py"],
+    "aiohttp": ["tests/registry/test_rest.py"],
     "pyspark": [_SMOKE],
     "pandas": [_SMOKE],
     "pyarrow": [_COLUMNS, _SCHEMAS, _SMOKE],

@@ -28,8 +28,9 @@ BELOW: dict[str, tuple[str, ...]] = {
     "odradek.schemas": ("timer", "network"),
     "broker": (*_LIBRARIES, "controller"),
     "spark_jobs": _LIBRARIES,
+    "odradek._registry": _LIBRARIES,
     "odradek.dev": _DAEMON,
-    "odradek.cli": (*_DAEMON, "spark_jobs", "odradek.dev"),
+    "odradek.cli": (*_DAEMON, "spark_jobs", "odradek._registry", "odradek.dev"),
     "odradek.container": (*_DAEMON, "odradek.dev", "odradek.cli"),
     "odradek": (*_DAEMON, "odradek.dev", "odradek.cli"),
     "odradek.testing": (*_DAEMON, "odradek.dev", "odradek.container", "odradek"),
@@ -76,6 +77,7 @@ THREADS = {
     "network/server/socket_server.py": 1,
     "broker/http/server.py": 1,
     "log/management/log_dir_loading.py": 2,
+    "odradek/_registry/server.py": 1,  # the blocking client's calls, off the event loop
 }
 
 CHANCE = {
@@ -90,6 +92,7 @@ CHANCE = {
 SOURCES = {
     # Where processes begin: from here on it is handed in.
     "broker/server.py": 1,
+    "odradek/_registry/server.py": 1,
     "odradek/cli/sender.py": 1,  # the first partition for records without a key
     "odradek/dev/processes.py": 1,  # free ports
     "controller/zk/embedded/service.py": 1,

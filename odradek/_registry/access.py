@@ -1,0 +1,183 @@
+"""HTTP Basic login and permissions. The brokers decide both: the registry logs in to them as the user.
+
+So super users, prefixed ACLs, denials and custom authorizers apply exactly as they do to topics.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import hashlib
+import logging
+from collections import OrderedDict
+from collections.abc import Callable, Iterable, Sequence
+from concurrent.futures import Executor
+from enum import IntEnum
+
+from odradek._registry.errors import Code, RestError
+from odradek._registry.names import acl_topic, split
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.client.connection import AuthenticationFailed
+from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
+from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.timer.clock import Clock
+
+logger = logging.getLogger("registry")
+
+SESSION_MS = 30_000
+"""How long a login and its permissions are remembered."""
+MAX_SESSIONS = 1024
+MAX_PENDING = 64
+"""Logins and permission checks that wait for a broker."""
+MAX_REMEMBERED = 1024
+"""Topics whose permissions one session remembers."""
+
+_MAX_CREDENTIALS = 2048
+_TOPICS_PER_REQUEST = 1000
+_METADATA_VERSION = 10  # the last that reports the operations on the cluster
+
+Connect = Callable[[str, str, str], ClusterClient]
+"""Makes a client that logs in with a mechanism, a user name and a password."""
+
+
+class Operation(IntEnum):
+    """Kafka's codes."""
+
+    WRITE = 4
+    DELETE = 6
+    DESCRIBE = 8
+    ALTER_CONFIGS = 11
+
+    @property
+    def acl_name(self) -> str:
+        return self.name.title().replace("_", "")
+
+
+class Caller:
+    """The caller of a registry without login, who may do everything."""
+
+    async def allowed(self, operation: Operation, subjects: Iterable[str]) -> set[str]:
+        """Those of the subjects on which the caller has the permission."""
+        return set(subjects)
+
+    async def require(self, operation: Operation, subject: str) -> None:
+        """Raises RestError. A context, and the empty string, stand for the cluster."""
+
+
+class _User(Caller):
+    def __init__(self, logins: Logins, credentials: tuple[str, str, str], cluster_operations: int) -> None:
+        self._logins = logins
+        self._credentials = credentials
+        self._cluster_operations = cluster_operations
+        self._topics: dict[str, int] = {}
+
+    async def allowed(self, operation: Operation, subjects: Iterable[str]) -> set[str]:
+        topics = {subject: acl_topic(subject) for subject in subjects}
+        known = self._topics
+        if missing := set(topics.values()) - known.keys():
+            _, found = await self._logins.ask(self._credentials, sorted(missing))
+            known = known | found
+            self._topics = known if len(known) <= MAX_REMEMBERED else found if len(found) <= MAX_REMEMBERED else {}
+        return {subject for subject, topic in topics.items() if known[topic] >> operation & 1}
+
+    async def require(self, operation: Operation, subject: str) -> None:
+        if not split(subject)[1]:
+            if self._cluster_operations >> operation & 1:
+                return
+            needed = f"Describe and {operation.acl_name} on the cluster"
+        elif await self.allowed(operation, [subject]):
+            return
+        else:
+            also = "Describe and " if operation is Operation.ALTER_CONFIGS else ""
+            needed = f"{also}{operation.acl_name} on the topic resource '{acl_topic(subject)}'"
+        raise RestError(Code.FORBIDDEN, f"User '{self._credentials[1]}' needs {needed}")
+
+
+class Logins:
+    """Checks credentials with each of `mechanisms` in turn. Used on the event loop."""
+
+    def __init__(self, connect: Connect, mechanisms: Sequence[str], clock: Clock, executor: Executor) -> None:
+        self._connect = connect
+        self._mechanisms = mechanisms
+        self._clock = clock
+        self._executor = executor
+        self._sessions: OrderedDict[bytes, tuple[int, asyncio.Task[Caller]]] = OrderedDict()
+        """The end of each session, the oldest first. Concurrent requests share one login."""
+        self._pending = 0
+
+    async def caller(self, authorization: str) -> Caller:
+        """The user of an Authorization header. Raises RestError."""
+        now, sessions = self._clock.monotonic_ms(), self._sessions
+        while sessions and next(iter(sessions.values()))[0] <= now:
+            sessions.popitem(last=False)
+        key = hashlib.sha256(authorization.encode(errors="surrogatepass")).digest()
+        if key not in sessions:
+            login = asyncio.create_task(self._log_in(*_credentials(authorization)))
+            login.add_done_callback(lambda done: self._finish(key, done))
+            sessions[key] = now + SESSION_MS, login
+        login = sessions[key][1]
+        return login.result() if login.done() else await asyncio.shield(login)
+
+    async def ask(self, credentials: tuple[str, str, str], topics: Sequence[str]) -> tuple[int, dict[str, int]]:
+        """The user's operations on the cluster and on each topic, as bit fields. Raises RestError."""
+        if self._pending >= MAX_PENDING:
+            raise RestError(Code.TOO_MANY_REQUESTS, "Too many logins are in progress")
+        self._pending += 1
+        try:
+            return await asyncio.get_running_loop().run_in_executor(self._executor, self._ask, credentials, topics)
+        except AuthenticationFailed:
+            raise _unauthorized() from None
+        except (OSError, ApiError, ProtocolError) as error:
+            raise RestError(Code.STORE, f"Cannot check the login with the brokers: {error}") from None
+        finally:
+            self._pending -= 1
+
+    def _finish(self, key: bytes, login: asyncio.Task[Caller]) -> None:
+        """Only a successful login stays, and displaces another."""
+        if login.cancelled() or login.exception() is not None:
+            self._sessions.pop(key, None)
+        elif len(self._sessions) > MAX_SESSIONS:
+            self._sessions.popitem(last=False)
+
+    async def _log_in(self, user: str, password: str) -> Caller:
+        for mechanism in self._mechanisms:
+            credentials = mechanism, user, password
+            try:
+                return _User(self, credentials, (await self.ask(credentials, []))[0])
+            except RestError as error:
+                if error.code is not Code.UNAUTHORIZED:
+                    raise
+        logger.info("a login failed")  # without the name, which may be a misplaced password
+        raise _unauthorized()
+
+    def _ask(self, credentials: tuple[str, str, str], topics: Sequence[str]) -> tuple[int, dict[str, int]]:
+        found = dict.fromkeys(topics, 0)
+        with self._connect(*credentials) as client:
+            for start in range(0, len(topics) or 1, _TOPICS_PER_REQUEST):
+                request = MetadataRequest(
+                    topics=[MetadataRequestTopic(name=name) for name in topics[start : start + _TOPICS_PER_REQUEST]],
+                    allow_auto_topic_creation=False,
+                    include_cluster_authorized_operations=True,
+                    include_topic_authorized_operations=True,
+                )
+                response = client.call_any(request, max_version=_METADATA_VERSION)
+                for each in response.topics:
+                    if each.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                        found[each.name] = max(0, each.topic_authorized_operations) | 1 << Operation.DESCRIBE
+        return max(0, response.cluster_authorized_operations), found
+
+
+def _credentials(authorization: str) -> tuple[str, str]:
+    scheme, _, encoded = authorization.partition(" ")
+    try:
+        text = base64.b64decode(encoded.strip(), validate=True).decode()
+    except ValueError:
+        raise _unauthorized() from None
+    user, _, password = text.partition(":")
+    if scheme.lower() != "basic" or not (user and password) or "\0" in text or len(text) > _MAX_CREDENTIALS:
+        raise _unauthorized()
+    return user, password
+
+
+def _unauthorized() -> RestError:
+    return RestError(Code.UNAUTHORIZED, "Unauthorized: log in with the name and password of a user of the cluster")

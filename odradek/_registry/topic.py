@@ -1,0 +1,122 @@
+"""Creates, checks and reads the topic `_schemas`. Every call blocks."""
+
+from __future__ import annotations
+
+from odradek.client._configs import TOPIC_RESOURCE, describe_configs
+from odradek.client._fetcher import Fetcher, FetchError, FetchSettings, PartitionGone
+from odradek.client._offsets import EARLIEST, LATEST, find_offsets
+from odradek.client._routing import is_retriable
+from odradek.client._topics import NOT_YET, TOPIC_PATIENCE_MS, create_topic
+from odradek.client.batches import Fetched, visible_records
+from odradek.client.errors import CommandError
+from odradek.log.records.record import Record
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer._pause import pause
+
+_UNCOMMITTED, _COMMITTED = 0, 1
+_REPLICAS = 3
+_FETCH = FetchSettings(_COMMITTED, wait_ms=2_000, partition_bytes=256 * 1024)
+
+
+class TopicLostError(CommandError):
+    """The topic no longer holds the records that were read from it."""
+
+
+class SchemasTopic:
+    """`open`, then `poll` on one thread. The other methods are thread-safe."""
+
+    def __init__(self, client: ClusterClient, name: str) -> None:
+        self.client = client
+        self.partition = TopicPartition(name, 0)
+        self._topic_id = b""
+        self._position = 0
+        self._fetcher: Fetcher[Fetched] = Fetcher(client, client.clock, _FETCH, visible_records)
+
+    def open(self, replication_factor: int | None) -> int:
+        """Create the topic if it is missing, and return its first offset. Raises CommandError, ApiError, OSError."""
+        client, name = self.client, self.partition.topic
+        known = client.metadata([name])
+        if name not in known.topics or known.topics[name].error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            replicas = replication_factor or max(1, min(_REPLICAS, len(known.brokers)))
+            configs = {
+                "cleanup.policy": "compact",
+                "min.insync.replicas": str(replicas // 2 + 1 if replicas > 2 else 1),
+                "unclean.leader.election.enable": "false",
+            }
+            create_topic(client, name, 1, replicas, configs.items(), exist_ok=True)
+        found = client.topic(name, refresh=True)
+        if len(found.partitions) != 1:
+            raise CommandError(f"{name} has {len(found.partitions)} partitions, and a registry's topic must have one")
+        self._topic_id = found.topic_id
+        self.check_compaction()
+        self._position = self._offset(EARLIEST, _UNCOMMITTED, client.failover_timeout_ms)
+        self._fetcher.route({}, {name: self._topic_id})
+        return self._position
+
+    def check_compaction(self) -> None:
+        """Raises CommandError if retention could delete schemas."""
+        name, clock = self.partition.topic, self.client.clock
+        deadline = clock.monotonic_ms() + TOPIC_PATIENCE_MS
+        while True:
+            (result,) = describe_configs(self.client, TOPIC_RESOURCE, [name], ["cleanup.policy"])
+            if result.error_code not in NOT_YET or clock.monotonic_ms() >= deadline:
+                break
+            pause(clock, self.client.retry_backoff_ms)
+        if result.error_code:
+            raise ApiError(ErrorCode.of(result.error_code), f"the configs of {name}")
+        policy = next(each.value for each in result.configs if each.name == "cleanup.policy")
+        if {each.strip() for each in policy.split(",")} != {"compact"}:
+            raise CommandError(
+                f"{name} has cleanup.policy={policy}, so retention would delete schemas; set cleanup.policy=compact"
+            )
+
+    def check_identity(self) -> None:
+        """Raises TopicLostError if the topic was deleted and created again."""
+        if self.client.topic(self.partition.topic, refresh=True).topic_id != self._topic_id:
+            raise self._lost("was deleted and created again")
+
+    def committed_end(self, timeout_ms: int) -> int:
+        """The last stable offset. Every acknowledged write lies before it. Raises ApiError and OSError."""
+        return self._offset(LATEST, _COMMITTED, timeout_ms)
+
+    def high_watermark(self, timeout_ms: int) -> int:
+        return self._offset(LATEST, _UNCOMMITTED, timeout_ms)
+
+    def poll(self) -> tuple[list[Record], int]:
+        """The next committed records, possibly none, and the offset after them.
+
+        Raises TopicLostError; after another error the call may be repeated.
+        """
+        fetcher = self._fetcher
+        if fetcher.positions.get(self.partition) != self._position:
+            fetcher.assign({self.partition: self._position}, {})
+        try:
+            parts = next(fetcher.read())
+        except FetchError as error:
+            if isinstance(error.cause, PartitionGone):
+                raise self._lost("was deleted") from error
+            fetcher.needs_leaders = True
+            raise
+        if fetcher.out_of_range:
+            raise self._lost(f"no longer has offset {self._position}")
+        found = [record for part in parts for batch in part.batches for record in part.records(batch)]
+        self._position = parts[-1].end if parts else self._position
+        return found, self._position
+
+    def _offset(self, which: int, isolation_level: int, timeout_ms: int) -> int:
+        found, failures = find_offsets(
+            self.client,
+            self.client.clock,
+            {self.partition: which},
+            isolation_level,
+            should_retry=lambda failure, _, elapsed_ms: is_retriable(failure) and elapsed_ms < timeout_ms,
+            topics=self.client.known_topics(),
+        )
+        if failures:
+            raise failures[self.partition]
+        return found[self.partition]
+
+    def _lost(self, what: str) -> TopicLostError:
+        return TopicLostError(f"the topic {self.partition.topic} {what}")
