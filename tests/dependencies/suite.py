@@ -37,6 +37,7 @@ SUITE = {
     "googleapis-common-protos": ["tests/unit/spark_jobs/test_schema_protobuf_imports.py"],
     "jsonschema": [_JSON_SCHEMAS],
     "referencing": [_JSON_SCHEMAS],
+    "aiohttp": ["tests/registry/test_rest.py"],
     "pyspark": [_SMOKE],
     "pandas": [_SMOKE],
     "pyarrow": [_COLUMNS, _SCHEMAS, _SMOKE],
