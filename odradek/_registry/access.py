@@ -13,12 +13,13 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Executor
 from enum import IntEnum
+from itertools import islice
 
 from odradek._registry.errors import Code, RestError
 from odradek._registry.names import acl_topic, split
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import AuthenticationFailed
-from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
+from odradek.network.protocol.errors import ApiError, ProtocolError
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.timer.clock import Clock
 
@@ -60,6 +61,9 @@ class Caller:
         """Those of the subjects on which the caller has the permission."""
         return set(subjects)
 
+    async def may_describe_any(self, subjects: Iterable[str]) -> bool:
+        return True
+
     async def require(self, operation: Operation, subject: str) -> None:
         """Raises RestError. A context, and the empty string, stand for the cluster."""
 
@@ -77,8 +81,22 @@ class _User(Caller):
         if missing := set(topics.values()) - known.keys():
             _, found = await self._logins.ask(self._credentials, sorted(missing))
             known = known | found
-            self._topics = known if len(known) <= MAX_REMEMBERED else found if len(found) <= MAX_REMEMBERED else {}
+            self._topics = known if len(known) <= MAX_REMEMBERED else dict(islice(found.items(), MAX_REMEMBERED))
         return {subject for subject, topic in topics.items() if known[topic] >> operation & 1}
+
+    async def may_describe_any(self, subjects: Iterable[str]) -> bool:
+        """Thousands of subjects may share a schema, so the brokers are asked only until one is allowed."""
+        unknown = []
+        for subject in subjects:
+            operations = self._topics.get(acl_topic(subject))
+            if operations is None:
+                unknown.append(subject)
+            elif operations >> Operation.DESCRIBE & 1:
+                return True
+        for start in range(0, len(unknown), _TOPICS_PER_REQUEST):
+            if await self.allowed(Operation.DESCRIBE, unknown[start : start + _TOPICS_PER_REQUEST]):
+                return True
+        return False
 
     async def require(self, operation: Operation, subject: str) -> None:
         if not split(subject)[1]:
@@ -110,9 +128,10 @@ class Logins:
         now, sessions = self._clock.monotonic_ms(), self._sessions
         while sessions and next(iter(sessions.values()))[0] <= now:
             sessions.popitem(last=False)
-        key = hashlib.sha256(authorization.encode(errors="surrogatepass")).digest()
+        user, password = _credentials(authorization)
+        key = hashlib.sha256(f"{user}:{password}".encode()).digest()
         if key not in sessions:
-            login = asyncio.create_task(self._log_in(*_credentials(authorization)))
+            login = asyncio.create_task(self._log_in(user, password))
             login.add_done_callback(lambda done: self._finish(key, done))
             sessions[key] = now + SESSION_MS, login
         login = sessions[key][1]
@@ -161,9 +180,8 @@ class Logins:
                     include_topic_authorized_operations=True,
                 )
                 response = client.call_any(request, max_version=_METADATA_VERSION)
-                for each in response.topics:
-                    if each.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-                        found[each.name] = max(0, each.topic_authorized_operations) | 1 << Operation.DESCRIBE
+                # Also for topics that do not exist. Without Describe, the field is negative.
+                found |= {each.name: max(0, each.topic_authorized_operations) for each in response.topics}
         return max(0, response.cluster_authorized_operations), found
 
 

@@ -69,10 +69,10 @@ class Api:
         return Text((await self.schema_by_id(call))["schema"])
 
     async def subjects_by_id(self, call: Call) -> list[str]:
-        return call.page(sorted({each.subject for each in _listed(call, await self._with_id(call))}))
+        return call.page(sorted({each.subject for each in await _listed(call, await self._with_id(call))}))
 
     async def versions_by_id(self, call: Call) -> list[Json]:
-        found = sorted((each.subject, each.version) for each in _listed(call, await self._with_id(call)))
+        found = sorted((each.subject, each.version) for each in await _listed(call, await self._with_id(call)))
         return [{"subject": subject, "version": version} for subject, version in call.page(found)]
 
     async def schema_by_guid(self, call: Call) -> Json:
@@ -80,7 +80,7 @@ class Api:
         return await self._formatted(call, version, version.schema.fields() | {"guid": call.path["guid"].lower()})
 
     async def ids_by_guid(self, call: Call) -> list[Json]:
-        found = sorted({(each.context, each.id) for each in await self._with_guid(call)})
+        found = sorted({(each.context, each.id) for each in await _visible(call, await self._with_guid(call))})
         return [{"context": context, "id": schema_id} for context, schema_id in found]
 
     # Subjects and versions
@@ -106,7 +106,7 @@ class Api:
 
     async def referenced_by(self, call: Call) -> list[int]:
         referrers = self._state.referrers(await self._version(call, deleted=True))
-        return call.page(sorted({each.id for each in _listed(call, await _visible(call, referrers))}))
+        return call.page(sorted({each.id for each in await _listed(call, referrers)}))
 
     async def latest_with_metadata(self, call: Call) -> Json:
         subject = await self._subject(call, Operation.DESCRIBE)
@@ -243,13 +243,14 @@ async def _visible(call: Call, versions: list[Version]) -> list[Version]:
 
 
 async def _readable(call: Call, versions: list[Version], name: str) -> list[Version]:
-    """Those versions of one schema that the caller may see, of which there must be one."""
+    """The versions of one schema, if the caller may see any of them."""
     if not versions:
         raise RestError(Code.SCHEMA_NOT_FOUND, f"Schema {name} not found")
-    if not (found := await _visible(call, versions)):
+    newest = versions[-1:]
+    if not await call.caller.may_describe_any(each.subject for each in versions):
         text = f"Schema {name} needs Describe on the topic resource of one of its subjects"
         raise RestError(Code.FORBIDDEN, text, may_be_stale=True)
-    return found
+    return versions or newest  # it may have been deleted while the brokers were asked
 
 
 async def _readable_scope(call: Call) -> str:
@@ -259,8 +260,8 @@ async def _readable_scope(call: Call) -> str:
     return scope
 
 
-def _listed(call: Call, versions: list[Version]) -> list[Version]:
-    return versions if call.flag("deleted") else [each for each in versions if not each.deleted]
+async def _listed(call: Call, versions: list[Version]) -> list[Version]:
+    return await _visible(call, versions if call.flag("deleted") else [each for each in versions if not each.deleted])
 
 
 ROUTES = (

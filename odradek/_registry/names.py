@@ -43,7 +43,7 @@ def check_subject(subject: str, *, may_be_context: bool = False) -> None:
     name = split(subject)[1]
     if len(subject) > MAX_SUBJECT_LENGTH:
         raise RestError(Code.INVALID_SUBJECT, f"A subject has at most {MAX_SUBJECT_LENGTH} characters")
-    is_reserved = name in _RESERVED or name.startswith((ANY_CONTEXT, ":."))
+    is_reserved = name in _RESERVED or name.startswith((ANY_CONTEXT, ":.")) or subject.startswith(":.:")
     if is_reserved or not subject.isprintable() or not (name or may_be_context):
         raise RestError(Code.INVALID_SUBJECT, f"{subject!r} is not a valid subject")
 

@@ -73,7 +73,8 @@ async def _serve(
 
         chance = SystemChance()
         me = Writer(chance.randbytes(16).hex(), settings.advertised_url)
-        store = Store(SchemasTopic(client, settings.topic), me, threads)
+        topic = stack.enter_context(contextlib.closing(SchemasTopic(client, settings.topic)))
+        store = Store(topic, me, threads)
         gc.disable()  # the load makes no cycles, and each full collection would walk all schemas so far
         await store.load(settings.replication_factor)
         gc.freeze()

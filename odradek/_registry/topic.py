@@ -32,6 +32,7 @@ class SchemasTopic:
         self.partition = TopicPartition(name, 0)
         self._topic_id = b""
         self._position = 0
+        self._closed = False
         self._fetcher: Fetcher[Fetched] = Fetcher(client, client.clock, _FETCH, visible_records)
 
     def open(self, replication_factor: int | None) -> int:
@@ -54,6 +55,10 @@ class SchemasTopic:
         self._position = self._offset(EARLIEST, _UNCOMMITTED, client.failover_timeout_ms)
         self._fetcher.route({}, {name: self._topic_id})
         return self._position
+
+    def close(self) -> None:
+        """End the retries of calls on other threads, for which the process would wait at its exit."""
+        self._closed = True
 
     def check_compaction(self) -> None:
         """Raises CommandError if retention could delete schemas."""
@@ -111,7 +116,7 @@ class SchemasTopic:
             self.client.clock,
             {self.partition: which},
             isolation_level,
-            should_retry=lambda failure, _, elapsed_ms: is_retriable(failure) and elapsed_ms < timeout_ms,
+            should_retry=lambda failure, _, spent: is_retriable(failure) and spent < timeout_ms and not self._closed,
             topics=self.client.known_topics(),
         )
         if failures:

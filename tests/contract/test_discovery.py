@@ -117,6 +117,19 @@ def test_a_missing_topic_is_made_only_when_the_request_says_so(cluster: Cluster,
     assert [(p.partition_index, p.leader_id, p.isr_nodes) for p in topic.partitions] == [(0, 0, [0])]
 
 
+def test_authorized_operations_are_reported_for_missing_and_invalid_topics(broker: Broker) -> None:
+    topics = [MetadataRequestTopic(name=name) for name in ("never-created", "not/valid")]
+    request = MetadataRequest(topics=topics, allow_auto_topic_creation=False, include_topic_authorized_operations=True)
+    found = {
+        each.name: (each.error_code, each.topic_authorized_operations) for each in wire.call(broker, request, 10).topics
+    }
+    every_operation = 0b1101_1111_1000
+    assert found == {
+        "never-created": (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, every_operation),
+        "not/valid": (ErrorCode.INVALID_TOPIC_EXCEPTION, every_operation),
+    }
+
+
 def test_topics_are_found_by_id(cluster: Cluster, broker: Broker) -> None:
     name = wire.create_topic(cluster)
     (named,) = wire.call(broker, MetadataRequest(topics=[MetadataRequestTopic(name=name)]), 12).topics

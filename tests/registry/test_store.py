@@ -1,0 +1,139 @@
+"""The topic and the instances that share it."""
+
+import socket
+import subprocess
+import sys
+
+import pytest
+
+from odradek._registry.fence import FAILURES, Epoch
+from odradek._registry.records import Record
+from odradek._registry.topic import SchemasTopic
+from odradek.dev.processes import free_ports
+from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
+from tests.registry.topics import REDPANDA, fill
+from tests.support.commands import run
+from tests.support.polling import eventually
+from tests.support.registry import avro
+
+
+def test_a_foreign_topic_is_served_and_its_text_is_compared_by_meaning(cluster, topic, make_registry):
+    fill(cluster, topic, REDPANDA)
+    registry = make_registry().start()
+    assert registry.get("/subjects") == ["a"]
+    assert registry.get("/schemas/ids/1")["schema"] == '{ "type" : "int" }'
+    assert registry.ok("POST", "/subjects/a", {"schema": '"int"'})["id"] == registry.register("a", '"int"') == 1
+    assert registry.register("a", '"float"') == 5
+    assert registry.stop() == 0
+    assert "Traceback" not in registry.log()
+
+
+@pytest.mark.parametrize(
+    ("policy", "partitions", "message"),
+    [("delete", 1, "cleanup.policy=delete"), ("compact,delete", 1, "retention"), ("compact", 2, "2 partitions")],
+)
+def test_an_unsafe_topic_is_refused(cluster, topic, make_registry, policy, partitions, message):
+    fill(cluster, topic, configs=[("cleanup.policy", policy)], partitions=partitions)
+    (line,) = make_registry().fail_to_start().splitlines()
+    assert message in line
+
+
+def test_a_recreated_topic_ends_writes_but_not_reads(cluster, topic, make_registry):
+    registry = make_registry().start()
+    registry.register("s", '"int"')
+    with cluster.client() as client:
+        request = DeleteTopicsRequest(topic_names=[topic], timeout_ms=60_000)
+        assert client.call_controller(request, max_version=5).responses[0].error_code == 0
+    eventually(lambda: fill(cluster, topic) or True, ignoring=FAILURES)
+    assert registry.try_register("s", '"long"').status == 500
+    eventually(lambda: registry.call("GET", "/health").status == 503)
+    assert registry.try_register("s", '"long"').code == 50001
+    assert registry.get("/schemas/ids/1/schema") == "int"
+    assert make_registry().start().get("/subjects") == []
+
+
+def test_a_killed_instance_returns_with_everything_and_writes_again(make_registry):
+    registry = make_registry(port=free_ports(1)[0]).start()
+    assert [registry.register(name, avro(name)) for name in ("kept", "erased")] == [1, 2]
+    registry.ok("DELETE", "/subjects/erased")
+    registry.ok("DELETE", "/subjects/erased?permanent=true")
+    registry.kill()
+    registry.start()
+    assert registry.get("/subjects?deleted=true") == ["kept"]
+    assert registry.register("new", avro("new")) == 3
+
+
+def test_the_brokers_refuse_a_former_epoch(cluster, topic):
+    with cluster.client() as client:
+        log = SchemasTopic(client, topic)
+        log.open(None)
+        former = Epoch(log)
+        former.commit([Record(b"first", b"")])
+        current = Epoch(log)
+        with pytest.raises(FAILURES, match=r"PRODUCER_FENCED|INVALID_PRODUCER_EPOCH"):
+            former.commit([Record(b"fenced", b"")])
+        end, position, keys = current.commit([Record(b"second", b"")]), 0, []
+        while position < end:
+            records, position = log.poll()
+            keys += [each.key for each in records]
+    assert keys == [b"first", b"second"]
+
+
+def test_instances_forward_to_one_writer_and_replace_it_when_it_stalls(make_registry):
+    one, two = (each.wait_ready() for each in [make_registry().launch() for _ in range(2)])
+
+    def writers():
+        return [each.get("/health")["writer"] for each in (one, two)]
+
+    for number in range(1, 11):
+        through, other = (one, two) if number % 2 else (two, one)
+        assert through.register("a/b c", avro("R", f"f{number}")) == number
+        assert other.get(f"/schemas/ids/{number}/schema") == avro("R", f"f{number}")
+    assert two.ok("DELETE", "/subjects/a%2Fb%20c/versions/10") == 10
+    assert two.get("/subjects/a%2Fb%20c/versions/latest")["version"] == 9
+    assert writers() == [True, False]
+
+    one.pause()
+    assert two.register("s", avro("R", "two")) == 11
+    one.resume()
+    assert one.register("s", avro("R", "one")) == 12
+    assert writers() == [False, True]
+
+    stray = {"Odradek-Forwarded-To": one.get("/health")["instance"]}
+    assert one.call("PUT", "/config", {"compatibility": "NONE"}, stray).status == 503
+    assert writers() == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("--advertised-url=http://user:secret@127.0.0.1:1", "--advertised-url must have the form"),
+        ("--advertised-url=127.0.0.1:1", "--advertised-url must have the form"),
+        (f"--tls-key={__file__}", "need --tls-certificate"),
+        (f"--tls-certificate={__file__}", "--tls-certificate"),
+    ],
+)
+def test_a_bad_option_is_one_line(cluster, arguments, message):
+    done = run("registry", "-b", cluster.bootstrap, "--port=0", arguments)
+    assert (done.code, len(done.err.splitlines())) == (2, 1)
+    assert message in done.err
+    assert "secret" not in done.err
+
+
+def test_a_port_in_use_is_one_line(cluster):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        done = run("registry", "-b", cluster.bootstrap, f"--port={taken.getsockname()[1]}")
+    assert (done.code, len(done.err.splitlines())) == (1, 1)
+    assert "cannot listen" in done.err
+
+
+def test_brokers_and_commands_do_not_import_the_http_server():
+    code = """if True:
+        import importlib, sys
+        import odradek.broker.server
+        from odradek.cli.main import COMMANDS
+        for module, _ in COMMANDS.values():
+            importlib.import_module(module)
+        print([name for name in sys.modules if name.startswith("aiohttp")])
+    """
+    assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout == "[]\n"
