@@ -8,13 +8,13 @@ from abc import ABC, abstractmethod
 from typing import Any
 
 import click
-from pyspark.sql import Window
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
 from odradek.spark_jobs.jobs.delta import has_commits, optimize, require_delta
 from odradek.spark_jobs.jobs.session import Files, class_is_there, is_connect
 from odradek.spark_jobs.tables import columns as c
+from odradek.spark_jobs.tables._upsert import merge
 from odradek.spark_jobs.tables.jars import ICEBERG, format_jars
 from odradek.spark_jobs.tables.sql import SUBSTITUTION, execute, quoted
 
@@ -75,26 +75,7 @@ class Table(ABC):
 
         Offsets order the records of one partition; timestamps decide if a key occurs in several.
         """
-        in_partition = Window.partitionBy(c.TOPIC, c.KEY, c.PARTITION).orderBy(f.desc(c.OFFSET))
-        across = Window.partitionBy(c.TOPIC, c.KEY).orderBy(f.desc(c.TIMESTAMP), f.desc(c.PARTITION))
-        rows = rows.repartition(c.TOPIC, c.KEY)
-        rank = "_" * max(map(len, rows.columns)) + "rank"
-        for window in (in_partition, across):
-            rows = rows.withColumn(rank, f.row_number().over(window)).where(f.col(rank) == 1).drop(rank)
-        view = f"odradek_{query.replace('-', '_')}"
-        is_newer = (
-            f"(s.{c.PARTITION} = t.{c.PARTITION} OR s.{c.TIMESTAMP} > t.{c.TIMESTAMP} "
-            f"OR (s.{c.TIMESTAMP} = t.{c.TIMESTAMP} AND s.{c.PARTITION} > t.{c.PARTITION}))"
-        )
-        rows.createOrReplaceTempView(view)
-        execute(
-            self._spark,
-            f"MERGE INTO {self.name} t USING {view} s ON t.{c.TOPIC} = s.{c.TOPIC} AND t.{c.KEY} = s.{c.KEY} "
-            f"WHEN MATCHED AND {is_newer} AND s.{c.TOMBSTONE} THEN DELETE "
-            f"WHEN MATCHED AND {is_newer} THEN UPDATE SET * "
-            f"WHEN NOT MATCHED AND NOT s.{c.TOMBSTONE} THEN INSERT *",
-        )
-        self._spark.catalog.dropTempView(view)
+        merge(self._spark, self.name, rows, query)
 
     def _create(self, using: str, properties: dict[str, str]) -> None:
         columns = ", ".join(f"{each.name} {c.sql_type(each.dataType)}" for each in c.RECORD)
