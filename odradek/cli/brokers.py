@@ -10,14 +10,14 @@ from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.output import is_for_people, rows, say
 from odradek.cli.reassign import start, throttle_option, watch
 from odradek.cli.reassignment_files import names, to_json
-from odradek.cli.reassignments import Ongoing, Replicas, ongoing, replicas_of, settled_replicas
+from odradek.cli.reassignments import Ongoing, Replicas, ongoing, replicas_of
 from odradek.cli.replica_sizes import Sizes, all_sizes, largest_sizes
+from odradek.client._placements import placements as read_placements
 from odradek.client.cluster_balance import Broker, Placement, Plan, PlanError, drain_plan
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata
-from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
 
 # Topics may be created on a broker while it is drained, so it is looked at again; not without end.
@@ -80,10 +80,11 @@ def decommission(broker_id: int, bootstrap_server: str, throttle: int | None, at
     be offline.
     """
     moved: set[str] = set()
+    ended: Replicas = {}
     with cluster(bootstrap_server) as client:
         for _ in range(_ROUNDS):
-            metadata, running = client.metadata(), ongoing(client)
-            after = replicas_of(metadata) | {tp: each.target for tp, each in running.items()}
+            metadata, running, after = read_placements(client, ended=ended)
+            ended = {tp: each.target for tp, each in running.items()}
             leaving = [tp for tp, each in running.items() if broker_id in each.removing]
             if not leaving and not any(broker_id in replicas for replicas in after.values()):
                 if broker_id not in metadata.brokers and not moved:
@@ -97,10 +98,13 @@ def decommission(broker_id: int, bootstrap_server: str, throttle: int | None, at
                 return
             if leaving:
                 watch(client, {tp: running[tp].adding for tp in leaving}, "earlier reassignments")
+                moved.update(tp.topic for tp in leaving)
+                continue  # they may have been cancelled or replaced, and the plan with them
             for first in range(0, len(plan.changed), at_once):
                 batch = plan.changed[first : first + at_once]
                 _move(client, {TopicPartition(p.topic, p.partition): p.replicas for p in batch}, throttle, broker_id)
             moved.update(p.topic for p in plan.changed)
+            ended |= {TopicPartition(p.topic, p.partition): p.replicas for p in plan.changed}
         else:
             raise CommandError(f"broker {broker_id} keeps getting new replicas; check which topics are being created")
         if throttle is not None and not ongoing(client):
@@ -155,4 +159,3 @@ def _move(client: ClusterClient, wanted: Replicas, throttle: int | None, broker_
         {tp: move.destinations for tp, move in moves.items()},
         f"broker {broker_id}: {counted(len(there), 'partition')}",
     )
-    settled_replicas(client, there, SystemClock())

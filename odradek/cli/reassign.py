@@ -10,7 +10,7 @@ from rich.filesize import decimal
 from odradek.cli import reassignment_throttles as throttles
 from odradek.cli import replica_directories as directories
 from odradek.cli.client import bootstrap_option, cluster, servers_option
-from odradek.cli.output import FORMS, line, note, say
+from odradek.cli.output import FORMS, line, note, say, warn
 from odradek.cli.presence import check_targets, no_brokers
 from odradek.cli.progress import ByteProgress
 from odradek.cli.reassignment_files import Reassignment, names, read_reassignment, read_topics, to_json
@@ -19,12 +19,12 @@ from odradek.cli.reassignments import (
     Watch,
     current_replicas,
     ongoing,
-    replicas_of,
     settled_replicas,
     submit,
     wait_until_done,
 )
 from odradek.cli.replica_sizes import largest_sizes
+from odradek.client._placements import placements as read_placements
 from odradek.client.cluster_balance import Broker, Placement, PlanError, make_plan
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
@@ -88,9 +88,9 @@ def generate(
     wanted = list(topics) if topics_file is None else read_topics(topics_file)
     allowed = None if broker_list is None else _broker_ids(broker_list)
     with cluster(bootstrap_server) as client:
-        metadata = client.metadata(None if all_topics else wanted)
         for name in wanted:
             client.topic(name)  # fails for one that is not there
+        metadata, running, current = read_placements(client, None if all_topics else wanted)
         sizes = largest_sizes(client)
     missing = (allowed or set()) - metadata.brokers.keys()
     if missing:
@@ -100,7 +100,6 @@ def generate(
         for each in metadata.brokers.values()
         if allowed is None or each.id in allowed
     ]
-    current = replicas_of(metadata)
     placements = [Placement(*tp, list(replicas), sizes.get(tp, 0)) for tp, replicas in sorted(current.items())]
     try:
         plan = make_plan(brokers, placements)
@@ -121,6 +120,8 @@ def generate(
         note(f"The plan changes {counted(len(proposed), 'partition')} and copies {decimal(plan.bytes_moved)}.")
     else:
         note("Nothing to move: replicas and leaders are already balanced.")
+    if moving := running.keys() & current.keys():
+        warn(f"reassignments are in progress for {names(moving)}; the plan starts from their targets")
     if output in FORMS:
         note(f"Wrote the plan to a file named {output!r}: in this command, --output is a file, not a format.")
     elif output is not None:
@@ -160,7 +161,7 @@ def execute(
     wanted = {tp: list(each.replicas) for tp, each in plan.items()}
     chosen = directories.wanted_directories(plan)
     with cluster(bootstrap_server) as client:
-        running = ongoing(client)
+        _, running, targets = read_placements(client, sorted({tp.topic for tp in wanted}))
         if running and not additional:
             raise CommandError(
                 f"reassignments are in progress for {names(running)}; wait, or use --additional to add to them or "
@@ -168,7 +169,7 @@ def execute(
             )
         current = current_replicas(client, wanted)
         check_targets(client, _brokers(wanted))
-        before = to_json({tp: running[tp].target if tp in running else current[tp] for tp in wanted})
+        before = to_json({tp: targets.get(tp, current[tp]) for tp in wanted})
         say(f"Current partition replica assignment (save it to roll back):\n\n{before}\n", before=json.loads(before))
         if log_dirs_throttle is not None:
             if not chosen:

@@ -2,81 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 from odradek.cli.reassignment_files import by_topic, names
 from odradek.cli.replica_sizes import Sizes, sizes_on
+from odradek.client._placements import SETTLE_MS
+from odradek.client._placements import TIMEOUT_MS as TIMEOUT_MS
+from odradek.client._placements import Ongoing as Ongoing
+from odradek.client._placements import Replicas as Replicas
+from odradek.client._placements import ongoing as ongoing
+from odradek.client._placements import replicas_of as replicas_of
 from odradek.client._refusals import check_code
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.client.cluster_metadata import ClusterMetadata
 from odradek.network.client.connection import ConnectionFailed
-from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
     ReassignableTopic,
 )
-from odradek.network.protocol.messages.list_partition_reassignments import (
-    ListPartitionReassignmentsRequest,
-    ListPartitionReassignmentsTopics,
-)
 from odradek.timer.clock import Clock
 from odradek.timer.plurals import counted
 
-TIMEOUT_MS = 30_000
 _POLL_MS = 500
-_SETTLE_MS = 10_000
-
-Replicas = dict[TopicPartition, list[int]]
-
-
-@dataclass(frozen=True, slots=True)
-class Ongoing:
-    """A reassignment that goes on: all replicas, old and new, and which of them come and go."""
-
-    replicas: list[int]
-    adding: list[int]
-    removing: list[int]
-
-    @property
-    def target(self) -> list[int]:
-        """What is left at the end."""
-        return [broker for broker in self.replicas if broker not in self.removing]
-
-
-def ongoing(client: ClusterClient, partitions: Iterable[TopicPartition] | None = None) -> dict[TopicPartition, Ongoing]:
-    """Reassignments that go on, of all partitions or of these. Raises ApiError."""
-    topics = None
-    if partitions is not None:
-        topics = [
-            ListPartitionReassignmentsTopics(name=name, partition_indexes=numbers)
-            for name, numbers in by_topic(partitions).items()
-        ]
-    request = ListPartitionReassignmentsRequest(topics=topics, timeout_ms=TIMEOUT_MS)
-    response = client.call_controller(request)
-    if response.error_code:
-        raise ApiError(ErrorCode.of(response.error_code), response.error_message)
-    return {
-        TopicPartition(topic.name, each.partition_index): Ongoing(
-            each.replicas, each.adding_replicas, each.removing_replicas
-        )
-        for topic in response.topics
-        for each in topic.partitions
-    }
-
-
-def replicas_of(metadata: ClusterMetadata) -> Replicas:
-    """Replicas of every partition in the metadata."""
-    return {
-        TopicPartition(name, number): partition.replicas
-        for name, topic in metadata.topics.items()
-        for number, partition in topic.partitions.items()
-    }
 
 
 def current_replicas(client: ClusterClient, partitions: Collection[TopicPartition]) -> Replicas:
@@ -99,7 +51,7 @@ def settled_replicas(client: ClusterClient, ended: Mapping[TopicPartition, Seque
         found.update({tp: metadata[tp] for tp in ended if tp in metadata})
         return all(list(ended[tp]) == replicas for tp, replicas in found.items())
 
-    wait_until(settled, clock, _SETTLE_MS, _POLL_MS)
+    wait_until(settled, clock, SETTLE_MS, _POLL_MS)
     return found
 
 

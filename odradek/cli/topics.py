@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 
 import click
@@ -11,13 +12,15 @@ from odradek.cli.config_texts import config_value
 from odradek.cli.output import say
 from odradek.cli.presence import check_targets, no_topics
 from odradek.client._configs import TOPIC_RESOURCE, alter_configs, describe_configs
+from odradek.client._placements import Ongoing, ongoing
 from odradek.client._refusals import check_code
 from odradek.client._topics import BROKER_DEFAULT, create_topic
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata, TopicMetadata
-from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.uuids import ZERO_UUID, to_text
@@ -99,6 +102,10 @@ def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: 
         for name, topic in found.items():
             check_code(topic.error, name)
         configs = _overrides(client, list(found))
+        running: dict[TopicPartition, Ongoing] = {}
+        if any(len(p.isr) < len(p.replicas) for topic in found.values() for p in topic.partitions.values()):
+            with contextlib.suppress(OSError, ApiError):  # it needs a controller and another ACL
+                running = ongoing(client, timeout_ms=2_000)
     for name, topic in found.items():
         shown = [
             p
@@ -109,7 +116,7 @@ def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: 
         if filtered and not shown:
             continue
         own = configs.get(name, {})
-        lines = [] if filtered else [_headline(topic, own)]
+        lines = [] if filtered else [_headline(topic, own, running)]
         lines += [_line(name, partition) for partition in shown]
         say("\n".join(lines), **_facts(topic, own, shown))
     if missing:
@@ -135,8 +142,10 @@ def _facts(topic: TopicMetadata, configs: dict[str, str], partitions: list[Parti
     }
 
 
-def _headline(topic: TopicMetadata, configs: dict[str, str]) -> str:
-    factor = max((len(p.replicas) for p in topic.partitions.values()), default=0)
+def _headline(topic: TopicMetadata, configs: dict[str, str], running: dict[TopicPartition, Ongoing]) -> str:
+    """Replicas that a reassignment is still adding do not count towards the replication factor."""
+    adding = {tp.partition: each.adding for tp, each in running.items() if tp.topic == topic.name}
+    factor = max((len(set(p.replicas) - set(adding.get(n, ()))) for n, p in topic.partitions.items()), default=0)
     topic_id = "" if topic.topic_id == ZERO_UUID else f"\tTopicId: {to_text(topic.topic_id)}"
     shown = ",".join(f"{key}={value}" for key, value in sorted(configs.items()))
     return (
