@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import stat
 
+from odradek.network._input_limits import LimitError, read_at_most
+
 
 def read_small(location: str, max_bytes: int) -> bytes:
     """What is in the file. The name may have come over the wire: what is no file, or a huge one, is refused before it
@@ -13,7 +15,7 @@ def read_small(location: str, max_bytes: int) -> bytes:
     with open(os.open(location, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC), "rb") as file:
         if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
             raise OSError(0, "it is not a regular file", location)
-        data = file.read(max_bytes + 1)
-    if len(data) > max_bytes:
-        raise OSError(0, f"it is larger than {max_bytes} bytes", location)
-    return data
+        try:
+            return read_at_most(file, max_bytes)
+        except LimitError as error:
+            raise OSError(0, str(error), location) from None

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import codecs
 import os
+from typing import IO
+
+from odradek.network._input_limits import LimitError, read_at_most
 
 MAX_BYTES = 64 << 20
 
@@ -24,10 +27,15 @@ class TextError(ValueError):
 def read_text(path: str | os.PathLike[str]) -> str:
     """The text of a file or pipe, as `decode` returns it. Raises OSError and `TextError`."""
     with open(path, "rb") as file:
-        data = file.read(MAX_BYTES + 1)
-    if len(data) > MAX_BYTES:
-        raise TextError(f"the file is larger than {MAX_BYTES >> 20} MiB")
-    return decode(data)
+        return read_stream(file)
+
+
+def read_stream(file: IO[bytes]) -> str:
+    """`read_text` for an open file, such as standard input."""
+    try:
+        return decode(read_at_most(file, MAX_BYTES))
+    except LimitError as error:
+        raise TextError(str(error)) from None
 
 
 def decode(data: bytes) -> str:
@@ -41,7 +49,11 @@ def decode(data: bytes) -> str:
     if encoding is None and len(data) >= 2 and data[:2].count(0) == 1:
         encoding = "UTF-16BE" if data[0] == 0 else "UTF-16LE"
     if encoding in (None, "UTF-8"):
-        text = "".join(map(_line, data.splitlines(keepends=True)))
+        try:
+            text = data.decode("utf-8")
+        except UnicodeDecodeError:
+            # Binary data is refused below, without the work for each line.
+            text = "\0" if b"\0" in data else "".join(map(_line, data.splitlines(keepends=True)))
     else:
         try:
             text = data.decode(encoding)

@@ -23,21 +23,20 @@ def parse_properties(text: str) -> dict[str, str]:
 
 
 def _logical_lines(text: str) -> Iterator[str]:
-    pending = ""
+    pending: list[str] = []
     # Not `splitlines`, which ends lines at other characters too.
     for raw in _LINE_END.split(text):
         line = raw.lstrip(" \t\f")
         if not pending and (not line or line[0] in "#!"):
             continue
-        line = pending + line
         backslashes = len(line) - len(line.rstrip("\\"))
         if backslashes % 2:
-            pending = line[:-1]
+            pending += filter(None, [line[:-1]])
             continue
-        pending = ""
-        yield line
+        yield "".join([*pending, line])
+        pending = []
     if pending:
-        yield pending
+        yield "".join(pending)
 
 
 def _split(line: str) -> tuple[str, str]:

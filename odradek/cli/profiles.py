@@ -17,7 +17,6 @@ A relative path is seen from the profile file; `output` is the form where neithe
 from __future__ import annotations
 
 import os
-import tomllib
 from collections.abc import Mapping
 from pathlib import Path
 from typing import NamedTuple
@@ -27,7 +26,8 @@ import click
 from odradek.cli.output import FORMS
 from odradek.cli.table import escaped
 from odradek.client.errors import CommandError
-from odradek.network.text_files import TextError, read_text
+from odradek.network._input_limits import load_toml
+from odradek.network.text_files import read_text
 
 SERVERS = "ODRADEK_BOOTSTRAP_SERVERS"
 # What it was called before; the plural is the one to use.
@@ -146,10 +146,10 @@ def checked(path: Path, name: str, profile: Mapping[str, object]) -> Found:
 def read(path: Path) -> dict[str, object]:
     """The content of a profile file. Raises CommandError."""
     try:
-        return tomllib.loads(read_text(path))
+        return load_toml(read_text(path))
     except OSError as error:
         raise CommandError(
             f"profile file {path}: {error.strerror}; set {FILE} to use another file", exit_code=2
         ) from None
-    except (tomllib.TOMLDecodeError, TextError) as error:
+    except ValueError as error:
         raise CommandError(f"profile file {path} is not valid TOML: {error}", exit_code=2) from None

@@ -19,10 +19,12 @@ from typing import Any, NoReturn, TypeGuard
 
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.text_files import read_text
+from odradek.network._input_limits import LimitError, load_json
+from odradek.network.text_files import TextError, read_text
 
 VERSION = 1
 ANY_DIRECTORY = "any"
+_MAX_REASON = 500  # a reason may quote an entry of any size
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,9 +94,11 @@ class _File:
     def __init__(self, path: str | Path) -> None:
         self._path = path
         try:
-            self._value = json.loads(read_text(path))
+            self._value = load_json(read_text(path))
         except OSError as error:
             raise CommandError(f"{path}: {error.strerror}", exit_code=2) from None
+        except (LimitError, TextError) as error:
+            self.fail(f"cannot be read: {error}")
         except ValueError as error:
             self.fail(f"is not valid JSON: {error}")
         if not isinstance(self._value, dict):
@@ -103,7 +107,8 @@ class _File:
             self.fail(f"has version {self._value['version']!r}; only {VERSION} is supported")
 
     def fail(self, reason: str) -> NoReturn:
-        raise CommandError(f"{self._path} {reason}", exit_code=2)
+        shown = reason if len(reason) <= _MAX_REASON else f"{reason[:_MAX_REASON]}..."
+        raise CommandError(f"{self._path} {shown}", exit_code=2)
 
     def entries(self, key: str) -> list[dict[str, Any]]:
         found = self._value.get(key)

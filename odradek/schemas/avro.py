@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import io
-import json
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from odradek.network._input_limits import load_json
+from odradek.schemas._avro_faults import reason_of
 from odradek.schemas.avro_hazards import has_items_without_bytes, largest_without_bytes
 from odradek.schemas.avro_tree import SCALARS
 from odradek.schemas.errors import RecordError, UnsupportedSchemaError, missing
@@ -30,10 +31,10 @@ def parse_avro(schema: Schema) -> tuple[Any, dict[str, Any]]:
     named: dict[str, Any] = {}
     try:
         for _, text in schema.references:
-            parse_schema(_plain(json.loads(text)), named_schemas=named)
-        parsed = parse_schema(_plain(json.loads(schema.text)), named_schemas=named)
+            parse_schema(_plain(load_json(text)), named_schemas=named)
+        parsed = parse_schema(_plain(load_json(schema.text)), named_schemas=named)
     except Exception as error:
-        raise UnsupportedSchemaError(f"schema {schema.id} is not a valid Avro schema: {error}") from None
+        raise UnsupportedSchemaError(f"schema {schema.id} is not a valid Avro schema: {reason_of(error)}") from None
     if has_items_without_bytes(parsed, named):
         raise UnsupportedSchemaError(
             f"schema {schema.id} is not supported: it has an unbounded array of items that take no bytes"

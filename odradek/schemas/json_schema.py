@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from odradek.network.json_text import parse_json
+from odradek.network._input_limits import load_json
 from odradek.schemas.errors import UnsupportedSchemaError, missing
 from odradek.schemas.json_references import bundled
 from odradek.schemas.registry import Schema
@@ -16,7 +16,7 @@ ONLY_LOCAL = "only references within the schema and to its registry references a
 def parse_json_schema(schema: Schema) -> Any:
     """The schema and its references as one document. Raises UnsupportedSchemaError."""
     try:
-        return bundled(parse_json(schema.text), {name: parse_json(text) for name, text in schema.references})
+        return bundled(load_json(schema.text), {name: load_json(text) for name, text in schema.references})
     except ValueError as error:
         raise UnsupportedSchemaError(f"schema {schema.id} is not valid JSON: {error}") from None
 

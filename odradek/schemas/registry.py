@@ -13,8 +13,9 @@ from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
 from odradek.network import http_client
+from odradek.network._input_limits import load_json
 from odradek.network.json_text import parse_json
-from odradek.network.text_files import read_text
+from odradek.network.text_files import MAX_BYTES, read_text
 from odradek.schemas.errors import RegistryError as RegistryError
 from odradek.schemas.errors import UnknownSchemaError as UnknownSchemaError
 from odradek.schemas.errors import UnsupportedSchemaError
@@ -259,14 +260,15 @@ class FolderRegistry:
             files = sorted(Path(path).iterdir())
             if len(files) > MAX_FOLDER_FILES:
                 raise RegistryError(f"{path} has {len(files)} files, more than {MAX_FOLDER_FILES}")
-            protos = tuple((each.name, read_text(each)) for each in files if each.suffix == ".proto")
-            for each in files:
+            texts = _folder_texts(files)
+            protos = tuple((each.name, text) for each, text in texts.items() if each.suffix == ".proto")
+            for each, text in texts.items():
                 if each.name == _SUBJECTS:
-                    subjects = _subjects(parse_json(read_text(each)))
+                    subjects = _subjects(load_json(text))
                 elif each.suffix in _SUFFIXES and each.stem.isdigit():
                     kind = _SUFFIXES[each.suffix]
                     others = tuple(other for other in protos if other[0] != each.name) if kind == PROTOBUF else ()
-                    schemas[int(each.stem)] = Schema(int(each.stem), kind, read_text(each), others)
+                    schemas[int(each.stem)] = Schema(int(each.stem), kind, text, others)
         except (OSError, ValueError) as error:
             raise RegistryError(f"cannot read {path} as a folder of schemas: {error}") from None
         return cls(schemas, subjects, str(Path(path).resolve()))
@@ -284,6 +286,20 @@ class FolderRegistry:
         if not 1 <= index <= len(ids):
             raise UnknownSchemaError(f"{_SUBJECTS} has no version {version} of {subject}")
         return self.by_id(ids[index - 1])
+
+
+def _folder_texts(files: list[Path]) -> dict[Path, str]:
+    """The files that belong to the registry. Together they have the size limit of one. Raises OSError, ValueError."""
+    texts, size = {}, 0
+    for each in files:
+        if each.name == _SUBJECTS or each.suffix == ".proto" or (each.suffix in _SUFFIXES and each.stem.isdigit()):
+            try:
+                texts[each] = read_text(each)
+            except ValueError as error:
+                raise ValueError(f"{each.name}: {error}") from None
+            if (size := size + len(texts[each])) > MAX_BYTES:
+                raise ValueError(f"its schemas are larger than {MAX_BYTES >> 20} MiB together")
+    return texts
 
 
 def _subjects(found: Any) -> dict[str, list[int]]:

@@ -5,18 +5,19 @@ from __future__ import annotations
 import os
 import re
 
-from odradek.network.text_files import read_text
+from odradek.network.text_files import MAX_BYTES, read_text
 
 _ENTRY = re.compile(
     r"""
-    [ \t]* (?: (?:export[ \t]+)? (?P<name>[^\s=\#]+) [ \t]*=[ \t]*
-        (?: '(?P<single>(?:\\.|[^'\\])*)' | "(?P<double>(?:\\.|[^"\\])*)" | (?P<bare>(?!['"\s])[^\n]*?|) ) )?
-    (?: (?:^|[ \t]+) \#[^\n]* )? [ \t]* (?:\n|\Z)
+    [ \t]*+ (?: (?:export[ \t]++)? (?P<name>[^\s=\#]++) [ \t]*+=[ \t]*+
+        (?: '(?P<single>(?:\\.|[^'\\])*+)' | "(?P<double>(?:\\.|[^"\\])*+)"
+          | (?P<bare>(?!['"\s])(?:[^ \t\n]++|[ \t]++(?![\#\n]|\Z))*+|) ) )?
+    [ \t]*+ (?: (?<![^ \t\n]) \#[^\n]*+ )? (?:\n|\Z)
     """,
     re.VERBOSE | re.DOTALL | re.MULTILINE,
 )
 _ESCAPES = {"n": "\n", "r": "\r", "t": "\t"}
-_VARIABLE = re.compile(r"\$\{([^}:]*)(?::-([^}]*))?\}")
+_VARIABLE = re.compile(r"\$\{([^}:$]*+)(?::-([^}]*+))?\}")
 
 
 def read_env_file(path: str | os.PathLike[str]) -> dict[str, str]:
@@ -26,7 +27,15 @@ def read_env_file(path: str | os.PathLike[str]) -> dict[str, str]:
     """
     text = read_text(path)
     found: dict[str, str] = {}
-    position = 0
+    position = expanded = 0
+
+    def value_of(used: re.Match[str]) -> str:
+        nonlocal expanded
+        value = found.get(used[1], os.environ.get(used[1], used[2] or ""))
+        if (expanded := expanded + len(value)) > MAX_BYTES:
+            raise ValueError(f"{os.fspath(path)}: its variables expand to more than {MAX_BYTES >> 20} MiB")
+        return value
+
     while position < len(text):
         entry = _ENTRY.match(text, position)
         if entry is None:
@@ -34,9 +43,8 @@ def read_env_file(path: str | os.PathLike[str]) -> dict[str, str]:
             raise ValueError(f"{os.fspath(path)}, line {line}: expected NAME=value")
         position = entry.end()
         if entry["name"] is not None:
-            found[entry["name"]] = _VARIABLE.sub(
-                lambda used: found.get(used[1], os.environ.get(used[1], used[2] or "")), _value(entry)
-            )
+            head, brace, tail = _value(entry).rpartition("}")  # an unclosed `${` would be searched to the end
+            found[entry["name"]] = _VARIABLE.sub(value_of, head + brace) + tail
     return found
 
 

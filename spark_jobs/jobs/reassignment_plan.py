@@ -8,7 +8,10 @@ from collections.abc import Mapping
 
 import click
 
+from odradek.client._placements import placements as read_placements
 from odradek.client.cluster_balance import Broker, Placement, Plan, PlanError, make_plan
+from odradek.log.topic_partition import TopicPartition
+from odradek.network._input_limits import load_json
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
@@ -44,7 +47,7 @@ def read_cluster(
     client: ClusterClient, traffic: Mapping[str, float], topics: set[str] | None
 ) -> tuple[list[Broker], list[Placement]]:
     """Brokers and placements of a running cluster; ``traffic`` is bytes/s by ``topic-partition``."""
-    metadata = client.metadata()
+    metadata, _, targets = read_placements(client)
     by_partition: Sizes = {}
     for sizes in replica_sizes(client).values():
         for partition, size in sizes.items():
@@ -54,13 +57,13 @@ def read_cluster(
         Placement(
             name,
             number,
-            list(partition.replicas),
+            list(targets[TopicPartition(name, number)]),
             by_partition.get((name, number), 0),
             traffic.get(f"{name}-{number}", 0.0),
         )
         for name, topic in sorted(metadata.topics.items())
         if topics is None or name in topics
-        for number, partition in topic.partitions.items()
+        for number in topic.partitions
     ]
     return brokers, placements
 
@@ -181,7 +184,7 @@ if __name__ == "__main__":
 
 def _read_traffic(path: str) -> dict[str, float]:
     try:
-        loads = json.loads(read_text(path))
+        loads = load_json(read_text(path))
     except (OSError, ValueError) as error:
         raise click.UsageError(f"--traffic {path}: {error}") from None
     if not isinstance(loads, dict) or not all(isinstance(each, int | float) for each in loads.values()):

@@ -38,8 +38,8 @@ BELOW: dict[str, tuple[str, ...]] = {
 
 ORDERS = {
     "network": """
-        version addresses allocator json_text small_file text_files plugins java_regex http_client _sockets
-        protocol sasl tls oauth config_providers client server
+        version addresses allocator _input_limits json_text small_file text_files plugins java_regex http_client
+        _sockets protocol sasl tls oauth config_providers client server
     """,
     "broker": """
         linear_regex internal_topic_names gauge_family metrics registration stopping stop_signals

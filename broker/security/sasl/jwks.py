@@ -16,6 +16,7 @@ from urllib.request import url2pathname
 
 from odradek.broker.config.keys import ConfigError
 from odradek.network import http_client
+from odradek.network._input_limits import LimitError, read_at_most
 from odradek.network.json_text import parse_json
 from odradek.network.oauth.keys import is_readable, shown
 from odradek.network.text_files import decode
@@ -56,9 +57,10 @@ def fetch(url: str, tls: Callable[[], ssl.SSLContext] | None = None) -> bytes:
     """What stands at a `file:`, `http:` or `https:` URL. Raises OSError."""
     if url.startswith("file:"):
         with open(url2pathname(urlsplit(url).path), "rb") as file:
-            data = file.read(MAX_BYTES + 1)
-        if len(data) > MAX_BYTES:
-            raise OSError(f"{shown(url)} has more than {MAX_BYTES} bytes")
+            try:
+                data = read_at_most(file, MAX_BYTES)
+            except LimitError:
+                raise OSError(f"{shown(url)} has more than {MAX_BYTES} bytes") from None
         return decode(data).encode()
     response = http_client.get(url, {}, tls() if tls else None, _TIMEOUT_MS, SystemClock(), MAX_BYTES)
     if response.status != 200:
