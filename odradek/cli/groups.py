@@ -10,7 +10,7 @@ import click
 from odradek.cli import share_groups
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.offset_import import offsets_of_file, within_logs
-from odradek.cli.offsets_csv import Offsets, source_name, to_csv
+from odradek.cli.offsets_csv import Offsets, export_warnings, source_name, to_csv
 from odradek.cli.output import is_for_people, note, prefer, rows, say, warn
 from odradek.cli.reassignment_files import by_topic
 from odradek.cli.table import escaped
@@ -259,6 +259,8 @@ def reset_offsets(
         if execute:
             _commit_all(client, plan, shares)
     if export:
+        for warning in export_warnings(plan, with_group=len(groups) != 1):
+            warn(warning)
         text = to_csv(plan, with_group=len(groups) != 1)
         click.echo(escaped(text, "\n") if sys.stdout.isatty() else text.encode(), nl=False)
         return

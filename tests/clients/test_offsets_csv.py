@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import csv
+import io
 import os
 import pty
 import subprocess
@@ -136,3 +138,29 @@ def test_kafkas_tool_reads_our_file_and_we_read_its(cluster: Cluster, topic: str
     done = reset(cluster, *groups, "--from-file", str(file), "--execute")
     assert done.code == 0, (done.err, file.read_text())
     assert offsets() == [{(topic, 0): 7, (topic, 1): 7}] * count
+
+
+FORMULAS = ['=HYPERLINK("x")', "+1", "-1", "@a", "\t=1", " =1", "\uff1d1", "'=1", "''-1"]
+
+
+def test_no_field_is_a_formula_and_each_name_is_read_back(tmp_path: Path) -> None:
+    groups = {name: {TopicPartition("-a1", 0): 1} for name in [*FORMULAS, "'quoted", "a=1"]}
+    text = to_csv(groups, with_group=True)
+    assert [row[:2] for row in csv.reader(io.StringIO(text))] == [
+        [f"'{name}" if name in FORMULAS else name, "'-a1"] for name in groups
+    ]
+    (tmp_path / "offsets.csv").write_bytes(text.encode())
+    assert read_csv(str(tmp_path / "offsets.csv")) == groups
+
+
+def test_the_export_reports_names_that_a_tool_cannot_import(cluster: Cluster, topic: str) -> None:
+    formula, broken = FORMULAS[0], "two\rlines"
+    for group in (formula, broken):
+        assert reset(cluster, group, "--execute", text=f"{topic},0,1\n").code == 0
+    assert reset(cluster, formula, "--export") == (0, f"{topic},0,1\n", "")
+    exported = reset(cluster, formula, broken, "--export")
+    first, second = exported.err.splitlines()
+    assert "kafka-consumer-groups would take it as part of the name" in first
+    assert "--from-file cannot read back" in second
+    assert reset(cluster, formula, "--execute", text=exported.out.replace(",0,1\n", ",0,7\n")).code == 0
+    assert committed_offsets(cluster, formula) == {(topic, 0): 7}
