@@ -13,9 +13,10 @@ from typing import BinaryIO
 
 import click
 
+from odradek.cli._timestamps import TimestampCheck
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.option_types import Milliseconds
-from odradek.cli.output import is_for_people, say
+from odradek.cli.output import is_for_people, say, warn
 from odradek.cli.produce_input import (
     MAX_LINE_BYTES,
     BadLine,
@@ -56,7 +57,8 @@ Line = tuple[bytes | None, bytes | None]
 )  # fmt: skip
 @click.option(
     "--input", "input_format", default="lines", type=click.Choice(["lines", "json"]), show_default=True,
-    help="With json, each line is an object with key, value, headers and timestamp, as `consume --json` prints it.",
+    help="With json, each line is an object with key, value, headers and timestamp, as `consume --json` prints it. "
+    "A key or value that is a number, boolean, array or object is stored as its JSON text.",
 )  # fmt: skip
 @click.option("--key-separator", help="Each line is KEY, this separator, VALUE. Empty lines are skipped.")
 @click.option("--key", "-k", help="The key of every record that has none.")
@@ -121,7 +123,7 @@ def command(
     try:
         with cluster(bootstrap_server) as client:
             sender = Sender(client, topic, partition, codec_named(compression), -1 if acks == "all" else int(acks))
-            feed.run(sender, files)
+            feed.run(sender, files, TimestampCheck(client, topic))
     except CommandError as error:
         if sender is None:
             raise
@@ -180,9 +182,15 @@ class _Feed:
         """Each with the number of the line before its first."""
         self._interrupts = Interrupts()
         """The first signal ends the input. A second one gives up on what is not acknowledged yet."""
+        self._timestamps: TimestampCheck | None = None
+        """None after its warning."""
+        self._has_warned_of_returns = False
 
-    def run(self, sender: Sender, files: tuple[Path, ...]) -> None:
+    def run(self, sender: Sender, files: tuple[Path, ...], timestamps: TimestampCheck | None = None) -> None:
         """Send all of the input. Raises CommandError after sending what came before a bad line or a signal."""
+        self._timestamps = timestamps
+        if self._defaults[2] is not None:
+            self._check_timestamp(self._defaults[2], self._clock.wall_ms(), None)
         with self._interrupts.caught(), self._interrupts.deferred():
             try:
                 try:
@@ -210,6 +218,12 @@ class _Feed:
             say("", topic=topic, records=sender.sent, uncertain=sender.uncertain, stopped_at=self._place(number))
         return CommandError(text, error.exit_code)
 
+    def _check_timestamp(self, timestamp: int, now_ms: int, number: int | None) -> None:
+        if self._timestamps is not None and (doubt := self._timestamps.doubt(timestamp, now_ms)):
+            self._timestamps = None
+            source = "--timestamp" if number is None else f"{self._place(number)}: the timestamp"
+            warn(f"{source} {timestamp} {doubt}")
+
     def _place(self, number: int) -> str:
         for before, path in reversed(self._files):
             if before < number:
@@ -232,10 +246,16 @@ class _Feed:
                 self._read(sender, reader, stack.enter_context(_progress(path, size)))
 
     def _read(self, sender: Sender, reader: LineReader, show: Callable[[int], None]) -> None:
-        due_ms = None
+        due_ms, before = None, self._number
         while not reader.is_finished and self._interrupts.number is None:
             wait_ms = _SIGNAL_CHECK_MS if due_ms is None else max(0, due_ms - self._clock.monotonic_ms())
             found = self._next_lines(sender, reader, min(wait_ms, _SIGNAL_CHECK_MS))
+            if reader.has_bare_returns and not self._has_warned_of_returns:
+                self._has_warned_of_returns = True
+                warn(
+                    f"{self._place(before + 1)} contains CR characters, which do not end a record; "
+                    "if they are line ends, convert them with: tr '\\r' '\\n'"
+                )
             self._add(sender, found)
             show(reader.bytes_read)
             if found and reader.is_live and due_ms is None:
@@ -254,9 +274,9 @@ class _Feed:
             raise
 
     def _add(self, sender: Sender, found: list[bytes]) -> None:
-        parse, add, now = self._parse, sender.add, self._clock.wall_ms()
+        parse, add, wall_ms = self._parse, sender.add, self._clock.wall_ms()
         default_key, more_headers, default_timestamp = self._defaults
-        now = now if default_timestamp is None else default_timestamp
+        now = wall_ms if default_timestamp is None else default_timestamp
         if parse is None:
             sender.add_values(found, now, self._number + 1)
             self._number += len(found)
@@ -265,6 +285,8 @@ class _Feed:
             record = parse(line)
             if record is not None:
                 key, value, headers, timestamp = record
+                if timestamp is not None:
+                    self._check_timestamp(timestamp, wall_ms, number)
                 key = default_key if key is None else key
                 add(key, value, headers + more_headers, now if timestamp is None else timestamp, number)
             self._number = number

@@ -6,18 +6,21 @@ import base64
 import codecs
 import json
 import os
+import re
 import select
 import stat
 from collections.abc import Callable
-from typing import Any, BinaryIO, NamedTuple
+from typing import Any, BinaryIO, NamedTuple, TypeGuard
 
 from odradek.client.errors import CommandError
+from odradek.network._input_limits import LimitError, load_json
 from odradek.network.json_text import parse_number
 from odradek.network.text_files import marked_encoding
 
 MAX_LINE_BYTES = 64 * 1024 * 1024
 _READ_BYTES = 256 * 1024
 _JSON_FIELDS = frozenset({"key", "value", "headers", "timestamp", "topic", "partition", "offset"})
+_BARE_RETURN = re.compile(rb"\r[^\r]")
 
 Headers = tuple[tuple[str, bytes | None], ...]
 Parsed = tuple[bytes | None, bytes | None, Headers, int | None]
@@ -39,6 +42,8 @@ class LineReader:
         self._is_first = True
         self.bytes_read = 0
         self.is_finished = False
+        self.has_bare_returns = False
+        """Whether the first line is text with a CR inside, as in a file whose lines end with CR alone."""
         try:
             self.is_live = not stat.S_ISREG(os.fstat(source.fileno()).st_mode)
             """Whether a read may have to wait, as on a pipe or a terminal."""
@@ -53,6 +58,8 @@ class LineReader:
         self.bytes_read += len(data)
         self.is_finished = not data
         lines: list[bytes] = data.split(b"\n")
+        if self._is_first and _BARE_RETURN.search(self._partial[-1:] + lines[0]):
+            self.has_bare_returns |= b"\0" not in self._partial[:_READ_BYTES] + lines[0]
         if len(self._partial) + len(lines[0]) >= MAX_LINE_BYTES:
             raise BadLine(f"is longer than {MAX_LINE_BYTES} bytes")
         rest = lines.pop() if data else b""
@@ -112,8 +119,10 @@ def encoded(text: bytes, encode: Encode | None, name: str) -> bytes:
     if encode is None:
         return text
     try:
-        value = json.loads(text, parse_float=parse_number)
-    except (ValueError, RecursionError) as error:
+        value = load_json(text, parse_number)
+    except LimitError as error:
+        raise BadLine(f"has a {name} that cannot be read: {error}") from None
+    except ValueError as error:
         raise BadLine(f"has a {name} that is not valid JSON: {error}") from None
     return encode(value)
 
@@ -123,13 +132,15 @@ def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Enco
     if not line.strip():
         return None
     try:
-        record = json.loads(line, parse_float=parse_number if encode_key or encode_value else None)
-    except (ValueError, RecursionError) as error:
+        record = load_json(line, parse_number if encode_key or encode_value else None)
+    except LimitError as error:
+        raise BadLine(f"cannot be read: {error}") from None
+    except ValueError as error:
         raise BadLine(f"is not valid JSON: {error}") from None
     if not isinstance(record, dict) or "value" not in record:
         raise BadLine('is not an object with a "value"; omit --input json to send lines as they are')
     if unknown := sorted(record.keys() - _JSON_FIELDS):
-        raise BadLine(f"has the unknown field {unknown[0]!r}; the fields are key, value, headers and timestamp")
+        raise BadLine(f"has the unknown field {unknown[0][:100]!r}; the fields are key, value, headers and timestamp")
     timestamp, headers = record.get("timestamp"), record.get("headers") or []
     if timestamp is not None and not (type(timestamp) is int and -1 <= timestamp < 2**63):
         raise BadLine("has a timestamp that is not a number of milliseconds since 1970")
@@ -138,7 +149,46 @@ def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Enco
     pairs = tuple((header["key"], _data(header.get("value"), "header value")) for header in headers)
     for name, _ in pairs:
         _data(name, "header key")
-    return _data(record.get("key"), "key", encode_key), _data(record["value"], "value", encode_value), pairs, timestamp
+    return _part(line, record, "key", encode_key), _part(line, record, "value", encode_value), pairs, timestamp
+
+
+def _part(line: bytes, record: dict[str, Any], name: str, encode: Encode | None) -> bytes | None:
+    """Without a schema, a number, boolean, array or object is stored as it is written, so no digit changes."""
+    field = record.get(name)
+    if encode is not None or field is None or isinstance(field, str) or _is_binary(field):
+        return _data(field, name, encode)
+    try:
+        return _member_texts(line.decode("utf-8-sig"))[name].encode()
+    except ValueError as error:
+        raise BadLine(f"is not valid JSON: {error}") from None
+
+
+def _refuse_constant(name: str) -> None:
+    raise ValueError(f"{name} is not a JSON number")
+
+
+_SCANNER = json.JSONDecoder(parse_constant=_refuse_constant)
+
+
+def _member_texts(text: str) -> dict[str, str]:
+    """The source text of each member of a valid JSON object. Raises ValueError for NaN and Infinity."""
+    found, position = {}, text.index("{") + 1
+    while text[position := _after_separators(text, position)] != "}":
+        name, position = _SCANNER.raw_decode(text, position)
+        start = _after_separators(text, position)
+        _, position = _SCANNER.raw_decode(text, start)
+        found[name] = text[start:position]
+    return found
+
+
+def _after_separators(text: str, position: int) -> int:
+    while text[position] in " \t\r\n:,":
+        position += 1
+    return position
+
+
+def _is_binary(field: object) -> TypeGuard[dict[str, Any]]:
+    return isinstance(field, dict) and field.keys() == {"base64"}
 
 
 def _is_header(header: object) -> bool:
@@ -153,7 +203,7 @@ def _data(field: object, name: str, encode: Encode | None = None) -> bytes | Non
     try:
         if isinstance(field, str):
             return field.encode()
-        if isinstance(field, dict) and field.keys() == {"base64"}:
+        if _is_binary(field):
             return base64.b64decode(field["base64"], validate=True)
     except (ValueError, TypeError):
         pass

@@ -1,8 +1,10 @@
 """``odradek produce`` stores its input, or says exactly what it did not store."""
 
 import json
+import re
 import signal
 import subprocess
+import time
 
 import pytest
 
@@ -162,7 +164,7 @@ def test_a_file_has_a_progress_bar_on_a_terminal(cluster, tmp_path):
 @pytest.mark.parametrize(
     "line",
     [
-        "{", "[]", '{"key": "k"}', '{"value": 1}', '{"value": "\\ud800"}', '{"value": {"base64": "!"}}',
+        "{", "[]", '{"key": "k"}', '{"value": [NaN]}', '{"value": "\\ud800"}', '{"value": {"base64": "!"}}',
         '{"value": "", "vaule": ""}', '{"value": "", "timestamp": 1.5}', '{"value": "", "headers": {"a": "b"}}',
         '{"value": "", "headers": [{"key": "\\ud800"}]}', pytest.param("[" * 100_000, id="nested"),
     ],
@@ -186,3 +188,46 @@ def test_a_bad_option_is_refused_in_one_line(cluster, arguments):
     done = produce(cluster, "never-created", *arguments, stdin=b"x\n")
     assert (done.code, done.err.count("\n")) == (2, 1)
     assert arguments[0] in done.err
+
+
+@pytest.mark.parametrize("is_json", [False, True], ids=["flag", "json"])
+@pytest.mark.parametrize(
+    ("stamp", "configs", "expected"),
+    [
+        (lambda now: now // 1000, {}, ["looks like seconds", "past the retention"]),
+        (lambda now: now // 1000, {"retention.ms": "-1"}, ["looks like seconds"]),
+        (lambda now: now * 1000, {}, ["looks like microseconds"]),
+        (lambda now: now * 1000_000, {}, ["looks like nanoseconds"]),
+        (lambda now: now - 7_200_000, {"retention.ms": "3600000"}, ["past the retention"]),
+        (lambda now: now - 7_200_000, {}, []),
+        (lambda now: now - 7_200_000, {"retention.ms": "3600000", "cleanup.policy": "compact"}, []),
+        (lambda now: now - 7_200_000, {"retention.ms": "3600000", "message.timestamp.type": "LogAppendTime"}, []),
+    ],
+)
+def test_one_warning_about_doubtful_timestamps(cluster, stamp, configs, expected, is_json):
+    topic = wire.create_topic(cluster, configs={"message.timestamp.after.max.ms": str(2**63 - 1), **configs})
+    timestamp = stamp(int(time.time() * 1000))
+    line = json.dumps({"value": "v", "timestamp": timestamp}) if is_json else "v"
+    options = ("--input", "json") if is_json else ("--timestamp", str(timestamp))
+    done = produce(cluster, topic, *options, "-k", "k", "--json", stdin=f"{line}\n".encode() * 3)
+    assert (done.code, done.json[0]["records"], done.err.count("\n")) == (0, 3, bool(expected)), done
+    assert re.findall(r"looks like \w+|past the retention", done.err) == expected
+    assert not expected or ("line 1: the timestamp" if is_json else "--timestamp") in done.err
+
+
+def test_cr_line_ends_get_a_warning(cluster):
+    topic = wire.create_topic(cluster)
+    done = produce(cluster, topic, stdin=b"a\rb\rc\r")
+    assert (done.code, done.err.count("warning: line 1 contains CR characters")) == (0, 1)
+    assert values(cluster, topic) == [b"a\rb\rc"]
+
+
+def test_json_values_are_stored_as_they_are_written(cluster):
+    topic = wire.create_topic(cluster)
+    texts = [
+        '{"id": 1234567890123456789012, "value": {"é\\n": [1.10, 1e400, -0, "}"]}}', "0.10000000000000000001", "[]",
+        "false", "{}", '{"base64": "AA==", "more": 1}',
+    ]  # fmt: skip
+    lines = "".join(f' {{ "value" :\t{text} , "headers": [], "key":{text}}}\r\n' for text in texts)
+    assert produce(cluster, topic, "--input", "json", stdin=lines.encode()).code == 0
+    assert [(each.key, each.value) for each in stored(cluster, topic)[0]] == [(each.encode(),) * 2 for each in texts]
