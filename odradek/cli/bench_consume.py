@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from typing import Any
 
 from odradek.cli.consuming.ranges import OffsetFinder, Range
 from odradek.cli.latencies import Latencies
-from odradek.client._fetcher import Fetcher, FetchSettings
+from odradek.cli.output import warn
+from odradek.client._fetcher import Fetcher, FetchError, FetchSettings
 from odradek.client.batches import reading
 from odradek.client.group_offsets import EARLIEST, LATEST
 from odradek.log.records.old_formats import iter_entries
@@ -25,14 +26,12 @@ class ConsumeLoad:
     def __init__(
         self, client: ClusterClient, clock: Clock, topic: str, *, fetch_bytes: int, from_latest: bool, in_flight: int
     ) -> None:
+        self._client = client
         self._clock = clock
         self._topic = topic
-        partitions = [TopicPartition(topic, number) for number in client.topic(topic).partitions]
-        self._starts = OffsetFinder(client, clock, Range()).at(partitions, LATEST if from_latest else EARLIEST)
-        settings = FetchSettings(partition_bytes=fetch_bytes, response_bytes=50 * MB, lanes=in_flight)
-        self._fetcher = Fetcher(
-            client, clock, settings, self._count, on_response=lambda latency_ns: self.latencies.add(latency_ns // 1000)
-        )
+        self._settings = FetchSettings(partition_bytes=fetch_bytes, response_bytes=50 * MB, lanes=in_flight)
+        self._topic_id, self._starts = self._locate(LATEST if from_latest else EARLIEST)
+        self._active_ns = 0
         self._started_ns = self._ended_ns = 0
         self.latencies = Latencies()
         self.records = 0
@@ -40,21 +39,43 @@ class ConsumeLoad:
 
     def run(self, records: int, timeout_ms: int, interval_ms: int, max_ms: int, tell: Callable[[str], None]) -> None:
         """Until so many records came or more, none for `timeout_ms`, or `max_ms` are over. Raises CommandError."""
-        self._started_ns = self._ended_ns = told_ns = self._clock.monotonic_ns()
+        self._started_ns = self._ended_ns = self._active_ns = told_ns = self._clock.monotonic_ns()
         told_records = told_bytes = 0
-        with contextlib.closing(self._fetcher):
-            for counts in self._fetcher.read_all(self._starts, {}):
+        with contextlib.closing(self._read()) as polls:
+            for counts in polls:
                 now = self._clock.monotonic_ns()
                 if counts:
                     self.records += sum(counts)
-                    self._ended_ns = now
+                    self._ended_ns = self._active_ns = now
                 if self.records >= records:
                     return
-                if now - self._ended_ns >= timeout_ms * 1_000_000 or now - self._started_ns >= max_ms * 1_000_000:
+                if now - self._active_ns >= timeout_ms * 1_000_000 or now - self._started_ns >= max_ms * 1_000_000:
                     return
                 if now - told_ns >= interval_ms * 1_000_000:
                     tell(_line(self.records - told_records, self.bytes - told_bytes, now - told_ns))
                     told_ns, told_records, told_bytes = now, self.records, self.bytes
+
+    def _locate(self, start: int) -> tuple[bytes, dict[TopicPartition, int]]:
+        topic = self._client.topic(self._topic)
+        partitions = [TopicPartition(self._topic, number) for number in topic.partitions]
+        return topic.topic_id, OffsetFinder(self._client, self._clock, Range()).at(partitions, start)
+
+    def _read(self) -> Generator[list[int], None, None]:
+        """The record counts of each poll. A topic that was deleted and created again is read from its start."""
+        while True:
+            fetcher = Fetcher(self._client, self._clock, self._settings, self._count, on_response=self._add_latency)
+            try:
+                yield from fetcher.read_all(self._starts, {})
+                return
+            except FetchError:
+                if self._client.topic(self._topic, refresh=True).topic_id == self._topic_id:
+                    raise
+            warn(f"topic {self._topic} was deleted and created again; continuing at its start")
+            self._topic_id, self._starts = self._locate(EARLIEST)
+            self._active_ns = self._clock.monotonic_ns()
+
+    def _add_latency(self, latency_ns: int) -> None:
+        self.latencies.add(latency_ns // 1000)
 
     def _count(self, partition: TopicPartition, data: Any, first: int, stop: int | None) -> tuple[int, int | None]:
         position, count = first, 0
