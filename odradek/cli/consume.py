@@ -13,7 +13,10 @@ from typing import Any
 
 import click
 
+from odradek.cli._undecodable import Lenient, lenient
 from odradek.cli.client import bootstrap_option, cluster
+from odradek.cli.consuming._epoch_members import ConsumerMember
+from odradek.cli.consuming._share_session import ShareSession
 from odradek.cli.consuming.formats import Fields, literal, parse_format
 from odradek.cli.consuming.member import GroupMember
 from odradek.cli.consuming.printer import Printer
@@ -41,6 +44,12 @@ _EXCLUSIVE = (
     *(("group", other) for other in ("partition", "last", "since")),
     *(("format", other) for other in ("print_key", "print_offset")),
 )
+_SET_CONFIG = "set the group config {} with `odradek configs set --group`"
+_NOT_IN_SHARE_GROUPS = {
+    "from_beginning": _SET_CONFIG.format("share.auto.offset.reset=earliest"),
+    "read_committed": _SET_CONFIG.format("share.isolation.level=read_committed"),
+    **dict.fromkeys(("exit_at_end", "until"), "use --timeout-ms or --max"),
+}
 
 
 @click.command("consume")
@@ -49,6 +58,11 @@ _EXCLUSIVE = (
 @click.option("--regex", "-r", is_flag=True, help="Each TOPIC is a regular expression for whole topic names.")
 @click.option("--partition", "-p", type=click.IntRange(0), help="Read only this partition.")
 @click.option("--group", "-g", "-G", help="Join this consumer group, start at its offsets, and commit what is printed.")
+@click.option(
+    "--group-protocol", type=click.Choice(["classic", "consumer", "share"]),
+    help="Join --group with the classic protocol, with the consumer protocol (KIP-848), or as a share group (KIP-932), "
+    "in which printed records are accepted. Default: classic.",
+)  # fmt: skip
 @click.option("--from-beginning", is_flag=True, help="Start at the earliest record instead of new ones.")
 @click.option("--offset", "-o", type=Offset(0, 2**63 - 1), help="Start at this offset of --partition.")
 @click.option(
@@ -77,6 +91,10 @@ _EXCLUSIVE = (
 @click.option("--print-offset", is_flag=True, help="Print PARTITION:OFFSET before each record.")
 @click.option("--null-marker", default="null", show_default=True, help="The text for a null key or value.")
 @decoding_options
+@click.option(
+    "--on-decode-error", type=click.Choice(["fail", "skip", "raw"]),
+    help="For a record that cannot be decoded: exit, skip it, or print it undecoded. The last two warn. Default: fail.",
+)  # fmt: skip
 def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> None:
     """Print the records of the topics, one on each line, until Ctrl-C or one of the options ends it.
 
@@ -90,8 +108,14 @@ def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> N
     printer = _printer(options, has_one_topic=len(subscription.names) == 1 and not options["regex"])
     interrupts = Interrupts()
     with interrupts.caught(), cluster(bootstrap_server) as client:
-        member = None if options["group"] is None else GroupMember(client, clock, options["group"])
-        session = Session(client, clock, subscription, wanted, warn, member, options["timeout_ms"])
+        group, protocol, timeout_ms = options["group"], options["group_protocol"], options["timeout_ms"]
+        session: Session | ShareSession
+        if protocol == "share":
+            session = ShareSession(client, clock, subscription, warn, group, printer.room, timeout_ms)
+        else:
+            kind = ConsumerMember if protocol == "consumer" else GroupMember
+            member = None if group is None else kind(client, clock, group)
+            session = Session(client, clock, subscription, wanted, warn, member, timeout_ms)
         with contextlib.closing(session), contextlib.suppress(KeyboardInterrupt):
             session.start()
             _print(session, printer, interrupts)
@@ -104,7 +128,7 @@ def command(topics: tuple[str, ...], bootstrap_server: str, **options: Any) -> N
         raise CommandError(f"received only {printer.count} of {counted(maximum, 'record')}")
 
 
-def _print(session: Session, printer: Printer, interrupts: Interrupts) -> None:
+def _print(session: Session | ShareSession, printer: Printer, interrupts: Interrupts) -> None:
     for fetched in session.fetch(printer.wants_more):
         with interrupts.deferred():  # so that exactly the printed records are committed
             session.delivered(fetched.partition, printer.print(fetched))
@@ -119,6 +143,11 @@ def _check(options: dict[str, Any]) -> None:
     for pair in _EXCLUSIVE:
         if given.issuperset(pair):
             raise CommandError("--{} cannot be combined with --{}".format(*pair).replace("_", "-"), exit_code=2)
+    if "group_protocol" in given and "group" not in given:
+        raise CommandError("--group-protocol requires --group", exit_code=2)
+    for name, advice in _NOT_IN_SHARE_GROUPS.items():
+        if options["group_protocol"] == "share" and name in given:
+            raise CommandError(f"--{name.replace('_', '-')} does not apply to a share group; {advice}", exit_code=2)
     for name in ("group", "format"):
         if options[name] == "":
             raise CommandError(f"--{name} cannot be empty", exit_code=2)
@@ -144,19 +173,31 @@ def _range(options: dict[str, Any], now_ms: int) -> Range:
 def _printer(options: dict[str, Any], *, has_one_topic: bool) -> Printer:
     out, text, maximum = sys.stdout.buffer, options["format"], options["maximum"]
     fields = Fields(os.fsencode(options["null_marker"]), out.isatty(), *decoders())
+    undecoded = Fields(fields.null_marker, fields.is_terminal)
+    if options["on_decode_error"] is not None and fields == undecoded:
+        raise CommandError("--on-decode-error needs --schema-registry or --decode", exit_code=2)
     if text is not None:
         prefer(click.get_current_context(), "table")
         if not is_for_people():
             raise CommandError("--format cannot be combined with --json or --output", exit_code=2)
-    elif not is_for_people():
-        written = item_format()
-        return Printer(out, lambda *record: written(fields.facts(*record)).encode(errors="backslashreplace"), maximum)
-    else:
+    elif is_for_people():
         offset = ("%p:%o\t" if has_one_topic else "%t-%p:%o\t") if options["print_offset"] else ""
         key = "%k" + literal(options["key_separator"]) if options["print_key"] else ""
         text = f"{offset}{key}%s\\n"
+    form = _form(text, fields)
+    if options["on_decode_error"] in ("skip", "raw"):
+        raw = _form(text, undecoded, undecoded=True) if options["on_decode_error"] == "raw" else None
+        form = lenient(form, raw, warn)
     is_plain = text == "%s\\n" and fields == Fields(fields.null_marker)
-    return Printer(out, parse_format(text, fields), maximum, fields.null_marker if is_plain else None)
+    return Printer(out, form, maximum, fields.null_marker if is_plain else None)
+
+
+def _form(text: str | None, fields: Fields, **marks: object) -> Lenient:
+    """Without a format string, each record is an object, with `marks` as further fields."""
+    if text is not None:
+        return parse_format(text, fields)
+    written = item_format()
+    return lambda *record: written(fields.facts(*record) | marks).encode(errors="backslashreplace")
 
 
 class Reader:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 from click.core import ParameterSource
 
+from odradek.cli._undecodable import Undecodable
 from odradek.cli.produce_input import BadLine, Encode
 from odradek.client.errors import CommandError
 
@@ -95,6 +96,7 @@ def decoders() -> tuple[Decode | None, Decode | None]:
     if wanted is None:
         _refuse_unused("--schema-registry or --decode")
         return None, None
+    from odradek.schemas.errors import MissingPackageError, RegistryError
     from odradek.schemas.values import SchemaError, ValueDecoder
 
     decoder = ValueDecoder(_registry("--decode"))
@@ -103,8 +105,10 @@ def decoders() -> tuple[Decode | None, Decode | None]:
         def decode(data: bytes) -> object:
             try:
                 return decoder.decode(data).value
-            except SchemaError as error:
+            except (MissingPackageError, RegistryError) as error:
                 raise CommandError(f"cannot decode the {part}: {error}; {_UNDECODED}") from None
+            except SchemaError as error:
+                raise Undecodable(f"cannot decode the {part}: {error}") from None
 
         return decode if wanted in (part, "both") else None
 

@@ -2,19 +2,23 @@
 
 import json
 import os
+import re
 import signal
 import subprocess
 
 import pytest
 from confluent_kafka import Consumer
 
+from odradek.cli.bench_consume import ConsumeLoad
 from odradek.cli.consume import EARLIEST, Reader
 from odradek.log.records.record import BatchBuilder
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
+from odradek.network.http_client import basic_credentials
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from tests.support import commands, wire
 from tests.support.polling import eventually
+from tests.support.schema_registries import mock_registry
 from tests.support.terminals import Output, running_command, terminal
 from tests.support.transactions import transactional_producer, wait_none_open
 
@@ -327,3 +331,47 @@ def test_a_closed_pipe_is_not_taken_for_an_unreachable_broker(cluster, minutes):
     with running_command("topics", "describe", minutes[0], "-b", cluster.bootstrap, stdout=writer) as process:
         os.close(writer)
         assert (process.wait(60), process.stderr.read()) == (1, b"")
+
+
+def test_undecodable_records_are_skipped_or_printed_raw(cluster, tmp_path):
+    (tmp_path / "1.avsc").write_text('"int"')
+    topic, group = wire.create_topic(cluster), wire.fresh_name()
+    records = [b"\0\0\0\0\1\2", b"plain", b"\0\0\0\0\x09\2", b"\0\0\0\0\1\4", b"last"]
+    wire.produce(cluster.brokers[0], topic, wire.batch(records))
+    decoding = (topic, "-e", "--schema-registry", str(tmp_path))
+    failed = consume(cluster, *decoding)
+    assert (failed.code, failed.out, "--on-decode-error skip" in failed.err) == (1, "1\n", True)
+    skipped = consume(cluster, *decoding, "--on-decode-error", "skip", "-g", group)
+    assert (skipped.code, skipped.out) == (0, "1\n2\n")
+    assert re.findall(r"offset (\d) is skipped: cannot decode the value", skipped.err) == ["1", "2", "4"]
+    assert committed(cluster, group) == {0: 5}
+    assert consume(cluster, *decoding, "--on-decode-error", "skip", "--max", "2").out == "1\n2\n"
+    raw = consume(cluster, *decoding, "--on-decode-error", "raw", "--max", "2")
+    assert (raw.code, raw.out, raw.err.count("is printed raw")) == (0, "1\nplain\n", 1)
+    shown = consume(cluster, *decoding, "--on-decode-error", "raw", "--max", "2", "--json").out.splitlines()
+    assert [(each["value"], each.get("undecoded")) for each in map(json.loads, shown)] == [(1, None), ("plain", True)]
+
+
+def test_a_failing_registry_skips_nothing(cluster):
+    topic = wire.create_topic(cluster)
+    wire.produce(cluster.brokers[0], topic, wire.batch([b"\0\0\0\0\1\2"]))
+    with mock_registry(basic_credentials("me", "secret")) as (_, url):
+        done = consume(cluster, topic, "-e", "--schema-registry", url, "--on-decode-error", "skip")
+    assert (done.code, "401" in done.err, "skipped" in done.err) == (1, True, False), done
+
+
+def test_bench_consume_continues_in_a_recreated_topic(cluster):
+    topic = wire.create_topic(cluster)
+    write(cluster, topic, range(5))
+    with cluster.client() as client:
+        load = ConsumeLoad(client, client.clock, topic, fetch_bytes=1000, from_latest=False, in_flight=1)
+
+        def recreate(_):
+            if load.records == 5 and not recreated:
+                delete(cluster, topic)
+                recreated.append(wire.create_topic(cluster, topic, partitions=2))
+                write(cluster, topic, range(3), partition=1)
+
+        recreated = []
+        load.run(8, 60_000, 0, 120_000, recreate)
+    assert (load.records, recreated) == (8, [topic])

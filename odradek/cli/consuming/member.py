@@ -6,14 +6,14 @@ import contextlib
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, TypeVar
 
+from odradek.cli.consuming._group_offsets import commit_errors, stable_offsets
 from odradek.cli.consuming.assignors import ASSIGNORS
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.client.group_view import view
-from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
-from odradek.network.client.group_offsets import NO_MEMBER, Committed, Membership, commit_offsets, fetch_offsets
+from odradek.network.client.group_offsets import NO_MEMBER, Membership
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.message import Request, payload_version
 from odradek.network.protocol.messages import consumer_protocol_assignment as assignment
@@ -94,33 +94,11 @@ class GroupMember:
 
     def committed(self, partitions: Collection[TopicPartition]) -> dict[TopicPartition, int]:
         """The offsets that the group has, once no transaction is about to change them. Raises CommandError."""
-        found: dict[tuple[str, int], Committed] = {}
-
-        def is_stable() -> bool:
-            found.update(fetch_offsets(self._client, self.group, partitions, stable=True))
-            return all(each.error is not ErrorCode.UNSTABLE_OFFSET_COMMIT for each in found.values())
-
-        wait_until(is_stable, self._clock, self._client.failover_timeout_ms, interval_ms=200)
-        for place, each in found.items():
-            if each.error:
-                raise CommandError(f"group {self.group}, {TopicPartition(*place)}: {describe(each.error, None)}")
-        return {TopicPartition(*place): each.offset for place, each in found.items() if each.offset >= 0}
+        return stable_offsets(self._client, self._clock, self.group, partitions)
 
     def commit(self, offsets: Mapping[TopicPartition, int]) -> bool:
         """False if the member has lost its partitions. Raises CommandError for other errors."""
-        texts: dict[tuple[str, int], tuple[int, str]] = {place: (offset, "") for place, offset in offsets.items()}
-        timeout_ms = self._client.failover_timeout_ms
-        errors: set[ErrorCode] = set()
-
-        def is_settled() -> bool:
-            """A commit times out while a dead broker is still an in-sync replica of the offsets topic."""
-            nonlocal errors
-            results = commit_offsets(self._client, self.group, texts, timeout_ms, self._membership)
-            # The offsets of a deleted topic are of no use.
-            errors = set(results.values()) - {ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
-            return not any(code.retriable for code in errors)
-
-        wait_until(is_settled, self._clock, timeout_ms, interval_ms=200)
+        errors = commit_errors(self._client, self._clock, self.group, offsets, self._membership)
         for code in errors:
             self._require_rejoin(code)
             self._outdated = self._membership
@@ -141,7 +119,7 @@ class GroupMember:
 
     def _require_rejoin(self, code: int) -> None:
         if code in _WRONG_TYPE and view(self._client, self.group).is_share:
-            raise CommandError(f"group {self.group} is a share group, which `consume` cannot join: use another --group")
+            raise CommandError(f"group {self.group} is a share group: add --group-protocol share")
         if code not in _REJOIN:
             raise CommandError(f"group {self.group}: {describe(code, _ADVICE.get(ErrorCode.of(code)))}")
 

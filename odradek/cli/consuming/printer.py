@@ -7,7 +7,7 @@ import select
 import stat
 from typing import BinaryIO
 
-from odradek.cli.consuming.formats import Format
+from odradek.cli._undecodable import Lenient
 from odradek.client.batches import Batch, Fetched, reading
 from odradek.client.errors import CommandError
 from odradek.log.records.batch import RecordBatch
@@ -19,7 +19,7 @@ _WRITE_BYTES = 256 * 1024
 class Printer:
     """With a `null_marker`, `form` prints only the value and a newline, and whole batches take a faster path."""
 
-    def __init__(self, out: BinaryIO, form: Format, maximum: int | None, null_marker: bytes | None = None) -> None:
+    def __init__(self, out: BinaryIO, form: Lenient, maximum: int | None, null_marker: bytes | None = None) -> None:
         self._out = out
         self._form = form
         self._maximum = maximum
@@ -31,6 +31,10 @@ class Printer:
         """Whether the reader of the output has exited."""
         self.failure: CommandError | None = None
         """Why the record after the last printed one could not be read or decoded."""
+
+    def room(self) -> int | None:
+        """How many more records are printed; None without a maximum."""
+        return None if self._maximum is None else self._maximum - self.count
 
     def wants_more(self) -> bool:
         if self._pipe is not None and self._pipe.poll(0):
@@ -64,7 +68,8 @@ class Printer:
                         text = self._form(fetched.partition, record)
                     except CommandError as error:
                         raise CommandError(f"{fetched.partition}, offset {record.offset}: {error}") from None
-                    self._add(text, 1)
+                    if text is not None:
+                        self._add(text, 1)
                     end = record.offset + 1
                     if self.count == self._maximum:
                         return end

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
 
+from odradek.cli.consuming._epoch_members import ConsumerMember
 from odradek.cli.consuming.fetcher import Fetcher
 from odradek.cli.consuming.member import GroupMember
 from odradek.cli.consuming.ranges import OffsetFinder, Offsets, Range
@@ -31,7 +32,7 @@ class Session:
         subscription: Subscription,
         wanted: Range,
         warn: Callable[[str], None],
-        member: GroupMember | None = None,
+        member: GroupMember | ConsumerMember | None = None,
         idle_timeout_ms: int | None = None,
     ) -> None:
         self._client = client
@@ -140,7 +141,7 @@ class Session:
         self._fetcher.assign(starts, self._finder.stops(reasons))
         self._delivered.update(starts)
 
-    def _rejoin(self, member: GroupMember) -> None:
+    def _rejoin(self, member: GroupMember | ConsumerMember) -> None:
         self._unassign(list(self._delivered))
         partitions = member.join(partition.topic for partition in self._leaders)
         self._refresh()  # the group's leader may have seen more partitions
@@ -162,7 +163,7 @@ class Session:
         for partition in partitions:
             del self._delivered[partition]
 
-    def _commit(self, member: GroupMember) -> bool:
+    def _commit(self, member: GroupMember | ConsumerMember) -> bool:
         self._committed_ms = self._clock.monotonic_ms()
         changed = dict(self._delivered.items() - self._committed.items())
         if changed and not member.commit(changed):
@@ -171,5 +172,5 @@ class Session:
         return True
 
     @staticmethod
-    def _commit_failure(member: GroupMember) -> str:
+    def _commit_failure(member: GroupMember | ConsumerMember) -> str:
         return f"group {member.group} was rebalanced before the last commit; some records will be consumed again"
