@@ -89,7 +89,7 @@ VARIABLES = {
     "ODRADEK_DISK_CRITICAL": "`--disk-critical` of `cluster health`.",
     "ODRADEK_ZOOKEEPER_LIBS": "The directory of the jars for `odradek zookeeper --java`. Default: pyspark's.",
     "ODRADEK_JAR_DIR": "The directory for the Delta Lake, Iceberg and S3 jars that Spark jobs download.",
-    "ODRADEK_MAVEN_REPOSITORY": "The URL of a mirror of Maven Central for those jars.",
+    "ODRADEK_MAVEN_REPOSITORY": "The URL of a mirror of Maven Central for those jars. It may contain a login.",
     "ODRADEK_SCHEMA_REGISTRY": "The registry for `consume --decode` and `produce --value-schema` or `--key-schema`.",
     "ODRADEK_REGISTRY_USER": "`--registry-user` of `consume` and `produce`.",
     "ODRADEK_REGISTRY_PASSWORD": "The password for `--registry-user` of `consume`, `produce` and `spark table`.",

@@ -13,7 +13,8 @@ import click
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.text_files import read_text
 from odradek.spark_jobs.jobs.session import Launch, pairs, remote_url
-from odradek.spark_jobs.tables.download import local_jar
+from odradek.spark_jobs.tables._jar_cache import local_jars
+from odradek.spark_jobs.tables._repositories import SPARK_REPOSITORIES, without_logins
 
 DELTA, ICEBERG = "delta", "iceberg"
 DELTA_SETTINGS = {
@@ -36,6 +37,7 @@ _S3 = {
     "3.5.0": ("software.amazon.awssdk:bundle:2.35.4", f"{_ACCELERATOR}:1.3.1"),
 }
 _JARS, _CLASS_PATH, _EXTENSIONS = "spark.jars", "spark.driver.extraClassPath", "spark.sql.extensions"
+_PACKAGES = "spark.jars.packages"
 _SNAPSHOT_TASKS = "spark.databricks.delta.snapshotPartitions"
 
 
@@ -102,10 +104,10 @@ def with_jars(launch: Launch, path: str, kind: str | None = None) -> Launch:
     """
     is_s3 = path.startswith(("s3a://", "s3://"))
     if not (is_s3 or kind in _VERSIONS) or not _starts_jvm(launch):
-        return launch
+        return _without_logins(launch, {})
     spark = Installation.find()
     given = {**spark.defaults, **pairs(launch.confs, "--conf")}
-    lists = [given.get(key, "") for key in (_JARS, "spark.jars.packages", _CLASS_PATH)]
+    lists = [given.get(key, "") for key in (_JARS, _PACKAGES, _CLASS_PATH)]
     provided = " ".join([*spark.jars, *lists, os.environ.get("PYSPARK_SUBMIT_ARGS", "")])
     needed: list[str] = []
     if kind in _VERSIONS and _ARTIFACTS[kind] not in provided:
@@ -122,8 +124,19 @@ def with_jars(launch: Launch, path: str, kind: str | None = None) -> Launch:
         if is_local and kind == DELTA and _SNAPSHOT_TASKS not in given:
             added[_SNAPSHOT_TASKS] = str(os.cpu_count() or 1)  # Delta's default of 50 is for a cluster
         key, separator = (_CLASS_PATH, os.pathsep) if is_local else (_JARS, ",")
-        added[key] = separator.join(filter(None, [given.get(key), *(str(local_jar(each)) for each in needed)]))
+        files = local_jars(needed, given.get(SPARK_REPOSITORIES, ""))
+        added[key] = separator.join(filter(None, [given.get(key), *map(str, files)]))
+    launch = _without_logins(launch, spark.defaults)
     return launch._replace(confs=(*launch.confs, *(f"{key}={value}" for key, value in added.items())))
+
+
+def _without_logins(launch: Launch, defaults: Mapping[str, str]) -> Launch:
+    """PySpark puts settings into the JVM's command line. Only Spark's own downloads need a login there."""
+    if _PACKAGES in {**defaults, **pairs(launch.confs, "--conf")}:
+        return launch
+    start = f"{SPARK_REPOSITORIES}="
+    confs = [start + without_logins(each[len(start) :]) if each.startswith(start) else each for each in launch.confs]
+    return launch._replace(confs=tuple(confs))
 
 
 def _starts_jvm(launch: Launch) -> bool:

@@ -17,7 +17,7 @@ HADOOP = {"4.0.5": "3.4.1", "4.1.4": "3.4.2", "4.2.0": "3.5.0", "4.3.0": "3.5.0"
 @pytest.fixture
 def install(tmp_path, monkeypatch):
     """Makes SPARK_HOME look like a release. Jars are named instead of downloaded."""
-    monkeypatch.setattr(jars, "local_jar", lambda coordinates: coordinates.split(":", 1)[1].replace(":", "-"))
+    monkeypatch.setattr(jars, "local_jars", lambda all, _: [each.split(":", 1)[1].replace(":", "-") for each in all])
     monkeypatch.setattr("pyspark.sql.SparkSession.getActiveSession", lambda: None)
     monkeypatch.setenv("SPARK_HOME", str(tmp_path))
     for name in (
@@ -99,13 +99,24 @@ def test_jars_that_are_provided_are_not_added(install):
     assert settings("s3a://b/t", "delta", master="sc://127.0.0.1:1") == {}
 
 
+def test_a_repositorys_login_is_used_but_not_passed_to_the_jvm(install, monkeypatch):
+    install("4.2.0")
+    asked = []
+    monkeypatch.setattr(jars, "local_jars", lambda _, repositories: asked.append(repositories) or [])
+    given = "http://ann:s,e@cret@127.0.0.1:1/a, file:/b@c"
+    for kind in ("delta", None):
+        found = settings("t", kind, f"spark.jars.repositories={given}")
+        assert found["spark.jars.repositories"] == "http://127.0.0.1:1/a,file:/b@c"
+    assert asked == [given]
+
+
 def test_a_download_is_verified_and_cached(tmp_path, monkeypatch):
     published = tmp_path / "mirror" / "org" / "example" / "a" / "1" / "a-1.jar"
     published.parent.mkdir(parents=True)
     monkeypatch.setenv("ODRADEK_MAVEN_REPOSITORY", (tmp_path / "mirror").as_uri())
     monkeypatch.setenv("ODRADEK_JAR_DIR", str(tmp_path / "jars"))
     monkeypatch.setitem(SHA256, "org.example:a:1", hashlib.sha256(b"whole").hexdigest())
-    with pytest.raises(click.ClickException, match="or copy the jar to"):
+    with pytest.raises(click.ClickException, match="or copy the jars to"):
         download.local_jar("org.example:a:1")
     published.write_bytes(b"who")
     with pytest.raises(click.ClickException, match="its SHA-256 is"):
