@@ -18,10 +18,11 @@ from odradek.cli.produce_input import BadLine, Encode
 from odradek.client.errors import CommandError
 
 if TYPE_CHECKING:
+    from odradek.schemas._identity import Headers
     from odradek.schemas.registry import Registry
 
-Decode = Callable[[bytes], object]
-"""Returns a JSON value. Raises CommandError."""
+Decode = Callable[..., object]
+"""Takes a key or value and, optionally, the record's headers. Returns a JSON value. Raises CommandError."""
 
 REGISTRY_VARIABLE = "ODRADEK_SCHEMA_REGISTRY"
 PASSWORD_VARIABLE = "ODRADEK_REGISTRY_PASSWORD"
@@ -100,9 +101,9 @@ def decoders() -> tuple[Decode | None, Decode | None]:
     decoder = ValueDecoder(_registry("--decode"))
 
     def for_part(part: str) -> Decode | None:
-        def decode(data: bytes) -> object:
+        def decode(data: bytes, headers: Headers = ()) -> object:
             try:
-                return decoder.decode(data).value
+                return decoder.decode(data, headers, part).value
             except SchemaError as error:
                 raise CommandError(f"cannot decode the {part}: {error}; {_UNDECODED}") from None
 

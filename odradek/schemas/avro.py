@@ -16,6 +16,10 @@ from odradek.timer.plurals import counted
 MAX_VALUES_WITHOUT_BYTES = 1_000
 """Values in one record type that is written as nothing."""
 
+# Registries accept a field's default that does not fit its type, and no payload depends on it. fastavro rejects such a
+# schema, so it parses defaults under this name.
+_DEFAULT = "odradek.default"
+
 
 def parse_avro(schema: Schema) -> tuple[Any, dict[str, Any]]:
     """A schema as fastavro wants it, and all named types of it. Raises UnsupportedSchemaError.
@@ -34,6 +38,8 @@ def parse_avro(schema: Schema) -> tuple[Any, dict[str, Any]]:
         parsed = parse_schema(_plain(json.loads(schema.text)), named_schemas=named)
     except Exception as error:
         raise UnsupportedSchemaError(f"schema {schema.id} is not a valid Avro schema: {error}") from None
+    for each in (parsed, *named.values()):
+        _restore_defaults(each)
     if has_items_without_bytes(parsed, named):
         raise UnsupportedSchemaError(
             f"schema {schema.id} is not supported: it has an unbounded array of items that take no bytes"
@@ -70,9 +76,27 @@ def _plain(schema: Any) -> Any:
         return schema
     kind = schema["type"]
     if kind in ("record", "error"):
-        return {**schema, "fields": [{**each, "type": _plain(each["type"])} for each in schema.get("fields", ())]}
+        return {**schema, "fields": [_plain_field(each) for each in schema.get("fields", ())]}
+    if kind == "enum" and schema.get("default") not in schema["symbols"]:
+        return {key: value for key, value in schema.items() if key != "default"}
     if kind == "array":
         return {**schema, "items": _plain(schema["items"])}
     if kind == "map":
         return {**schema, "values": _plain(schema["values"])}
     return schema if isinstance(kind, str) and kind in SCALARS else _plain(kind)
+
+
+def _plain_field(field: Mapping[str, Any]) -> dict[str, Any]:
+    hidden = {_DEFAULT if key == "default" else key: value for key, value in field.items()}
+    return {**hidden, "type": _plain(field["type"])}
+
+
+def _restore_defaults(parsed: Any) -> None:
+    if isinstance(parsed, list):
+        for each in parsed:
+            _restore_defaults(each)
+    elif isinstance(parsed, dict):
+        if _DEFAULT in parsed:
+            parsed["default"] = parsed.pop(_DEFAULT)
+        for key in ("type", "fields", "items", "values"):
+            _restore_defaults(parsed.get(key))

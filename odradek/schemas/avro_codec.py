@@ -5,8 +5,9 @@ from __future__ import annotations
 import io
 from typing import Any
 
+from odradek.schemas._avro_values import to_json, with_length
 from odradek.schemas.avro import parse_avro, read_payload
-from odradek.schemas.avro_scalars import scalar_from_json, scalar_to_json, shown
+from odradek.schemas.avro_scalars import scalar_from_json, shown
 from odradek.schemas.avro_tree import NO_DEFAULT, SCALARS, AvroType, avro_type
 from odradek.schemas.avro_wire import ReadingSchema, WritingSchema, is_tagged
 from odradek.schemas.depth import MAX_DEPTH, TOO_DEEP
@@ -32,8 +33,9 @@ class AvroCodec:
 
     def decode(self, payload: bytes) -> Any:
         """Raises RecordError."""
+        payload = with_length(self._root, payload)
         try:
-            return read_payload(self._id, self._reading.parsed, payload, lambda top: _to_json(self._root, top["value"]))
+            return read_payload(self._id, self._reading.parsed, payload, lambda top: to_json(self._root, top["value"]))
         except RecordError as error:
             if self._reading.is_cut and isinstance(error.__context__, IndexError):
                 raise RecordError(f"schema {self._id}: the payload is corrupt, or {TOO_DEEP}") from None
@@ -45,6 +47,8 @@ class AvroCodec:
 
         stream = io.BytesIO()
         datum = self._from_json(self._root, value, (), is_default=False)
+        if self._root.kind == "bytes":  # see `with_length`
+            return bytes(datum)
         try:
             fastavro.schemaless_writer(stream, self._writing.parsed, {"value": datum})
         except Exception as error:  # fastavro parses some invalid schemas, such as a union inside a union
@@ -118,22 +122,3 @@ def _named_branch(union: AvroType, value: dict[str, Any]) -> AvroType | None:
 def _mismatch(path: Path, reason: str) -> RecordError:
     place = "".join(f"[{each}]" if isinstance(each, int) else f".{each}" for each in path).removeprefix(".")
     return RecordError(f"{place}: {reason}" if place else reason)
-
-
-def _to_json(avro: AvroType, value: Any) -> Any:
-    kind = avro.kind
-    if kind in SCALARS:
-        return scalar_to_json(avro, value)
-    if kind == "record":
-        return {each.name: _to_json(each.type, value[each.name]) for each in avro.fields}
-    if kind == "array":
-        return [_to_json(avro.children[0], each) for each in value]
-    if kind == "map":
-        return {key: _to_json(avro.children[0], each) for key, each in value.items()}
-    if value is None:
-        return None
-    if not is_tagged(avro):
-        return _to_json(avro.members[0], value)
-    tag, inner = value.popitem()
-    branch = avro.children[int(tag[1:])]
-    return None if branch.kind == "null" else {branch.name: _to_json(branch, inner)}

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import re
 import ssl
 import urllib.parse
+import uuid
 from collections import OrderedDict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -15,6 +17,7 @@ from typing import Any, NamedTuple, Protocol
 from odradek.network import http_client
 from odradek.network.json_text import parse_json
 from odradek.network.text_files import read_text
+from odradek.schemas._identity import MAX_REGISTRY_ID, Guid
 from odradek.schemas.errors import RegistryError as RegistryError
 from odradek.schemas.errors import UnknownSchemaError as UnknownSchemaError
 from odradek.schemas.errors import UnsupportedSchemaError
@@ -34,6 +37,12 @@ _TRIES = 4
 # The registry's error codes for an unknown subject, version and schema. A 404 without one says nothing about a schema.
 _NOT_FOUND = (40401, 40402, 40403)
 _CONTEXT = re.compile(r":\.[^:]*:")
+_GUIDS = "schemas/guids/"
+_GUID = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
+
+
+class _NoGuidRouteError(Exception):
+    """The lookup of a GUID got a 404 without a registry's error code."""
 
 
 class Schema(NamedTuple):
@@ -114,6 +123,10 @@ class HttpRegistry:
 
     def _id(self, number: int) -> dict[str, Any]:
         """Looks under the subject, then in its whole context: a topic may hold records of several subjects."""
+        if isinstance(number, Guid):
+            return self._guid(number)
+        if number > MAX_REGISTRY_ID:  # a registry cannot parse it, and responds as if the route were missing
+            raise UnknownSchemaError(f"the registry has no schema {number}: ids end at {MAX_REGISTRY_ID}")
 
         def under(subject: str) -> dict[str, Any]:
             query = f"?subject={urllib.parse.quote(subject, safe='')}" if subject else ""
@@ -126,6 +139,15 @@ class HttpRegistry:
             if subject == _context_of(subject):
                 raise
         return under(_context_of(subject))
+
+    def _guid(self, guid: Guid) -> dict[str, Any]:
+        """GUIDs are unique across contexts. Older registries lack the route, and that is no outage."""
+        try:
+            return self._get(f"{_GUIDS}{guid}")
+        except _NoGuidRouteError:
+            with contextlib.suppress(UnknownSchemaError):
+                self._get(f"schemas/ids/{MAX_REGISTRY_ID}")  # raises RegistryError unless a registry responds
+            raise UnknownSchemaError(f"the registry has no schema {guid}: it does not support GUIDs") from None
 
     def _version(self, subject: str, version: str, query: str = "") -> dict[str, Any]:
         return self._get(f"subjects/{urllib.parse.quote(subject, safe='')}/versions/{version}{query}")
@@ -180,6 +202,8 @@ class HttpRegistry:
             said = body[:1000].decode(errors="replace")
             if status == 404 and _error_code(body) in _NOT_FOUND:
                 raise UnknownSchemaError(f"the registry has no {path} (HTTP 404): {said}")
+            if status == 404 and path.startswith(_GUIDS):
+                raise _NoGuidRouteError
             if status == 404:
                 raise OSError(f"HTTP 404 without a schema registry error code; check the URL and any proxy: {said}")
             raise RegistryError(f"the registry returned HTTP {status} for {path}: {said}")
@@ -263,10 +287,10 @@ class FolderRegistry:
             for each in files:
                 if each.name == _SUBJECTS:
                     subjects = _subjects(parse_json(read_text(each)))
-                elif each.suffix in _SUFFIXES and each.stem.isdigit():
+                elif each.suffix in _SUFFIXES and (number := _id_in_name(each.stem)) is not None:
                     kind = _SUFFIXES[each.suffix]
                     others = tuple(other for other in protos if other[0] != each.name) if kind == PROTOBUF else ()
-                    schemas[int(each.stem)] = Schema(int(each.stem), kind, read_text(each), others)
+                    schemas[number] = Schema(number, kind, read_text(each), others)
         except (OSError, ValueError) as error:
             raise RegistryError(f"cannot read {path} as a folder of schemas: {error}") from None
         return cls(schemas, subjects, str(Path(path).resolve()))
@@ -284,6 +308,12 @@ class FolderRegistry:
         if not 1 <= index <= len(ids):
             raise UnknownSchemaError(f"{_SUBJECTS} has no version {version} of {subject}")
         return self.by_id(ids[index - 1])
+
+
+def _id_in_name(stem: str) -> int | None:
+    if _GUID.fullmatch(stem):
+        return Guid.of(uuid.UUID(stem).bytes)
+    return int(stem) if stem.isdigit() else None
 
 
 def _subjects(found: Any) -> dict[str, list[int]]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple, Protocol
 
+from odradek.schemas._identity import Headers, framed, split
 from odradek.schemas.avro_codec import AvroCodec
 from odradek.schemas.cache import remembered
 from odradek.schemas.errors import (
@@ -14,7 +15,7 @@ from odradek.schemas.errors import (
     UnknownSchemaError,
     UnsupportedSchemaError,
 )
-from odradek.schemas.framing import HEAD, MAX_SCHEMA_ID, frame_head, is_framed, schema_id
+from odradek.schemas.framing import MAX_SCHEMA_ID, frame_head, is_framed
 from odradek.schemas.json_codec import JsonCodec
 from odradek.schemas.protobuf_codec import ProtobufCodec
 from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema
@@ -30,6 +31,7 @@ class Decoded(NamedTuple):
 
     value: Any
     schema_id: int
+    """For a schema that is named by its GUID, ``str`` of it is the GUID."""
     kind: str
     """AVRO, PROTOBUF or JSON."""
 
@@ -49,9 +51,12 @@ class ValueDecoder:
         self._registry = registry
         self._codecs: dict[int, _Codec | str] = {}
 
-    def decode(self, data: bytes) -> Decoded:
-        """Raises RecordError (also for an id that the registry lacks), RegistryError and UnsupportedSchemaError."""
-        number = schema_id(data)
+    def decode(self, data: bytes, headers: Headers = (), part: str = "value") -> Decoded:
+        """Decode the `part` ("key" or "value") of a record. A schema header among `headers` replaces the frame.
+
+        Raises RecordError (also for an id that the registry lacks), RegistryError and UnsupportedSchemaError.
+        """
+        number, payload = split(framed(data, headers, part))
         try:
             schema = self._registry.by_id(number)
         except UnknownSchemaError:
@@ -59,7 +64,7 @@ class ValueDecoder:
         codec = remembered(self._codecs, schema, _codec_or_reason)
         if isinstance(codec, str):
             raise UnsupportedSchemaError(codec)
-        return Decoded(codec.decode(bytes(data[HEAD:])), number, schema.kind)
+        return Decoded(codec.decode(payload), number, schema.kind)
 
 
 class ValueEncoder:

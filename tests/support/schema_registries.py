@@ -22,12 +22,18 @@ def folder(directory, files):
 
 
 @contextlib.contextmanager
-def mock_registry(login=None):
+def mock_registry(login=None, *, has_guids=True):
     """Yields Confluent's in-memory client and a URL that serves its schemas. `login` is the required Authorization."""
     client = SchemaRegistryClient.new_client({"url": "mock://"})
 
     def lookup(_prefix, kind, name, number, version=None):
+        if name == "guids" and not has_guids:
+            raise LookupError
+        if name == "guids":
+            return client.get_schema_by_guid(number).to_dict()
         if kind == "schemas":
+            if int(number) >= 2**31:  # the route takes a Java int
+                raise LookupError
             return client.get_schema(int(number)).to_dict()
         found = client.get_latest_version(name) if version == "latest" else client.get_version(name, int(version))
         return {**found.schema.to_dict(), "id": found.schema_id}
@@ -38,6 +44,8 @@ def mock_registry(login=None):
                 status, body = 200, lookup(*map(unquote, urlsplit(self.path).path.split("/")[1:]))
             except SchemaRegistryError:
                 status, body = 404, {"error_code": 40403, "message": "Not found"}
+            except LookupError:  # no route matches
+                status, body = 404, {"error_code": 404, "message": "HTTP 404 Not Found"}
             if login not in (None, self.headers["Authorization"]):
                 status, body = 401, {"error_code": 401}
             self.send_response(status)

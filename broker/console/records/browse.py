@@ -187,9 +187,10 @@ def _framed(answers: Iterable[Fetched], wish: _Wish, share: int) -> Iterator[byt
     """The keys and values that need the registry, of the records that a page without a filter shows."""
     for answer in answers:
         for record in answer.records[:share]:
-            for data, decoder in ((record.key, wish.key), (record.value, wish.value)):
+            for data, chosen in ((record.key, wish.key), (record.value, wish.value)):
+                decoder = chosen.with_headers(record.headers)
                 if data is not None and decoder.needs_schema(data):
-                    yield data
+                    yield decoder.framed(data)
 
 
 def _wish(question: Question, limit: int, schemas: SchemaWorker | None) -> _Wish:
@@ -204,10 +205,10 @@ def _wish(question: Question, limit: int, schemas: SchemaWorker | None) -> _Wish
         raise refused(f"This broker has no schema registry: set {URL}.")
     lookups = None if schemas is None else RegistryLookups(schemas)
     key, value = (
-        RegistryDecoder(lookups, is_explicit=form == REGISTRY)
+        RegistryDecoder(lookups, is_explicit=form == REGISTRY, part=part)
         if lookups is not None and form in (AUTO, REGISTRY)
         else Decoder(form, schema)
-        for form in forms
+        for part, form in zip(("key", "value"), forms, strict=True)
     )
     texts = question.text("key", ""), question.text("text", ""), question.text("header", "")
     return _Wish(limit, key, value, texts, WHOLE_BYTES if limit == 1 else SHOWN_BYTES, lookups)
@@ -225,9 +226,9 @@ def _cursor(cursors: dict[str, Any], partition: int, default: int) -> int:
 def fits(record: Record, texts: tuple[str, str, str], key: Decoder, value: Decoder) -> bool:
     """Whether each wanted text is where it is wanted. `name=text` asks for a header of that name."""
     in_key, in_value, in_header = texts
-    if in_key and not _holds(record.key, in_key, key):
+    if in_key and not _holds(record.key, in_key, key.with_headers(record.headers)):
         return False
-    if in_value and not _holds(record.value, in_value, value):
+    if in_value and not _holds(record.value, in_value, value.with_headers(record.headers)):
         return False
     if not in_header:
         return True
@@ -250,8 +251,8 @@ def shown(record: Record, partition: int, key: Decoder, value: Decoder, limit: i
         "partition": partition,
         "offset": record.offset,
         "time": record.timestamp,
-        "key": _part(record.key, key, limit),
-        "value": _part(record.value, value, limit),
+        "key": _part(record.key, key.with_headers(record.headers), limit),
+        "value": _part(record.value, value.with_headers(record.headers), limit),
         "headers": [[name, _part(data, plain, limit)] for name, data in record.headers[:MAX_HEADERS]],
         "more_headers": max(0, len(record.headers) - MAX_HEADERS),
     }

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.records.values import AUTO, Decoder, as_json
-from odradek.schemas.framing import NOT_FRAMED, is_framed, schema_id
+from odradek.schemas._identity import Guid, Headers, framed, head, schema_header
+from odradek.schemas.framing import NOT_FRAMED, FrameError, is_framed, schema_id
 
 if TYPE_CHECKING:
     from odradek.broker.console.records.schema_worker import SchemaWorker
@@ -48,14 +49,31 @@ class RegistryDecoder(Decoder):
     `is_explicit` means that the user chose the registry, so data without a frame is reported as a problem.
     """
 
-    def __init__(self, lookups: RegistryLookups, *, is_explicit: bool) -> None:
+    def __init__(
+        self, lookups: RegistryLookups, *, is_explicit: bool, part: str = "value", headers: Headers = ()
+    ) -> None:
         super().__init__(AUTO)
         self._lookups = lookups
         self._is_explicit = is_explicit
+        self._record_part = part
+        self._headers = headers
+
+    def with_headers(self, headers: Sequence[tuple[str, bytes | None]]) -> Decoder:
+        if schema_header(headers, self._record_part) is None:
+            return self
+        return RegistryDecoder(self._lookups, is_explicit=True, part=self._record_part, headers=headers)
+
+    def framed(self, data: bytes) -> bytes:
+        return framed(data, self._headers, self._record_part)
 
     def needs_schema(self, data: bytes) -> bool:
+        if self._is_explicit:
+            try:
+                return bool(head(self.framed(data)))
+            except FrameError:
+                return False
         # Registries count ids from 1, and every small big-endian long looks like a frame with id 0.
-        return is_framed(data) and (self._is_explicit or schema_id(data) != 0)
+        return is_framed(data) and schema_id(data) != 0
 
     def contains(self, data: bytes, text: str) -> bool:
         found = self._result(data)
@@ -70,9 +88,13 @@ class RegistryDecoder(Decoder):
         if isinstance(found, str):
             return {**super().part(data, limit), "problem": found}
         part = self._part(found.kind.lower(), as_json(found.value), len(data), limit)
-        return {**part, "schema_id": found.schema_id}
+        return {**part, "schema_id": str(found.schema_id) if isinstance(found.schema_id, Guid) else found.schema_id}
 
     def _result(self, data: bytes) -> Decoded | str | None:
+        try:
+            whole = self.framed(data)
+        except FrameError as error:
+            return str(error)
         if self.needs_schema(data):
-            return self._lookups.result(data)
+            return self._lookups.result(whole)
         return NOT_FRAMED if self._is_explicit else None

@@ -21,7 +21,8 @@ from odradek.broker.console.records.schema_process import (
     Settings,
 )
 from odradek.log.helper_process import reap, start_helper
-from odradek.schemas.framing import HEAD, NOT_FRAMED, is_framed
+from odradek.schemas._identity import head, split
+from odradek.schemas.framing import NOT_FRAMED
 from odradek.schemas.values import Decoded
 from odradek.timer.clock import SystemClock
 
@@ -125,12 +126,12 @@ class SchemaWorker:
             except _ChildError as error:
                 done[index] = str(error)
                 # Values of other schemas go first: they are less likely to use up the rest of the time.
-                frame = datas[index][:HEAD]
-                wanted = deque(sorted(wanted, key=lambda each: datas[each][:HEAD] == frame))
+                frame = head(datas[index])
+                wanted = deque(sorted(wanted, key=lambda each: head(datas[each]) == frame))
         return _CLOSED
 
     def _decode(self, connection: socket.socket, data: bytes, call: _Call) -> Decoded | str:
-        frame = bytes(data[:HEAD])
+        frame = head(data)
         if frame in call.registry_failures:
             return call.registry_failures[frame]
         deadline_ms = min(call.deadline_ms, self._clock.monotonic_ms() + self._settings.record_ms)
@@ -138,7 +139,7 @@ class SchemaWorker:
         call.bytes_left -= len(body)
         call.values_left -= values
         if outcome == Outcome.DONE:
-            return Decoded(*json.loads(body))
+            return Decoded(*json.loads(body))._replace(schema_id=split(frame)[0])
         reason = body.decode()
         if outcome == Outcome.BAD_REGISTRY:
             call.registry_failures[frame] = reason
@@ -212,7 +213,7 @@ class SchemaWorker:
 
 
 def _refusal(data: bytes) -> str | None:
-    if not is_framed(data):
+    if not head(data):
         return NOT_FRAMED
     return f"the data is larger than {MAX_INPUT_BYTES} bytes" if len(data) > MAX_INPUT_BYTES else None
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from odradek.broker.console.records.avro import AvroError, AvroSchema
@@ -40,6 +40,14 @@ class Decoder:
             form, text = guess(data)
             return form, text, str(error)
         return form, text, None
+
+    def with_headers(self, headers: Sequence[tuple[str, bytes | None]]) -> Decoder:
+        """The decoder for a record with these headers, which may name its schema."""
+        return self
+
+    def framed(self, data: bytes) -> bytes:
+        """The data with the prefix that names its schema, if it `needs_schema`."""
+        return data
 
     def needs_schema(self, data: bytes) -> bool:
         """Whether the data is decoded with a schema from the registry."""

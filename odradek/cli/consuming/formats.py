@@ -8,14 +8,14 @@ import contextlib
 import json
 import os
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
 from odradek.cli.schema_options import Decode
 from odradek.cli.table import escaped, escaped_json
 from odradek.client.errors import CommandError
-from odradek.log.records.record import Record
+from odradek.log.records.record import Header, Record
 from odradek.log.topic_partition import TopicPartition
 
 Format = Callable[[TopicPartition, Record], bytes]
@@ -35,11 +35,11 @@ class Fields(NamedTuple):
     decode_key: Decode | None = None
     decode_value: Decode | None = None
 
-    def text(self, data: bytes | None, decode: Decode | None = None) -> bytes:
+    def text(self, data: bytes | None, decode: Decode | None = None, headers: Sequence[Header] = ()) -> bytes:
         if data is None:
             return self.null_marker
         if decode is not None:
-            return escaped_json(json.dumps(decode(data), ensure_ascii=False)).encode(errors="backslashreplace")
+            return escaped_json(json.dumps(decode(data, headers), ensure_ascii=False)).encode(errors="backslashreplace")
         return escaped(data.decode(errors="backslashreplace"), keep="\n\t").encode() if self.is_terminal else data
 
     def headers(self, record: Record) -> bytes:
@@ -52,18 +52,18 @@ class Fields(NamedTuple):
             "partition": partition.partition,
             "offset": record.offset,
             "timestamp": record.timestamp,
-            "key": _json_field(record.key, self.decode_key),
-            "value": _json_field(record.value, self.decode_value),
+            "key": _json_field(record.key, self.decode_key, record.headers),
+            "value": _json_field(record.value, self.decode_value, record.headers),
             "headers": [{"key": name, "value": _json_field(value)} for name, value in record.headers],
         }
 
 
-def _json_field(data: bytes | None, decode: Decode | None = None) -> object:
+def _json_field(data: bytes | None, decode: Decode | None = None, headers: Sequence[Header] = ()) -> object:
     """Text as it is, other bytes as an object of their base64."""
     if data is None:
         return None
     if decode is not None:
-        return decode(data)
+        return decode(data, headers)
     try:
         return data.decode()
     except UnicodeDecodeError:
@@ -108,8 +108,8 @@ def _tokens(fields: Fields) -> dict[str, Format]:
         "o": lambda _, record: b"%d" % record.offset,
         "T": lambda _, record: b"%d" % record.timestamp,
         "T{iso}": lambda _, record: _iso(record.timestamp),
-        "k": lambda _, record: fields.text(record.key, fields.decode_key),
-        "s": lambda _, record: fields.text(record.value, fields.decode_value),
+        "k": lambda _, record: fields.text(record.key, fields.decode_key, record.headers),
+        "s": lambda _, record: fields.text(record.value, fields.decode_value, record.headers),
         "K": lambda _, record: b"%d" % (-1 if record.key is None else len(record.key)),
         "S": lambda _, record: b"%d" % (-1 if record.value is None else len(record.value)),
         "h": lambda _, record: fields.headers(record),

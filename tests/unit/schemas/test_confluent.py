@@ -73,7 +73,10 @@ def test_avro_with_a_reference(both):
     assert AvroDeserializer(client)(encoded, CONTEXT) == native
 
 
-@pytest.mark.parametrize(("schema", "native", "form"), [('"string"', "k", "k"), ('"long"', -3, -3)])
+@pytest.mark.parametrize(
+    ("schema", "native", "form"),
+    [('"string"', "k", "k"), ('"long"', -3, -3), ('"bytes"', b"\2a", "AmE="), ('{"type": "bytes"}', b"", "")],
+)
 def test_avro_primitives_as_keys_have_them(both, schema, native, form):
     client, ours = both
     data = AvroSerializer(client, schema)(native, CONTEXT)

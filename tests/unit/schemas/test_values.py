@@ -104,24 +104,28 @@ def avro_types(draw, name="T", depth=0, kinds=("record", "union", "array", "map"
     return [schema for schema, _ in branches.values()], st.one_of(choices)
 
 
+def written(schema, value):
+    """The value as Confluent's serializers write it."""
+    stream = io.BytesIO()
+    fastavro.schemaless_writer(stream, schema, value)
+    return framed(1, value if not isinstance(schema, list) and branch_name(schema) == "bytes" else stream.getvalue())
+
+
 @given(avro_types(), st.data())
 def test_any_avro_value_is_encoded_to_the_same_bytes(drawn, data):
     schema, values = drawn
     encode, decode = coders(schema)
     stored = json.loads(json.dumps(schema).replace("logicalType", "ignored"))
     for value in data.draw(st.lists(values, min_size=1, max_size=4)):
-        stream = io.BytesIO()
-        fastavro.schemaless_writer(stream, stored, value)
-        assert encode(decode(framed(1, stream.getvalue()))) == framed(1, stream.getvalue())
+        assert encode(decode(written(stored, value))) == written(stored, value)
 
 
 @pytest.mark.parametrize(("schema", "values"), SCALARS, ids=[json.dumps(schema) for schema, _ in SCALARS])
 @given(data=st.data())
 def test_every_avro_scalar_is_encoded_to_the_same_bytes(schema, values, data):
     encode, decode = coders(schema)
-    stream = io.BytesIO()
-    fastavro.schemaless_writer(stream, branch_name(schema), data.draw(values))
-    assert encode(decode(framed(1, stream.getvalue()))) == framed(1, stream.getvalue())
+    value = written(branch_name(schema), data.draw(values))
+    assert encode(decode(value)) == value
 
 
 PROTO = """syntax = "proto3"; enum E { A = 0; B = 1; }
