@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import re
 import ssl
 import urllib.parse
+import uuid
 from collections import OrderedDict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -16,6 +18,7 @@ from odradek.network import http_client
 from odradek.network._input_limits import load_json
 from odradek.network.json_text import parse_json
 from odradek.network.text_files import MAX_BYTES, read_text
+from odradek.schemas._identity import MAX_REGISTRY_ID, Guid
 from odradek.schemas.errors import RegistryError as RegistryError
 from odradek.schemas.errors import UnknownSchemaError as UnknownSchemaError
 from odradek.schemas.errors import UnsupportedSchemaError
@@ -35,6 +38,12 @@ _TRIES = 4
 # The registry's error codes for an unknown subject, version and schema. A 404 without one says nothing about a schema.
 _NOT_FOUND = (40401, 40402, 40403)
 _CONTEXT = re.compile(r":\.[^:]*:")
+_GUIDS = "schemas/guids/"
+_GUID = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
+
+
+class _NoGuidRouteError(Exception):
+    """The lookup of a GUID got a 404 without a registry's error code."""
 
 
 class Schema(NamedTuple):
@@ -115,6 +124,10 @@ class HttpRegistry:
 
     def _id(self, number: int) -> dict[str, Any]:
         """Looks under the subject, then in its whole context: a topic may hold records of several subjects."""
+        if isinstance(number, Guid):
+            return self._guid(number)
+        if number > MAX_REGISTRY_ID:  # a registry cannot parse it, and responds as if the route were missing
+            raise UnknownSchemaError(f"the registry has no schema {number}: ids end at {MAX_REGISTRY_ID}")
 
         def under(subject: str) -> dict[str, Any]:
             query = f"?subject={urllib.parse.quote(subject, safe='')}" if subject else ""
@@ -127,6 +140,15 @@ class HttpRegistry:
             if subject == _context_of(subject):
                 raise
         return under(_context_of(subject))
+
+    def _guid(self, guid: Guid) -> dict[str, Any]:
+        """GUIDs are unique across contexts. Older registries lack the route, and that is no outage."""
+        try:
+            return self._get(f"{_GUIDS}{guid}")
+        except _NoGuidRouteError:
+            with contextlib.suppress(UnknownSchemaError):
+                self._get(f"schemas/ids/{MAX_REGISTRY_ID}")  # raises RegistryError unless a registry responds
+            raise UnknownSchemaError(f"the registry has no schema {guid}: it does not support GUIDs") from None
 
     def _version(self, subject: str, version: str, query: str = "") -> dict[str, Any]:
         return self._get(f"subjects/{urllib.parse.quote(subject, safe='')}/versions/{version}{query}")
@@ -181,6 +203,8 @@ class HttpRegistry:
             said = body[:1000].decode(errors="replace")
             if status == 404 and _error_code(body) in _NOT_FOUND:
                 raise UnknownSchemaError(f"the registry has no {path} (HTTP 404): {said}")
+            if status == 404 and path.startswith(_GUIDS):
+                raise _NoGuidRouteError
             if status == 404:
                 raise OSError(f"HTTP 404 without a schema registry error code; check the URL and any proxy: {said}")
             raise RegistryError(f"the registry returned HTTP {status} for {path}: {said}")
@@ -265,10 +289,10 @@ class FolderRegistry:
             for each, text in texts.items():
                 if each.name == _SUBJECTS:
                     subjects = _subjects(load_json(text))
-                elif each.suffix in _SUFFIXES and each.stem.isdigit():
+                elif each.suffix in _SUFFIXES and (number := _id_in_name(each.stem)) is not None:
                     kind = _SUFFIXES[each.suffix]
                     others = tuple(other for other in protos if other[0] != each.name) if kind == PROTOBUF else ()
-                    schemas[int(each.stem)] = Schema(int(each.stem), kind, text, others)
+                    schemas[number] = Schema(number, kind, text, others)
         except (OSError, ValueError) as error:
             raise RegistryError(f"cannot read {path} as a folder of schemas: {error}") from None
         return cls(schemas, subjects, str(Path(path).resolve()))
@@ -292,7 +316,8 @@ def _folder_texts(files: list[Path]) -> dict[Path, str]:
     """The files that belong to the registry. Together they have the size limit of one. Raises OSError, ValueError."""
     texts, size = {}, 0
     for each in files:
-        if each.name == _SUBJECTS or each.suffix == ".proto" or (each.suffix in _SUFFIXES and each.stem.isdigit()):
+        is_schema = each.suffix in _SUFFIXES and _id_in_name(each.stem) is not None
+        if is_schema or each.name == _SUBJECTS or each.suffix == ".proto":
             try:
                 texts[each] = read_text(each)
             except ValueError as error:
@@ -300,6 +325,12 @@ def _folder_texts(files: list[Path]) -> dict[Path, str]:
             if (size := size + len(texts[each])) > MAX_BYTES:
                 raise ValueError(f"its schemas are larger than {MAX_BYTES >> 20} MiB together")
     return texts
+
+
+def _id_in_name(stem: str) -> int | None:
+    if _GUID.fullmatch(stem):
+        return Guid.of(uuid.UUID(stem).bytes)
+    return int(stem) if stem.isdigit() else None
 
 
 def _subjects(found: Any) -> dict[str, list[int]]:
