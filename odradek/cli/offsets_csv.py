@@ -22,10 +22,11 @@ Offsets = dict[TopicPartition, int]
 
 _COLUMNS = ["group", "topic", "partition", "offset"]
 _FORMS = "TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET"
-_QUOTED = r'"(?:[^"]++|"")*+"'
-_ROW = re.compile(rf"\s*\n|(?:{_QUOTED}|[^\n\"]++|\")++\n?")
-"""Blank lines, or one row."""
 _MAX_ROW = 100_000  # a group id has at most 32,767 bytes, and quoting may double them
+# The repetitions are bounded because each one takes memory.
+_QUOTED = f'"(?>(?:[^"]++|""){{0,{_MAX_ROW}}})"'
+_ROW = re.compile(rf'\s*\n|(?>(?:{_QUOTED}|[^\n"]++|"){{1,{_MAX_ROW + 1}}})\n?')
+"""Blank lines, or one row."""
 _FORMULA = re.compile(r"'*+(?:[\t\r\n]|\s*+[-=+@\uff0d\uff1d\uff0b\uff20])")
 
 
