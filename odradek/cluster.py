@@ -5,15 +5,19 @@ from __future__ import annotations
 import contextlib
 import os
 import warnings
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from types import TracebackType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from odradek._record import Record
 from odradek.errors import ClusterConfigWarning, ClusterError
 from odradek.supervisor import Connection, SupervisorProcess
 
-__all__ = ["Cluster", "ClusterError"]
+if TYPE_CHECKING:
+    from odradek._records import Exchange
+
+__all__ = ["Cluster", "ClusterError", "Record"]
 
 
 _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
@@ -36,6 +40,7 @@ class Cluster:
         port: int = 0,
         log_level: str = "INFO",
         security: str = "PLAINTEXT",
+        containers: bool | str = False,
     ) -> None:
         """``config``: broker settings; Python booleans are accepted. For an unknown key, `start` warns with
         `odradek.errors.ClusterConfigWarning`.
@@ -46,6 +51,9 @@ class Cluster:
         ``security``: "PLAINTEXT", "SSL", "SASL_PLAINTEXT" or "SASL_SSL". TLS needs the `security` extra: run
         ``pip install '.[security]'`` in a clone of Odradek. SASL adds users with ACLs: "admin" is a super user,
         "alice" creates and writes to topics, "bob" reads. Pass `client_config` to clients.
+
+        ``containers``: True lets Docker containers on this machine connect to `container_bootstrap_servers`. For
+        another container engine, give the IPv4 address at which its containers reach this machine.
         """
         if brokers < 1:
             raise ValueError(f"brokers must be at least 1, not {brokers}")
@@ -58,6 +66,8 @@ class Cluster:
             self._arguments.append(f"--data-dir={os.path.abspath(data_dir)}")
         if security != _PROTOCOLS[0]:
             self._arguments.append(f"--security={security}")
+        if containers:
+            self._arguments.append(f"--containers={'docker' if containers is True else containers}")
         if zookeeper == "java":
             self._arguments.append("--java")
         elif zookeeper != "embedded":
@@ -127,6 +137,13 @@ class Cluster:
         return str(self._known("bootstrap"))
 
     @property
+    def container_bootstrap_servers(self) -> str:
+        """``host:port,host:port`` for clients in containers. Needs ``containers``."""
+        if not (servers := self._known("containers")):
+            raise ClusterError("the cluster has no listener for containers; pass containers=True")
+        return str(servers)
+
+    @property
     def client_config(self) -> dict[str, str]:
         """Settings for librdkafka clients such as confluent-kafka, including `bootstrap.servers`. With SASL, the user
         is "admin"."""
@@ -192,6 +209,50 @@ class Cluster:
     def delete_topic(self, name: str) -> None:
         """Delete a topic and wait until no broker lists it."""
         self._ask("delete_topic", name=name)
+
+    def produce(
+        self,
+        topic: str,
+        *values: bytes | str | None,
+        key: bytes | str | None = None,
+        headers: Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]] = (),
+        partition: int | None = None,
+        timeout: float = 30,
+    ) -> list[Record]:
+        """Store one record for each value with acks=all, and return the records with their offsets.
+
+        Text is encoded as UTF-8. All go to one partition: ``partition``, else the Java client's choice for ``key``,
+        else 0. A missing topic is created, as for any producer. After ``timeout`` seconds, it raises
+        `odradek.errors.ClusterTimeoutError`.
+        """
+        if not values:
+            raise TypeError("produce needs at least one value")
+        pairs = list(headers.items() if isinstance(headers, Mapping) else headers)
+        return self._exchange(topic, timeout).produce(values, key, pairs, partition)
+
+    def consume(self, topic: str, count: int | None = None, *, timeout: float = 30) -> list[Record]:
+        """Wait for the first ``count`` records of a topic, or without ``count`` return all that it holds now.
+
+        Each call reads from the start, without a group and with `read_committed`. A record has `value`, `key`,
+        `headers`, `partition`, `offset` and `timestamp`. Partitions keep their order and are merged by timestamp.
+        After ``timeout`` seconds, it raises `odradek.errors.ClusterTimeoutError`.
+        """
+        if count is not None and count < 1:
+            raise ValueError(f"count must be at least 1, not {count}; omit it to get the records that are stored now")
+        return self._exchange(topic, timeout).consume(count)
+
+    def reset(self) -> None:
+        """Remove all topics except Kafka's internal ones, and all groups, quotas and ACLs.
+
+        "alice" and "bob" get their initial ACLs back. Users, transactional ids, and broker and group configs stay.
+        It removes nothing and raises ClusterError while a broker is down or paused, or a group has members.
+        """
+        self._ask("reset")
+
+    def _exchange(self, topic: str, timeout: float) -> Exchange:
+        from odradek._records import Exchange
+
+        return Exchange(self._known("own_client"), topic, timeout)
 
     def kill(self, broker: int) -> None:
         """Send SIGKILL. Other brokers notice after `zookeeper.session.timeout.ms` (6 s unless configured)."""

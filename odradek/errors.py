@@ -9,6 +9,10 @@ class ClusterError(Exception):
     """A cluster could not be started, or did not do what it was asked; the message says why."""
 
 
+class ClusterTimeoutError(ClusterError, TimeoutError):
+    """`produce` or `consume` did not finish in time; the message says how far it got."""
+
+
 class ClusterConfigWarning(UserWarning):
     """The configuration of a cluster has a key that brokers do not know."""
 

@@ -3,23 +3,26 @@
 Fixtures: `kafka` (one broker for the whole session, shared by xdist's workers), `kafka_topic` (a topic of the test's
 own on it), `kafka_cluster` (three brokers of the test's own, to be killed and paused). The marker
 ``@pytest.mark.kafka(brokers=2, config={...}, security="SASL_SSL")`` asks for another cluster; tests with equal markers
-share one. `kafka.client_config` is what clients of it need.
+share one and run together. `kafka.client_config` is what clients of it need.
 
 pytest imports this module at every start, so what a cluster needs is imported by the fixtures.
 """
 
 from __future__ import annotations
 
+import contextlib
 import re
 import secrets
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
 if TYPE_CHECKING:
+    from odradek._fixture_users import FixtureUsers
     from odradek.cluster import Cluster
+    from odradek.shared import SharedCluster
 
 # name of the option and of the ini key -> (default, help)
 _OPTIONS = {
@@ -29,6 +32,8 @@ _OPTIONS = {
     ),
     "kafka_data_dir": ("", "directory for the data of the session's clusters (default: a temporary directory)"),
     "kafka_log_level": ("INFO", "log level of the brokers: DEBUG, INFO, WARNING or ERROR"),
+    "kafka_containers": ("", "let containers reach the fixtures' clusters: docker, or an IPv4 address of this machine"),
+    "kafka_workers": ("shared", "whether pytest-xdist's workers share the `kafka` clusters: shared or separate"),
 }
 _SECURITY = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _MARKER = (
@@ -39,6 +44,11 @@ _MARKER = (
 _REPORT_BYTES = 32_768
 _NAME_LENGTH = 200
 _CLUSTERS = pytest.StashKey["dict[int, _Watched]"]()
+_DEFAULT_CLUSTER: pytest.StashKey[Cluster] = pytest.StashKey()
+_USERS: pytest.StashKey[FixtureUsers] = pytest.StashKey()
+_TEST: pytest.StashKey[pytest.Item] = pytest.StashKey()
+# What the markers of the current test asked for when its setup began.
+_CHOICE: pytest.StashKey[Settings | str] = pytest.StashKey()
 
 
 class Settings(NamedTuple):
@@ -65,8 +75,11 @@ class Settings(NamedTuple):
                 f"@pytest.mark.kafka(security=...) must be one of {', '.join(_SECURITY)}, not {security!r}"
             )
         config = marker.kwargs.get("config") or {}
+        brokers = marker.kwargs.get("brokers", brokers)
+        if not isinstance(config, Mapping) or not str(brokers).isdecimal() or int(brokers) < 1:
+            raise pytest.UsageError("@pytest.mark.kafka takes a dict as config and a positive integer as brokers")
         texts = {key: str(value).lower() if isinstance(value, bool) else str(value) for key, value in config.items()}
-        return cls(int(marker.kwargs.get("brokers", brokers)), tuple(sorted(texts.items())), security)
+        return cls(int(brokers), tuple(sorted(texts.items())), security)
 
 
 class _Watched(NamedTuple):
@@ -86,18 +99,82 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", _MARKER)
     config.stash[_CLUSTERS] = {}
+    if (workers := _option(config, "kafka_workers")) not in ("shared", "separate"):
+        raise pytest.UsageError(f"kafka_workers must be shared or separate, not {workers!r}")
+
+
+# ---------------------------------------------------------------------- markers
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """A marked test gets the session's cluster of these settings: pytest keeps tests with equal ones together."""
-    marker = metafunc.definition.get_closest_marker("kafka")
-    if marker is not None and "kafka" in metafunc.fixturenames:
-        try:
-            settings = Settings.of(marker, 1)
-        except pytest.UsageError as error:
-            raise pytest.fail.Exception(f"{metafunc.definition.name}: {error}", pytrace=False) from None
-        hidden = getattr(pytest, "HIDDEN_PARAM", f"{settings.brokers}-brokers")
-        metafunc.parametrize("kafka", [settings], indirect=True, scope="session", ids=[hidden])
+    """Reject a wrong marker during collection, if the test is known to use `kafka`."""
+    if "kafka" in metafunc.fixturenames:
+        _settings(metafunc.definition, 1)
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Tests of the default cluster run first, and then those of each other one, so every cluster is set up once."""
+    ranks = {Settings(): 0}
+
+    def rank(item: pytest.Item) -> int:
+        choice = _choice(item)
+        return ranks.setdefault(choice, len(ranks)) if isinstance(choice, Settings) else 0
+
+    items.sort(key=rank)
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    if _USERS not in session.config.stash and any(_choice(each) != Settings() for each in session.items):
+        from odradek._fixture_users import FixtureUsers
+
+        session.config.stash[_USERS] = FixtureUsers("kafka")
+        session.config.pluginmanager.register(session.config.stash[_USERS])
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_call(item: pytest.Item) -> None:
+    if "kafka" in getattr(item, "fixturenames", ()) and item.config.stash[_CHOICE] != _choice(item):
+        pytest.fail("@pytest.mark.kafka was added during the test's setup, which is too late", pytrace=False)
+
+
+def _select(item: pytest.Item) -> None:
+    """pytest caches `kafka` for the session, so it is ended before a test that asks for another cluster."""
+    stash, choice = item.config.stash, _choice(item)
+    is_other = choice != stash.get(_CHOICE, choice)
+    stash[_TEST], stash[_CHOICE] = item, choice
+    if is_other and _USERS in stash:
+        stash[_USERS].finish()
+
+
+def _merged_marker(item: pytest.Item) -> pytest.Mark | None:
+    """All markers of a test as one. A parameter's wins over the function's, the class's and the module's."""
+    of_parameters = [each for each in getattr(getattr(item, "callspec", None), "marks", ()) if each.name == "kafka"]
+    markers = [*reversed(list(item.iter_markers("kafka"))), *of_parameters]
+    if not markers:
+        return None
+    keywords: dict[str, Any] = {}
+    for marker in markers:
+        outer, inner = keywords.get("config"), marker.kwargs.get("config")
+        keywords |= marker.kwargs
+        if isinstance(outer, Mapping) and isinstance(inner, Mapping):
+            keywords["config"] = {**outer, **inner}
+    return pytest.mark.kafka.with_args(*(each for marker in markers for each in marker.args), **keywords).mark
+
+
+def _settings(item: pytest.Item, brokers: int) -> Settings:
+    try:
+        return Settings.of(_merged_marker(item), brokers)
+    except pytest.UsageError as error:
+        raise pytest.fail.Exception(f"{item.name}: {error}", pytrace=False) from None
+
+
+def _choice(item: pytest.Item) -> Settings | str:
+    """A wrong marker gives its message. It fails no test without our fixtures: a project may have its own `kafka`."""
+    try:
+        return Settings.of(_merged_marker(item), 1)
+    except pytest.UsageError as error:
+        return f"{item.nodeid}: {error}"
 
 
 # ---------------------------------------------------------------------- fixtures
@@ -107,26 +184,45 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 def kafka(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """A one-broker `odradek.Cluster` for the session. Use `kafka.bootstrap_servers` or `kafka.client_config`."""
     _require_platform()
+    stash = request.config.stash
+    settings: Settings = getattr(request, "param", None) or _settings(stash[_TEST], 1)
+    with contextlib.ExitStack() as stack:
+        cluster = stash.get(_DEFAULT_CLUSTER, None) if settings == Settings() else None
+        was_running = True
+        if cluster is None:
+            cluster = shared = _session_cluster(request.config, tmp_path_factory.getbasetemp(), settings)
+            shared.start()
+            was_running = shared.was_running
+            if settings == Settings():  # it outlives this fixture, which ends before a test with other settings
+                stash[_DEFAULT_CLUSTER] = cluster
+                request.session.addfinalizer(cluster.stop)
+            else:
+                stack.callback(cluster.stop)
+        with _Reported(request.config, cluster, from_now=was_running):
+            yield cluster
+
+
+def _session_cluster(config: pytest.Config, directory: Path, settings: Settings) -> SharedCluster:
+    from odradek._workers_cluster import WorkersCluster
     from odradek.shared import SharedCluster
 
-    settings: Settings = getattr(request, "param", Settings())
-    directory = tmp_path_factory.getbasetemp()
-    if hasattr(request.config, "workerinput"):
+    name, kind = _name_of(settings), SharedCluster
+    if (worker := getattr(config, "workerinput", None)) is not None:
         directory = directory.parent  # of all of xdist's workers
-    name = _name_of(settings)
-    data = _option(request.config, "kafka_data_dir")
-    cluster = SharedCluster(
+        if _option(config, "kafka_workers") == "separate":
+            name += f"-{worker['workerid']}"
+        elif worker["workercount"] > 1:
+            kind = WorkersCluster
+    data = _option(config, "kafka_data_dir")
+    return kind(
         directory,
         name,
         settings.brokers,
         dict(settings.config),
-        zookeeper=_option(request.config, "kafka_zookeeper"),
-        data_dir=request.config.rootpath / data / name if data else None,
-        log_level=_option(request.config, "kafka_log_level"),
+        data_dir=config.rootpath / data / name if data else None,
         security=settings.security,
+        **_cluster_options(config),
     )
-    with cluster, _Reported(request.config, cluster, from_now=cluster.was_running):
-        yield cluster
 
 
 @pytest.fixture
@@ -150,14 +246,9 @@ def kafka_cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     _require_platform()
     from odradek.cluster import Cluster
 
-    settings = Settings.of(request.node.get_closest_marker("kafka"), 3)
-    cluster = Cluster(
-        settings.brokers,
-        dict(settings.config),
-        zookeeper=_option(request.config, "kafka_zookeeper"),
-        log_level=_option(request.config, "kafka_log_level"),
-        security=settings.security,
-    )
+    settings = _settings(request.node, 3)
+    options = _cluster_options(request.config)
+    cluster = Cluster(settings.brokers, dict(settings.config), security=settings.security, **options)
     with cluster, _Reported(request.config, cluster, from_now=False):
         yield cluster
 
@@ -167,6 +258,10 @@ def _require_platform() -> None:
 
     if problem := unsupported_platform():
         pytest.fail(f"odradek: {problem}", pytrace=False)
+
+
+def _cluster_options(config: pytest.Config) -> dict[str, Any]:
+    return {name: _option(config, f"kafka_{name}") for name in ("zookeeper", "log_level", "containers")}
 
 
 def _option(config: pytest.Config, name: str) -> str:
@@ -206,6 +301,7 @@ class _Reported:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
+    _select(item)
     for watched in item.config.stash[_CLUSTERS].values():
         _begin(watched)
 

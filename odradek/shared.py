@@ -31,9 +31,16 @@ class SharedCluster(Cluster):
         data_dir: str | os.PathLike[str] | None = None,
         log_level: str = "INFO",
         security: str = "PLAINTEXT",
+        containers: bool | str = False,
     ) -> None:
         super().__init__(
-            brokers, config, zookeeper=zookeeper, data_dir=data_dir, log_level=log_level, security=security
+            brokers,
+            config,
+            zookeeper=zookeeper,
+            data_dir=data_dir,
+            log_level=log_level,
+            security=security,
+            containers=containers,
         )
         self._note = directory / f"{name}.json"
         self.was_running = False

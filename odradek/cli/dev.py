@@ -18,6 +18,7 @@ from odradek.cli.option_types import Milliseconds
 from odradek.cli.output import warn
 from odradek.cli.server import LOG_LEVELS
 from odradek.client.errors import CommandError
+from odradek.dev._containers import DOCKER, ContainerListeners
 from odradek.dev.cluster import READY_TIMEOUT_MS
 from odradek.dev.console_sockets import FIRST_PORT, bind_consoles
 from odradek.dev.detach import READY, DetachedOutput, start_detached
@@ -69,6 +70,13 @@ _LOOK_MS = 500
 @click.option(
     "--topic", multiple=True, metavar="NAME[:PARTITIONS[:RF]]", help="Create this topic at the start. Repeatable."
 )
+@click.option(
+    "--containers",
+    is_flag=False,
+    flag_value=DOCKER,
+    metavar="[ADDRESS]",
+    help="Also listen for Docker containers on this machine, or on this IPv4 address for another container engine.",
+)
 @click.option("--detach", "-d", is_flag=True, help="Run in the background, and return when the cluster is ready.")
 @click.option("--detached", is_flag=True, hidden=True)
 @click.option("--control", is_flag=True, hidden=True)
@@ -119,6 +127,7 @@ def _start(
     override: tuple[str, ...],
     log_level: str,
     topic: tuple[str, ...],
+    containers: str | None,
     detached: bool,
     control: bool,
     ready_timeout_ms: int,
@@ -154,6 +163,9 @@ def _start(
             ready_timeout_ms=ready_timeout_ms,
             consoles=[stack.enter_context(each) for each in consoles],
             topics=topics,
+            containers=None
+            if containers is None
+            else ContainerListeners.plan(containers, ports, settings, fixed=bool(port)),
         )
         if control:
             from odradek.dev.controlled import ControlledCluster
@@ -217,7 +229,10 @@ def _run(plan: Plan, temporary: str, notes: contextlib.ExitStack, detached: Deta
         note = _note(plan, supervisor, temporary, is_detached=detached is not None)
         notes.enter_context(noted(note))
         more = _more(supervisor, shows_console=detached is not None or sys.stdout.isatty())
-        click.echo(f"{READY}bootstrap.servers={note.bootstrap} zookeeper.connect={note.zookeeper}\n{more}", nl=False)
+        addresses = f"bootstrap.servers={note.bootstrap} zookeeper.connect={note.zookeeper}"
+        if plan.containers is not None:
+            addresses += f" container.bootstrap.servers={plan.containers.bootstrap}"
+        click.echo(f"{READY}{addresses}\n{more}", nl=False)
         if detached is not None:
             detached.redirect()
         while not request.is_set and not is_asked_to_stop(note.pid):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import datetime
 import ipaddress
+from collections.abc import Sequence
 from pathlib import Path
 
 from cryptography import x509
@@ -37,12 +38,12 @@ class Authority:
             write_private(private, _key_text(self._key) + self._certificate.public_bytes(_PEM))
         public.write_bytes(self._certificate.public_bytes(_PEM))
 
-    def provide(self, file: Path, name: str) -> None:
-        """See that the file has a key, its certificate, and the authority's."""
-        if self._is_good(file):
+    def provide(self, file: Path, name: str, hosts: Sequence[str] = ()) -> None:
+        """See that the file has a key, its certificate (also valid for `hosts`), and the authority's."""
+        if self._is_good(file, hosts):
             return
         key = ec.generate_private_key(ec.SECP256R1())
-        certificate = self._sign(name, key.public_key(), BROKER_DAYS, authority=False)
+        certificate = self._sign(name, key.public_key(), BROKER_DAYS, authority=False, hosts=hosts)
         chain = [certificate, self._certificate]
         write_private(file, _key_text(key) + b"".join(each.public_bytes(_PEM) for each in chain))
 
@@ -59,19 +60,22 @@ class Authority:
         self._key, self._certificate = key, certificate
         return True
 
-    def _is_good(self, file: Path) -> bool:
-        """Whether the broker's certificate is of this authority and lasts a while."""
+    def _is_good(self, file: Path, hosts: Sequence[str]) -> bool:
+        """Whether the broker's certificate is of this authority, names the hosts and lasts a while."""
         try:
             certificate = x509.load_pem_x509_certificate(file.read_bytes())
             certificate.verify_directly_issued_by(self._certificate)
-        except (OSError, ValueError, TypeError, InvalidSignature):
+            named = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        except (OSError, ValueError, TypeError, InvalidSignature, x509.ExtensionNotFound):
             return False
-        return self._lasts(certificate)
+        return self._lasts(certificate) and all(_host_name(each) in named for each in hosts)
 
     def _lasts(self, certificate: x509.Certificate) -> bool:
         return certificate.not_valid_after_utc - self._now > datetime.timedelta(days=LEFT_DAYS)
 
-    def _sign(self, name: str, key: ec.EllipticCurvePublicKey, days: int, *, authority: bool) -> x509.Certificate:
+    def _sign(
+        self, name: str, key: ec.EllipticCurvePublicKey, days: int, *, authority: bool, hosts: Sequence[str] = ()
+    ) -> x509.Certificate:
         subject = _name(name)
         usage = dict.fromkeys(
             ("content_commitment", "key_encipherment", "data_encipherment", "key_agreement", "encipher_only",
@@ -95,12 +99,18 @@ class Authority:
             )
         )
         if not authority:
-            here = x509.IPAddress(ipaddress.ip_address("127.0.0.1"))
-            hosts = [x509.DNSName("localhost"), here, x509.DNSName(name)]
+            names = [_host_name(each) for each in dict.fromkeys(("localhost", "127.0.0.1", name, *hosts))]
             roles = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
-            builder = builder.add_extension(x509.SubjectAlternativeName(hosts), critical=False)
+            builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
             builder = builder.add_extension(x509.ExtendedKeyUsage(roles), critical=False)
         return builder.sign(self._key, hashes.SHA256())
+
+
+def _host_name(host: str) -> x509.GeneralName:
+    try:
+        return x509.IPAddress(ipaddress.ip_address(host))
+    except ValueError:
+        return x509.DNSName(host)
 
 
 def _name(common: str) -> x509.Name:

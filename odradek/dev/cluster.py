@@ -19,6 +19,7 @@ from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import Clock
 
 if TYPE_CHECKING:
+    from odradek.dev._containers import ContainerListeners
     from odradek.dev.security import DevSecurity
 
 READY_TIMEOUT_MS = 60_000
@@ -41,6 +42,7 @@ class DevBroker:
         log_level: str = "INFO",
         security: DevSecurity | None = None,
         console: socket.socket | None = None,
+        containers: ContainerListeners | None = None,
     ) -> None:
         """The first process inherits `console`; one that is started again binds the same port itself."""
         self._console = console
@@ -51,12 +53,18 @@ class DevBroker:
         self._config = directory / "server.properties"
         self._log_level = log_level
         self.log_file = directory / "broker.log"
+        protocol = security.protocol if security else "PLAINTEXT"
         properties = {
             "broker.id": str(broker_id),
-            "listeners": f"{security.protocol if security else 'PLAINTEXT'}://{self.address}",
+            "listeners": f"{protocol}://{self.address}",
             "log.dirs": str((directory / "data").absolute()),
             "zookeeper.connect": zookeeper,
-            **(security.broker_settings(broker_id) if security else {}),
+            **(
+                security.broker_settings(broker_id, (protocol, containers.name) if containers else ())
+                if security
+                else {}
+            ),
+            **(containers.broker_settings(broker_id, protocol, self.address) if containers else {}),
             **settings,
         }
         # It may hold passwords.
@@ -175,6 +183,7 @@ class DevCluster:
         security: DevSecurity | None = None,
         console_ports: Sequence[int] = (),
         consoles: Sequence[socket.socket] = (),
+        containers: ContainerListeners | None = None,
     ) -> None:
         """Each broker serves HTTP on its port in `console_ports` or its socket in `consoles`, if either is given."""
         console_ports = [each.getsockname()[1] for each in consoles] or console_ports
@@ -196,12 +205,14 @@ class DevCluster:
                 log_level,
                 security,
                 consoles[number] if consoles else None,
+                containers,
             )
             for number, port in enumerate(ports)
         ]
-        for broker in self.brokers:
-            if is_listening(HOST, broker.port):
-                raise CommandError(f"port {broker.port} is in use; choose another first port with --port")
+        endpoints = [(HOST, port) for port in ports]
+        for host, port in endpoints + ([(containers.address, each) for each in containers.ports] if containers else []):
+            if is_listening(host, port):
+                raise CommandError(f"port {port} is in use; choose another first port with --port")
 
     @property
     def bootstrap(self) -> str:

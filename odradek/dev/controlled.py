@@ -14,6 +14,7 @@ from odradek.dev import topics
 from odradek.dev.control import FIRST_CONNECTION_MS, ControlServer
 from odradek.dev.stop_request import StopRequest
 from odradek.dev.supervisor import Plan, Supervisor
+from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import Clock
 
 # So often the processes are looked at while nobody asks for anything.
@@ -82,7 +83,7 @@ class ControlledCluster:
             return {"ok": self._do(request)}
         except CommandError as error:
             return {"error": str(error)}
-        except (OSError, KeyError, TypeError, ValueError) as error:
+        except (OSError, ApiError, KeyError, TypeError, ValueError) as error:
             return {"error": f"{type(error).__name__}: {error}"}
 
     def _do(self, request: dict[str, Any]) -> Any:
@@ -101,6 +102,10 @@ class ControlledCluster:
                 )
             case "delete_topic":
                 return topics.delete_topic(supervisor.cluster, self._clock, request["name"])
+            case "reset":
+                from odradek.dev._reset import reset
+
+                return reset(supervisor.cluster, supervisor.security, self._clock)
             case "kill":
                 return supervisor.kill(request["broker"])
             case "pause":
@@ -121,9 +126,18 @@ class ControlledCluster:
             "directory": str(self._plan.directory),
             "logs": [str(broker.log_file) for broker in cluster.brokers],
             "clients": self._clients(),
+            "own_client": self._own_client(),
+            "containers": self._plan.containers.bootstrap if self._plan.containers else "",
             "warnings": list(unknown_keys(self._plan.settings)),
             "running": [broker.broker_id for broker in cluster.brokers if broker.is_running],
         }
+
+    def _own_client(self) -> dict[str, str]:
+        """The settings with which `Cluster.produce` and `consume` connect."""
+        bootstrap, security = self._supervisor.cluster.bootstrap, self._supervisor.security
+        if security is None:
+            return {"bootstrap.servers": bootstrap}
+        return security.access(security.brokers_user, bootstrap).java()
 
     def _clients(self) -> dict[str, dict[str, str]]:
         """What each user configures a client of librdkafka with; the first may do everything."""

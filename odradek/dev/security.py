@@ -108,8 +108,13 @@ class DevSecurity:
         return settings
 
 
-def prepare(protocol: str, directory: Path, brokers: int, bootstrap: str, clock: Clock) -> DevSecurity:
-    """See that every file is there. Raises MissingPrerequisiteError where TLS can't be had."""
+def prepare(
+    protocol: str, directory: Path, brokers: int, bootstrap: str, clock: Clock, hosts: Sequence[str] = ()
+) -> DevSecurity:
+    """See that every file is there. Raises MissingPrerequisiteError where TLS can't be had.
+
+    The brokers' certificates are also valid for `hosts`.
+    """
     directory = directory.absolute() / "security"
     directory.mkdir(parents=True, exist_ok=True, mode=0o700)
     passwords: dict[str, str] = {}
@@ -118,13 +123,13 @@ def prepare(protocol: str, directory: Path, brokers: int, bootstrap: str, clock:
         passwords, new = _passwords(directory / "passwords.properties")
     security = DevSecurity(protocol, directory, passwords, frozenset(new))
     if security.authority is not None:
-        _certify(security, security.authority, brokers, clock)
+        _certify(security, security.authority, brokers, clock, hosts)
     for name in security.names:
         security.files(name).write(security.access(name, bootstrap))
     return security
 
 
-def _certify(security: DevSecurity, public: Path, brokers: int, clock: Clock) -> None:
+def _certify(security: DevSecurity, public: Path, brokers: int, clock: Clock, hosts: Sequence[str]) -> None:
     try:
         from odradek.dev.authority import Authority
     except ImportError:
@@ -133,7 +138,7 @@ def _certify(security: DevSecurity, public: Path, brokers: int, clock: Clock) ->
         ) from None
     authority = Authority(security.directory / "authority.pem", public, clock.wall_ms())
     for broker_id in range(brokers):
-        authority.provide(security.key_file(broker_id), f"broker-{broker_id}")
+        authority.provide(security.key_file(broker_id), f"broker-{broker_id}", hosts)
 
 
 def _passwords(file: Path) -> tuple[dict[str, str], set[str]]:

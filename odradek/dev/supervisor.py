@@ -20,6 +20,7 @@ from odradek.timer.clock import Clock
 from odradek.timer.plurals import counted
 
 if TYPE_CHECKING:
+    from odradek.dev._containers import ContainerListeners
     from odradek.dev.security import DevSecurity
 
 EMBEDDED = "embedded"
@@ -53,6 +54,7 @@ class Plan:
     """Sockets that are bound already, instead of `console_ports`."""
     # Created before the cluster counts as ready.
     topics: Sequence[InitialTopic] = ()
+    containers: ContainerListeners | None = field(default=None, kw_only=True)
 
 
 class Supervisor:
@@ -113,6 +115,7 @@ class Supervisor:
             security=self._security,
             console_ports=plan.console_ports,
             consoles=plan.consoles,
+            containers=plan.containers,
         )
         if not goes_on():
             return False
@@ -151,7 +154,8 @@ class Supervisor:
         from odradek.dev.security import prepare
 
         bootstrap = ",".join(f"{HOST}:{port}" for port in plan.ports)
-        return prepare(plan.security, plan.directory, len(plan.ports), bootstrap, self._clock)
+        hosts = [plan.containers.host] if plan.containers else []
+        return prepare(plan.security, plan.directory, len(plan.ports), bootstrap, self._clock, hosts)
 
     def _start_zookeeper(self, goes_on: Callable[[], bool]) -> str:
         """Brokers start alongside an embedded server without data, and retry until it listens.

@@ -15,6 +15,7 @@ from odradek.dev.cluster import DevCluster
 from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.timer.clock import Clock
 
@@ -82,12 +83,31 @@ def _create(
 
 def delete_topic(cluster: DevCluster, clock: Clock, name: str) -> None:
     """Raises CommandError."""
+    delete_topics(cluster, clock, [name])
+
+
+def delete_topics(cluster: DevCluster, clock: Clock, names: list[str]) -> None:
+    """If all brokers run, the names can be used again when this returns. Raises CommandError."""
     with _client(cluster) as client:
         # Both fields say the same in different versions of the request.
-        request = DeleteTopicsRequest(topics=[DeleteTopicState(name=name)], topic_names=[name], timeout_ms=_TIMEOUT_MS)
-        (result,) = client.call_controller(request).responses
-    check_code(result.error_code, result.error_message, f"topic {name}")
-    _wait(cluster, clock, name, known=False)
+        states = [DeleteTopicState(name=name) for name in names]
+        request = DeleteTopicsRequest(topics=states, topic_names=names, timeout_ms=_TIMEOUT_MS)
+        for result in client.call_controller(request).responses:
+            check_code(result.error_code, result.error_message, f"topic {result.name}")
+        for name in names:
+            _wait(cluster, clock, name, known=False)
+        if all(broker.is_active for broker in cluster.brokers) and not wait_until(
+            lambda: _are_free(client, names), clock, _TIMEOUT_MS, _LOOK_MS
+        ):
+            raise CommandError(f"the deletion of {', '.join(names)} did not finish within {_TIMEOUT_MS // 1000} s")
+
+
+def _are_free(client: ClusterClient, names: list[str]) -> bool:
+    """A topic leaves the metadata before the controller has finished its deletion. A client may have recreated it."""
+    listed = {name for name, topic in client.metadata(names).topics.items() if not topic.error}
+    topics = [CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in set(names) - listed]
+    results = client.call_controller(CreateTopicsRequest(topics=topics, validate_only=True)).topics
+    return all(each.error_code != ErrorCode.TOPIC_ALREADY_EXISTS for each in results)
 
 
 def _client(cluster: DevCluster) -> ClusterClient:
@@ -117,4 +137,5 @@ def _wait(cluster: DevCluster, clock: Clock, name: str, *, known: bool) -> None:
         return True
 
     if not wait_until(agreed, clock, _TIMEOUT_MS, _LOOK_MS):
-        raise CommandError(f"topic {name} did not appear in every broker's metadata within {_TIMEOUT_MS // 1000} s")
+        change = "appear in" if known else "disappear from"
+        raise CommandError(f"topic {name} did not {change} every broker's metadata within {_TIMEOUT_MS // 1000} s")

@@ -70,9 +70,9 @@ def make_missing(client: ClusterClient, security: DevSecurity) -> list[str]:
     return missing
 
 
-def _make(client: ClusterClient, users: list[str], security: DevSecurity) -> None:
-    """The ACLs first: who has a credential has them."""
-    creations = [
+def initial_acls(users: Iterable[str] = USERS) -> list[AclCreation]:
+    """The ACLs of `PERMISSIONS` for these users."""
+    return [
         AclCreation(
             resource_type=resource,
             resource_name=WILDCARD,
@@ -85,6 +85,11 @@ def _make(client: ClusterClient, users: list[str], security: DevSecurity) -> Non
         for user in users
         for resource, operation in PERMISSIONS.get(user, ())
     ]
+
+
+def _make(client: ClusterClient, users: list[str], security: DevSecurity) -> None:
+    """The ACLs first: who has a credential has them."""
+    creations = initial_acls(users)
     if creations:
         results = client.call_any(CreateAclsRequest(creations=creations)).results
         _check((result.error_code, result.error_message) for result in results)

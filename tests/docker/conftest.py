@@ -28,19 +28,26 @@ from tests.support.prerequisites import unavailable
 
 
 @pytest.fixture(scope="session")
-def docker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
-    """An engine with the base image and a wheelhouse on the host."""
+def bare_docker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
+    """An engine with the base image."""
     # A short path: unix sockets have a limit of 107 bytes.
     directory = tmp_path_factory.mktemp("d")
     try:
         compose_command()
         with engine(directory) as own:
             build_base(own, directory)
-            build_wheelhouse(sys.executable, extra="security,oauth,zookeeper-sasl")
-            build_java_image(own, directory, "odradek-test-zookeeper:1", zookeeper_jars(), ZOOKEEPER_SCRIPT)
             yield own
     except EngineUnavailableError as error:
         unavailable(f"no containers here: {error}")
+
+
+@pytest.fixture(scope="session")
+def docker(bare_docker: Engine, tmp_path_factory: pytest.TempPathFactory) -> Engine:
+    """An engine with the base image and a wheelhouse on the host."""
+    build_wheelhouse(sys.executable, extra="security,oauth,zookeeper-sasl")
+    directory = tmp_path_factory.mktemp("z")
+    build_java_image(bare_docker, directory, "odradek-test-zookeeper:1", zookeeper_jars(), ZOOKEEPER_SCRIPT)
+    return bare_docker
 
 
 @pytest.fixture(scope="session")

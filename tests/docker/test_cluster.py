@@ -6,6 +6,7 @@ All in one file: files run side by side, and there is one folder of wheels and o
 from __future__ import annotations
 
 import json
+import sysconfig
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -13,11 +14,12 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 
+from odradek import Cluster
 from odradek.dev.polling import wait_until
-from odradek.dev.processes import free_ports
+from odradek.dev.processes import free_ports, is_listening
 from tests.docker.engine import BASE_TAG, Engine
 from tests.docker.stack import SERVICES, Load, Stack, busy
-from tests.support.cluster import CLOCK
+from tests.support.cluster import CLOCK, ROOT
 from tests.support.polling import eventually
 
 pytestmark = pytest.mark.timeout(2400)
@@ -171,3 +173,21 @@ def test_the_image_in_place_of_another(docker: Engine) -> None:
     finally:
         docker.run("docker", "rm", "-f", "-v", name, check=False)
         docker.run("docker", "volume", "rm", name, check=False)
+
+
+def test_a_container_reaches_a_cluster_on_the_host(bare_docker: Engine) -> None:
+    """The container installs nothing: it runs this checkout with the packages of the test's environment."""
+    packages = sysconfig.get_path("purelib")
+    container = ["docker", "run", "--rm", "-v", f"{ROOT}:/src:ro", "-v", f"{packages}:/packages:ro"]
+    command = [*container, "-e", "PYTHONPATH=/src:/packages", BASE_TAG, "python3", "-m", "odradek"]
+    with Cluster(2, containers=True) as cluster:
+        cluster.create_topic("t", 2)
+        for partition in range(2):
+            cluster.produce("t", str(partition), partition=partition)
+        servers = cluster.container_bootstrap_servers
+        shown = bare_docker.run(
+            *command, "consume", "t", "-b", servers, "--from-beginning", "--max", "2", timeout_s=120
+        )
+        assert sorted(shown.stdout.split()) == ["0", "1"]
+        local = (servers.partition(":")[0], int(cluster.bootstrap_servers.rpartition(":")[2]))
+        assert not is_listening(*local)
