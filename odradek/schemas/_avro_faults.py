@@ -20,6 +20,7 @@ def reason_of(error: Exception) -> str:
             return f'unknown type {name}; write "{lower}" in lower case'
         if lower in _TYPES:
             return f'unknown type {name}; write {{"type": "{lower}", ...}} as an object of its own'
+        name = name if name.replace(".", "_").isidentifier() else json.dumps(name)
         return f"unknown type {name}; a named type must be defined before it is used"
     if isinstance(error, json.JSONDecodeError):
         return f"it is not valid JSON: {error}"

@@ -289,8 +289,8 @@ class FolderRegistry:
             for each, text in texts.items():
                 if each.name == _SUBJECTS:
                     subjects = _subjects(load_json(text))
-                elif each.suffix in _SUFFIXES and (number := _id_in_name(each.stem)) is not None:
-                    kind = _SUFFIXES[each.suffix]
+                elif each.suffix.lower() in _SUFFIXES and (number := _id_in_name(each.stem)) is not None:
+                    kind = _SUFFIXES[each.suffix.lower()]
                     others = tuple(other for other in protos if other[0] != each.name) if kind == PROTOBUF else ()
                     schemas[number] = Schema(number, kind, text, others)
         except (OSError, ValueError) as error:
@@ -316,7 +316,7 @@ def _folder_texts(files: list[Path]) -> dict[Path, str]:
     """The files that belong to the registry. Together they have the size limit of one. Raises OSError, ValueError."""
     texts, size = {}, 0
     for each in files:
-        is_schema = each.suffix in _SUFFIXES and _id_in_name(each.stem) is not None
+        is_schema = each.suffix.lower() in _SUFFIXES and _id_in_name(each.stem) is not None
         if is_schema or each.name == _SUBJECTS or each.suffix == ".proto":
             try:
                 texts[each] = read_text(each)

@@ -89,19 +89,6 @@ def confluent_member(group, protocol):
         yield poll
 
 
-both = pytest.mark.parametrize("protocol", ["consumer", "share"])
-
-
-@both
-def test_each_run_continues_after_the_printed_records(cluster, protocol):
-    group = Group(cluster, protocol)
-    group.write()
-    first, second = group.consume("--max", "7"), group.consume("--max", "13")
-    assert sorted(first + second) == group.written
-    assert group.consume("--timeout-ms", "300") == []
-    assert (group.view().group_type, group.view().members, group.is_finished()) == (protocol, [], True)
-
-
 def test_exit_at_end_waits_for_the_assignment(cluster):
     group = Group(cluster, "consumer")
     group.write()
@@ -110,7 +97,7 @@ def test_exit_at_end_waits_for_the_assignment(cluster):
         assert [each.offset for each in fetch_offsets(client, group.name).values()] == [5] * 4
 
 
-@both
+@pytest.mark.parametrize("protocol", ["consumer", "share"])
 def test_beside_a_real_client(cluster, protocol):
     group = Group(cluster, protocol)
     with group.member() as ours:

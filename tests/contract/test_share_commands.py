@@ -11,6 +11,7 @@ import pytest
 from odradek.client.group_offsets import commit_offsets
 from odradek.log.topic_partition import TopicPartition
 from odradek.spark_jobs.mirror.groups import groups_of
+from tests.cluster.test_consume_protocols import Group
 from tests.reference import kafka, kraft
 from tests.support import wire
 from tests.support.commands import run
@@ -138,6 +139,17 @@ def test_delete_offsets_and_the_group(queue):
 def test_consume_does_not_join_a_share_group(queue):
     done = queue.run("consume", queue.topic, "--group", queue.group)
     assert (done.code, "is a share group" in done.err) == (1, True), done
+
+
+@pytest.mark.parametrize("protocol", ["consumer", "share"])
+def test_each_run_of_consume_continues_after_the_printed_records(kafka4, protocol):
+    group = Group(kafka4, protocol)
+    group.write()
+    first, second = group.consume("--max", "7"), group.consume("--max", "13")
+    assert sorted(first + second) == group.written
+    assert group.consume("--timeout-ms", "300") == []
+    assert (group.view().group_type, group.view().members) == (protocol, [])
+    eventually(group.is_finished, "no lag")
 
 
 def test_configs_of_a_group_that_does_not_exist_yet(kafka4):

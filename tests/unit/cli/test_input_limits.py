@@ -205,3 +205,17 @@ def test_an_invalid_avro_schema_names_its_fault(schema, reason, tmp_path):
     (tmp_path / "1.avsc").write_text(schema)
     done = run("produce", "t", *NO_CLUSTER, "--schema-registry", str(tmp_path), "--value-schema", "1", stdin=b"{}")
     assert (done.code, done.err.count("\n"), reason in done.err) == (1, 1, True), done
+
+
+@pytest.mark.parametrize(
+    ("schema", "reason"),
+    [
+        ('{"type": "OBJECT"}', 'unknown type "OBJECT"; the types are null, '),
+        ('{"default": {"type": "x"}, "properties": {"type": {"type": ["null", "int"]}}}', 'unknown type "int"'),
+        ("[]", "has the wrong JSON type"),
+    ],
+)
+def test_an_invalid_json_schema_names_its_fault(schema, reason, tmp_path):
+    (tmp_path / "1.JSON").write_text(schema)
+    with pytest.raises(SchemaError, match=reason):
+        ValueEncoder(FolderRegistry.read(str(tmp_path)), 1)
