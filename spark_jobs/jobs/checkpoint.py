@@ -1,8 +1,9 @@
-"""Reads the streaming checkpoint of an archive or a table."""
+"""Reads and resets the streaming checkpoint of an archive or a table."""
 
 from __future__ import annotations
 
 import json
+import uuid
 
 from odradek.spark_jobs.jobs.session import Files
 from odradek.spark_jobs.options import Partition
@@ -16,10 +17,11 @@ class Checkpoint:
         self.files = files
         self.name = name
         self.location = f"{files.uri}/{name}"
+        self._metadata = f"{name}/metadata"
 
     def query_id(self) -> str:
         """The id that Spark gave the query at its first start."""
-        return str(json.loads(self.files.read(f"{self.name}/metadata"))["id"])
+        return str(json.loads(self.files.read(self._metadata))["id"])
 
     def planned(self) -> int | None:
         """The last batch whose offsets were logged."""
@@ -38,6 +40,30 @@ class Checkpoint:
         """The end of a planned batch."""
         # The lines are the format's version, the batch's metadata, and the offsets of the only source.
         return Position.parse(json.loads(self.files.read(f"{self.name}/offsets/{batch}").splitlines()[2]))
+
+    def reached(self) -> Position | None:
+        """The end of the last completed batch, or else the start of batch 0. None if that is missing or damaged."""
+        committed = self.committed()
+        if not self.files.exists(f"{self.name}/offsets/{committed or 0}"):
+            return None
+        try:
+            found = self.position(committed or 0)
+        except (ValueError, IndexError):
+            return None
+        offsets = found.query_start if committed is None else found.offsets
+        return None if offsets is None else Position(offsets, found.topic_ids)
+
+    def move_to(self, position: Position) -> None:
+        """Make the next batch start at a position. Any other checkpoint is replaced by one of a new query."""
+        if self.planned() == self.committed() and self.reached() == position and self.files.exists(self._metadata):
+            return
+        offsets = json.dumps(position.to_json())
+        query = uuid.uuid5(uuid.NAMESPACE_URL, f"{self.location}#{offsets}")
+        batch = {"batchWatermarkMs": 0, "batchTimestampMs": 0, "conf": {}}
+        self.files.delete(self.name)
+        self.files.write(self._metadata, json.dumps({"id": str(query)}))
+        self.files.write(f"{self.name}/offsets/0", f"v1\n{json.dumps(batch)}\n{offsets}")
+        self.files.write(f"{self.name}/commits/0", 'v1\n{"nextBatchWatermarkMs":0}')
 
     def _last(self, log: str) -> int | None:
         return max((int(each) for each in self.files.children(f"{self.name}/{log}") if each.isdigit()), default=None)

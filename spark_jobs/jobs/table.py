@@ -1,14 +1,13 @@
 """Keeps topics in a Delta Lake or Iceberg table, exactly once, with typed columns.
 
-The checkpoint is in the table's directory. After a crash Spark replays the last micro-batch with the same offsets, and
-neither the table nor the dead-letter topic takes it twice.
+Each commit holds the offsets that the table has reached. At every start, Spark's checkpoint is moved to them.
 """
 
 from __future__ import annotations
 
 import functools
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -19,7 +18,7 @@ from odradek.spark_jobs.connection import connection_options
 from odradek.spark_jobs.jobs.archive import STATE, TABLE_STATE
 from odradek.spark_jobs.jobs.batches import reported_errors, run_batches, with_defaults
 from odradek.spark_jobs.jobs.checkpoint import Checkpoint
-from odradek.spark_jobs.jobs.session import Files, Launch, kafka_options, spark_options, topic_options
+from odradek.spark_jobs.jobs.session import Files, Launch, kafka_options, pairs, spark_options, topic_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.jobs.target_topics import BROKER_DEFAULT, ensure_topics
 from odradek.spark_jobs.options import ALL_COLUMNS, ReadOptions
@@ -27,10 +26,14 @@ from odradek.spark_jobs.tables.jars import DELTA, ICEBERG, with_jars
 from odradek.spark_jobs.write_options import WriteOptions
 
 if TYPE_CHECKING:
+    from odradek.spark_jobs.tables._settings import Settings
     from odradek.spark_jobs.tables.decoding import Values
     from odradek.spark_jobs.tables.formats import Table
 
 PASSWORD_VARIABLE = "ODRADEK_REGISTRY_PASSWORD"
+_REGISTRY_VARIABLE = "ODRADEK_SCHEMA_REGISTRY"
+_LOGIN_VARIABLES = {"user": "ODRADEK_REGISTRY_USER", "ca": "ODRADEK_REGISTRY_CA"}
+_SIGNS = {DELTA: "_delta_log", ICEBERG: "metadata/version-hint.text"}
 
 
 def checkpoint_name(kind: str) -> str:
@@ -57,24 +60,29 @@ def run(
     dead_letter_topic: str | None = None,
     every: str | None = None,
     compact: bool = True,
+    partition_by: Sequence[str] = (),
+    properties: Mapping[str, str] | None = None,
+    retention: str | None = None,
 ) -> dict[str, Any]:
     """Write new records to the table until caught up, or forever with ``every``. Raises click.ClickException."""
     from odradek.spark_jobs.tables.writer import BatchWriter
 
+    settings = _settings(kind, partition_by, properties or {}, retention)
     dead_letters = _check_options(source_options, dead_letter_topic)
     files = Files(spark, path.rstrip("/"))
     checkpoint = Checkpoint(files, checkpoint_name(kind))
     opener = functools.partial(open_table, kind, files.uri, identifier)
     table = opener(spark)
-    _prepare(table, checkpoint, kind, "upsert" if upsert else "append")
+    _prepare(table, checkpoint, kind, "upsert" if upsert else "append", settings)
     if kind == ICEBERG:
         _bind(checkpoint, identifier or "")
     table.recover()
     if dead_letter_topic is not None:
         ensure_topics(connection_options(source_options), {dead_letter_topic: BROKER_DEFAULT}, {})
-    write = BatchWriter(opener, files.uri, checkpoint.name, values, upsert, dead_letters, compact)
+    write = BatchWriter(opener, files.uri, checkpoint.name, values, upsert, dead_letters, compact, bool(retention))
+    write.resume(spark, ReadOptions.parse(with_defaults(source_options), streaming=True))
     totals = run_batches(spark, checkpoint, source_options, every, write)
-    compacted = table.compact() if compact and totals["records"] else 0
+    compacted = write.maintain(table, has_grown=totals["records"] > 0)
     return {**{name: totals[name] for name in ("batches", "records", "dead_letters")}, "files_compacted": compacted}
 
 
@@ -92,21 +100,25 @@ def _check_options(source_options: Mapping[str, str], dead_letter_topic: str | N
     return sink
 
 
-def _prepare(table: Table, checkpoint: Checkpoint, kind: str, mode: str) -> None:
-    """Create the table, or check that the existing one belongs to the checkpoint and has this mode."""
+def _prepare(table: Table, checkpoint: Checkpoint, kind: str, mode: str, settings: Settings) -> None:
+    """Create the table, or check that the existing one has this mode and these settings."""
+    from odradek.spark_jobs.tables._progress import Note
+
     files = checkpoint.files
     if files.exists(STATE):
         raise click.ClickException(f"{files.uri} is an archive; use a separate directory for the table")
-    if others := set(files.children(TABLE_STATE)) & {DELTA, ICEBERG} - {kind}:
+    # The checkpoint may be lost, so the table's own files count too.
+    present = {name for name, file in _SIGNS.items() if files.exists(file)} | set(files.children(TABLE_STATE))
+    if others := present & {DELTA, ICEBERG} - {kind}:
         raise click.ClickException(f"{files.uri} is not a {kind} table; use --format {others.pop()}")
-    is_new = checkpoint.planned() is None
     if not table.exists():
-        if not is_new:
+        if checkpoint.planned() is not None:
             raise click.ClickException(
                 f"the table of the checkpoint {checkpoint.location} does not exist; check --iceberg-table if you use "
                 "it, or delete the checkpoint to rebuild the table from the topic"
             )
-        table.create(mode)
+        settings.create(table, mode)
+        table.save_note(Note().text())
         return
     found = table.mode()
     if found is None:
@@ -116,11 +128,13 @@ def _prepare(table: Table, checkpoint: Checkpoint, kind: str, mode: str) -> None
             f"the table was created {'with' if found == 'upsert' else 'without'} --upsert; run the command the same "
             "way, or use a new table"
         )
-    if is_new and not table.read().isEmpty():
-        raise click.ClickException(
-            f"the table has rows but its checkpoint {checkpoint.location} is missing, so records would be written "
-            "twice; restore the checkpoint, or use a new table"
-        )
+    settings.apply(table)
+
+
+def _settings(kind: str, partition_by: Sequence[str], properties: Mapping[str, str], retention: str | None) -> Settings:
+    from odradek.spark_jobs.tables._settings import Settings
+
+    return Settings.parse(kind, partition_by, properties, retention)
 
 
 def _bind(checkpoint: Checkpoint, identifier: str) -> None:
@@ -134,12 +148,19 @@ def _bind(checkpoint: Checkpoint, identifier: str) -> None:
         raise click.ClickException(f"the checkpoint {checkpoint.location} belongs to {owner}")
 
 
-def _values(json_schema: Path | None, registry: str | None, message: str | None, **client: str | None) -> Values:
+def _values(
+    json_schema: Path | None, registry: str | None, message: str | None, decode: bool = False, **client: str | None
+) -> Values:
     """The decoding that the options ask for. Raises click.UsageError."""
+    # As in `odradek consume`, the variable alone turns nothing on: it would change the columns of a table of bytes.
+    if decode and registry is None and not (registry := os.environ.get(_REGISTRY_VARIABLE)):
+        raise click.UsageError(f"--decode needs --schema-registry or {_REGISTRY_VARIABLE}")
+    if registry == "":
+        raise click.UsageError("--schema-registry must not be empty")
     if json_schema is not None and registry is not None:
-        raise click.UsageError("--json-schema cannot be combined with --registry")
+        raise click.UsageError("--json-schema cannot be combined with --schema-registry or --decode")
     if registry is None and any([message, *client.values()]):
-        raise click.UsageError("--message and the --registry-* options need --registry")
+        raise click.UsageError("--message and the --registry-* options need --schema-registry")
     try:
         from odradek.schemas.registry import RegistryError, open_registry
         from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError
@@ -151,10 +172,11 @@ def _values(json_schema: Path | None, registry: str | None, message: str | None,
     try:
         if registry is not None:
             login: dict[str, Any] = {name.removeprefix("registry_"): value for name, value in client.items()}
+            login |= {name: login.get(name) or os.environ.get(each) or None for name, each in _LOGIN_VARIABLES.items()}
             return RegistryValues(open_registry(registry, password=os.environ.get(PASSWORD_VARIABLE), **login), message)
         return RawValues() if json_schema is None else JsonValues(read_text(json_schema))
     except (OSError, ValueError, RegistryError, UnsupportedSchemaError) as error:
-        option = "--registry" if json_schema is None else f"--json-schema {json_schema}"
+        option = "--schema-registry" if json_schema is None else f"--json-schema {json_schema}"
         raise click.UsageError(f"{option}: {error}") from None
 
 
@@ -173,7 +195,14 @@ def _values(json_schema: Path | None, registry: str | None, message: str | None,
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
     help="Values are plain JSON; this JSON Schema file validates them and defines the columns.",
 )
-@click.option("--registry", metavar="URL", help="Decode values with this schema registry URL or directory of schemas.")
+@click.option(
+    "--schema-registry",
+    "--registry",
+    "registry",
+    metavar="URL|FOLDER",
+    help="Decode values with this schema registry, or this directory of schemas.",
+)
+@click.option("--decode", is_flag=True, help=f"Decode values with the schema registry in {_REGISTRY_VARIABLE}.")
 @click.option("--registry-user", help=f"User for the registry. The password is read from {PASSWORD_VARIABLE}.")
 @click.option("--registry-ca", metavar="FILE", help="PEM file with the certificate authority of the registry.")
 @click.option("--registry-context", metavar="NAME", help="Registry context in which schema ids are looked up.")
@@ -186,6 +215,18 @@ def _values(json_schema: Path | None, registry: str | None, message: str | None,
 )
 @click.option("--every", metavar="INTERVAL", help="Run continuously, one batch per interval, such as '1 minute'.")
 @click.option("--compact/--no-compact", default=True, help="Compact small files at the end and every 100 batches.")
+@click.option(
+    "--retention",
+    metavar="DURATION",
+    help="Delete old versions and their files after this time, such as 7d or 12h. Default: delete nothing.",
+)
+@click.option(
+    "--partition-by",
+    multiple=True,
+    metavar="LEVEL",
+    help="Partition a new table by hour, day or month of the record time, by day(COLUMN), or by COLUMN; repeatable.",
+)
+@click.option("--table-property", multiple=True, metavar="KEY=VALUE", help="Property of a new table; repeatable.")
 @kafka_options
 @spark_options
 def main(
@@ -197,6 +238,9 @@ def main(
     dead_letter_topic: str | None,
     every: str | None,
     compact: bool,
+    retention: str | None,
+    partition_by: tuple[str, ...],
+    table_property: tuple[str, ...],
     kafka: dict[str, str],
     launch: Launch,
     **decoding: Any,
@@ -204,10 +248,11 @@ def main(
     """Keep topics in the Delta Lake or Iceberg table at PATH, exactly once. Run it again to continue."""
     if identifier is not None and kind != ICEBERG:
         raise click.UsageError("--iceberg-table needs --format iceberg")
-    source = {**chosen, **kafka}
+    source, properties = {**chosen, **kafka}, pairs(table_property, "--table-property")
     with reported_errors():
         values = _values(**decoding)
         _check_options(source, dead_letter_topic)
+        _settings(kind, partition_by, properties, retention)
         spark = open_for_topics(with_jars(launch, path, kind), "table", source, endless=every is not None)
         result = run(
             spark,
@@ -220,6 +265,9 @@ def main(
             dead_letter_topic=dead_letter_topic,
             every=every,
             compact=compact,
+            partition_by=partition_by,
+            properties=properties,
+            retention=retention,
         )
     launch.show(result)
 

@@ -1,10 +1,13 @@
-"""A Delta Lake or Iceberg table: creation, new columns, and writes that a replayed micro-batch does not repeat."""
+"""A Delta Lake or Iceberg table: creation, new columns, and commits that carry their offsets."""
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import re
 from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager
 from typing import Any
 
 import click
@@ -13,12 +16,21 @@ from pyspark.sql import types as t
 
 from odradek.spark_jobs.jobs.delta import has_commits, optimize, require_delta
 from odradek.spark_jobs.jobs.session import Files, class_is_there, is_connect
+from odradek.spark_jobs.position import Position
 from odradek.spark_jobs.tables import columns as c
+from odradek.spark_jobs.tables._head import Head, delta_head, iceberg_head, marker
+from odradek.spark_jobs.tables._partitioning import Part, parse_levels, source_field
+from odradek.spark_jobs.tables._sql import assignments, configured, literal
 from odradek.spark_jobs.tables._upsert import merge
 from odradek.spark_jobs.tables.jars import ICEBERG, format_jars
 from odradek.spark_jobs.tables.sql import SUBSTITUTION, execute, quoted
 
 MODE_PROPERTY = "odradek.mode"
+_OWN = "odradek."
+_PARTITIONING, _UNPARTITIONED, _NOTE = "odradek.partitioning", "odradek.awaits-columns", "odradek.progress"
+_PLAIN = (MODE_PROPERTY, _UNPARTITIONED)
+_NOTES = "_odradek_offsets"
+_SUMMARY_KEY = "odradek.commit"
 _ICEBERG_CATALOG = "org.apache.iceberg.spark.SparkCatalog"
 _HINT = "metadata/version-hint.text"
 # Delta Lake allows these in a column's name only with column mapping, which not every reader supports.
@@ -27,6 +39,11 @@ _NEEDS_MAPPING = frozenset(" ,;{}()\n\t=")
 
 class Table(ABC):
     """The operations that are the same SQL in both formats. ``name`` is the table's identifier in SQL."""
+
+    has_hidden_partitioning = False
+    _USING: str
+    _MARKER_SETTING: str
+    _WRITE_SETTINGS: Mapping[str, str] = {}
 
     def __init__(self, spark: Any, name: str) -> None:
         self._spark = spark
@@ -37,16 +54,36 @@ class Table(ABC):
         """Whether the table has been created."""
 
     @abstractmethod
-    def create(self, mode: str) -> None:
-        """Create it with the record's columns, and store the mode as a property."""
-
-    @abstractmethod
     def read(self) -> Any:
         """Its current rows."""
 
     @abstractmethod
     def append(self, rows: Any, query: str, batch: int) -> None:
         """Add a micro-batch in one commit, unless that query has committed it before."""
+
+    @abstractmethod
+    def head(self) -> Head:
+        """Its current version, with the offsets of the latest commit made in `marked`."""
+
+    @abstractmethod
+    def read_at(self, head: Head) -> Any:
+        """The rows of one version."""
+
+    @abstractmethod
+    def add_rows(self, rows: Any, head: Head) -> None:
+        """Add rows in one commit, which is made even if there are none."""
+
+    @abstractmethod
+    def note(self) -> str | None:
+        """The text that `save_note` stored last. Maintenance does not remove it."""
+
+    @abstractmethod
+    def save_note(self, text: str) -> None:
+        """Replace the note atomically."""
+
+    @abstractmethod
+    def expire(self) -> None:
+        """Delete the files that only versions older than the retention in the table's properties need."""
 
     @abstractmethod
     def compact(self) -> int:
@@ -62,8 +99,54 @@ class Table(ABC):
 
     def mode(self) -> str | None:
         """The mode that it was created with; None for a table that something else created."""
-        properties = {row[0]: row[1] for row in execute(self._spark, f"SHOW TBLPROPERTIES {self.name}")}
-        return properties.get(MODE_PROPERTY)
+        return self.properties().get(MODE_PROPERTY)
+
+    def properties(self) -> dict[str, str]:
+        """The table's properties."""
+        rows = execute(self._spark, f"SHOW TBLPROPERTIES {self.name}")
+        return {key: bytes.fromhex(value).decode() if _is_encoded(key) else value for key, value in rows}
+
+    def set_properties(self, properties: Mapping[str, str]) -> None:
+        """Set properties in one commit."""
+        execute(self._spark, f"ALTER TABLE {self.name} SET TBLPROPERTIES {_stored(properties)}")
+
+    def create(self, mode: str, parts: Sequence[Part] = (), properties: Mapping[str, str] | None = None) -> None:
+        """Create it with the record's columns. Partitioning by other columns is left to `partition`."""
+        is_ready = all(each.column in c.RECORD.names for each in parts)
+        own = {_PARTITIONING: " ".join(map(str, parts)), _UNPARTITIONED: str(not is_ready).lower()} if parts else {}
+        ready = parts if is_ready else ()
+        columns = [f"{each.name} {c.sql_type(each.dataType)}" for each in c.RECORD]
+        columns += [f"{quoted(name)} string" for name in self._derived(ready)]
+        clauses = self._clauses(ready, c.RECORD, {**(properties or {}), MODE_PROPERTY: mode, **own})
+        execute(self._spark, f"CREATE TABLE {self.name} ({', '.join(columns)}) {clauses}")
+
+    @functools.cached_property
+    def partitioning(self) -> tuple[Part, ...]:
+        """The partitioning that it was created with."""
+        return parse_levels(self.properties().get(_PARTITIONING, "").split())
+
+    def awaits_columns(self) -> bool:
+        """Whether it is not yet partitioned, because no record has supplied the columns."""
+        return bool(self.partitioning) and self.properties().get(_UNPARTITIONED) == "true"
+
+    def partition(self) -> None:
+        """Replace a table that has the awaited columns now with a partitioned one. Its rows are only tombstones."""
+        schema = self.read().schema
+        properties = {key: value for key, value in self.properties().items() if self._is_restated(key)}
+        clauses = self._clauses(self.partitioning, schema, {**properties, _UNPARTITIONED: "false"})
+        added = "".join(f", CAST(NULL AS string) AS {quoted(name)}" for name in self._derived(self.partitioning))
+        execute(self._spark, f"REPLACE TABLE {self.name} {clauses} AS SELECT *{added} FROM {self.name}")
+
+    def with_periods(self, rows: Any) -> Any:
+        """The rows with values in those of their columns that hold the hour, day or month of a partition."""
+        for name, part in self._derived(self.partitioning).items():
+            if name in rows.columns:
+                rows = rows.withColumn(name, part.period(source_field(rows.schema, part).dataType))
+        return rows
+
+    def marked(self, position: Position, state: Mapping[str, Any]) -> AbstractContextManager[None]:
+        """A block in which every commit of the session carries these offsets and this state."""
+        return configured(self._spark, {**self._WRITE_SETTINGS, self._MARKER_SETTING: marker(position, state)})
 
     def add_columns(self, added: list[tuple[tuple[str, ...], Any]]) -> None:
         """Add columns and nested fields, given by path and type, in one commit."""
@@ -77,14 +160,42 @@ class Table(ABC):
         """
         merge(self._spark, self.name, rows, query)
 
-    def _create(self, using: str, properties: dict[str, str]) -> None:
-        columns = ", ".join(f"{each.name} {c.sql_type(each.dataType)}" for each in c.RECORD)
-        settings = ", ".join(f"'{key}' = '{value}'" for key, value in properties.items())
-        execute(self._spark, f"CREATE TABLE {self.name} ({columns}) USING {using} TBLPROPERTIES ({settings})")
+    def _derived(self, parts: Sequence[Part]) -> dict[str, Part]:
+        return {} if self.has_hidden_partitioning else {each.derived: each for each in parts if each.derived}
+
+    def _is_restated(self, key: str) -> bool:
+        """Whether a property has to be given again when the table is replaced."""
+        return False
+
+    def _clauses(self, parts: Sequence[Part], schema: Any, properties: Mapping[str, str]) -> str:
+        named = [Part(each.transform, source_field(schema, each).name) for each in parts]
+        if self.has_hidden_partitioning:
+            levels = [each.in_iceberg() for each in named]
+        else:
+            levels = [quoted(part.derived or each.column) for part, each in zip(parts, named, strict=True)]
+        partitioned = f"PARTITIONED BY ({', '.join(levels)}) " if levels else ""
+        return f"USING {self._USING} {partitioned}TBLPROPERTIES {_stored(properties)}"
+
+
+def _is_encoded(key: str) -> bool:
+    """Spark redacts a property whose value contains a word such as "token" or "url", so ours are hexadecimal."""
+    return key.startswith(_OWN) and key not in _PLAIN
+
+
+def _stored(properties: Mapping[str, str]) -> str:
+    return assignments({key: value.encode().hex() if _is_encoded(key) else value for key, value in properties.items()})
 
 
 class DeltaTable(Table):
     """The Delta Lake table at a path."""
+
+    _USING = "delta"
+    _MARKER_SETTING = "spark.databricks.delta.commitInfo.userMetadata"
+    # Spark's default, INT96, is read as nanoseconds, which end in the year 2262.
+    _WRITE_SETTINGS: Mapping[str, str] = {
+        "spark.sql.parquet.outputTimestampType": "TIMESTAMP_MICROS",
+        "spark.databricks.delta.skipRecordingEmptyCommits": "false",
+    }
 
     def __init__(self, spark: Any, path: str) -> None:
         require_delta(spark)
@@ -93,9 +204,6 @@ class DeltaTable(Table):
 
     def exists(self) -> bool:
         return has_commits(self._files)
-
-    def create(self, mode: str) -> None:
-        self._create("delta", {MODE_PROPERTY: mode})
 
     def read(self) -> Any:
         return self._spark.read.format("delta").load(self._files.uri)
@@ -121,12 +229,53 @@ class DeltaTable(Table):
         options = {"txnAppId": f"odradek-{query}", "txnVersion": str(batch)}
         rows.write.format("delta").mode("append").options(**options).save(self._files.uri)
 
+    def head(self) -> Head:
+        def latest(limit: int) -> list[Any]:
+            with configured(self._spark, {SUBSTITUTION: "false"}):
+                history = self._spark.sql(f"DESCRIBE HISTORY {self.name} LIMIT {limit}")
+            restored = f.try_element_at("operationParameters", f.lit("timestamp")).try_cast("timestamp")
+            times = [f.unix_millis("timestamp").alias("millis"), f.unix_millis(restored).alias("restored_millis")]
+            return list(history.select("version", "operation", "operationParameters", "userMetadata", *times).collect())
+
+        return delta_head(latest)
+
+    def read_at(self, head: Head) -> Any:
+        return self._spark.read.format("delta").option("versionAsOf", head.version).load(self._files.uri)
+
+    def add_rows(self, rows: Any, head: Head) -> None:
+        # Of two jobs that have seen the same version, Delta Lake lets only one commit.
+        self.append(rows, "table", head.version or 0)
+
+    def note(self) -> str | None:
+        numbers = self._note_numbers()
+        return self._files.read(f"{_NOTES}/{numbers[-1]}") if numbers else None
+
+    def save_note(self, text: str) -> None:
+        """A file, because a change of properties would fail the concurrent commits of others."""
+        numbers = self._note_numbers()
+        self._files.write(f"{_NOTES}/{max(numbers, default=0) + 1}", text)
+        self._files.change([], [f"{_NOTES}/{each}" for each in numbers[:-3]])  # a reader may have listed the others
+
     def compact(self) -> int:
-        return optimize(self._spark, self._files.uri)
+        with configured(self._spark, self._WRITE_SETTINGS):
+            return optimize(self._spark, self._files.uri)
+
+    def expire(self) -> None:
+        execute(self._spark, f"VACUUM {self.name}")
+
+    def _note_numbers(self) -> list[int]:
+        return sorted(int(name) for name in self._files.children(_NOTES) if name.isdigit())
+
+    def _is_restated(self, key: str) -> bool:
+        return key != "delta.columnMapping.maxColumnId"
 
 
 class IcebergTable(Table):
     """An Iceberg table in one of the session's catalogs or, without ``identifier``, the Hadoop table at a path."""
+
+    has_hidden_partitioning = True
+    _USING = "iceberg"
+    _MARKER_SETTING = f"spark.sql.iceberg.snapshot-property.{_SUMMARY_KEY}"
 
     def __init__(self, spark: Any, path: str, identifier: str | None = None) -> None:
         if not is_connect(spark) and not class_is_there(spark, _ICEBERG_CATALOG):
@@ -162,8 +311,37 @@ class IcebergTable(Table):
     def exists(self) -> bool:
         return bool(self._spark.catalog.tableExists(self.name))
 
-    def create(self, mode: str) -> None:
-        self._create("iceberg", {MODE_PROPERTY: mode, "write.metadata.delete-after-commit.enabled": "true"})
+    def create(self, mode: str, parts: Sequence[Part] = (), properties: Mapping[str, str] | None = None) -> None:
+        super().create(mode, parts, {"write.metadata.delete-after-commit.enabled": "true", **(properties or {})})
+
+    def properties(self) -> dict[str, str]:
+        self._spark.catalog.refreshTable(self.name)  # a catalog caches its tables, and each session has its own
+        return super().properties()
+
+    def head(self) -> Head:
+        current = self.properties()["current-snapshot-id"]
+        text = f.try_element_at("summary", f.lit(_SUMMARY_KEY))
+        snapshots = self._spark.table(f"{self.name}.snapshots").select("snapshot_id", "parent_id", text)
+        return Head(None) if current == "none" else iceberg_head(int(current), snapshots.collect())
+
+    def read_at(self, head: Head) -> Any:
+        if head.version is None:
+            return self.read().limit(0)
+        return self._spark.read.option("versionAsOf", head.version).table(self.name)
+
+    def add_rows(self, rows: Any, head: Head) -> None:
+        # Older runtimes take a snapshot's properties only as options.
+        text = self._spark.conf.get(self._MARKER_SETTING)
+        rows.writeTo(self.name).option(f"snapshot-property.{_SUMMARY_KEY}", text).append()
+
+    def note(self) -> str | None:
+        return self.properties().get(_NOTE)
+
+    def save_note(self, text: str) -> None:
+        self.set_properties({_NOTE: text})
+
+    def expire(self) -> None:
+        self._call("expire_snapshots")
 
     def read(self) -> Any:
         return self._spark.table(self.name)
@@ -177,9 +355,9 @@ class IcebergTable(Table):
             self._files.write(_HINT, str(latest))
 
     def append(self, rows: Any, query: str, batch: int) -> None:
-        marker = f"odradek.batch.{query}"
+        key = f"odradek.batch.{query}"
         snapshots = self._spark.table(f"{self.name}.snapshots")
-        summary = snapshots.agg(f.count("*"), f.max(f.try_element_at("summary", f.lit(marker)).cast("long")))
+        summary = snapshots.agg(f.count("*"), f.max(f.try_element_at("summary", f.lit(key)).cast("long")))
         count, last = summary.first()
         if last is not None and last >= batch:
             return
@@ -187,10 +365,13 @@ class IcebergTable(Table):
             # Maintenance has expired the snapshots with markers, so the rows themselves show what was written.
             identity = [c.TOPIC, c.PARTITION, c.OFFSET, c.TIMESTAMP]
             rows = rows.join(self.read().select(identity), identity, "left_anti").select(*map(quoted, rows.columns))
-        rows.writeTo(self.name).option(f"snapshot-property.{marker}", str(batch)).append()
+        rows.writeTo(self.name).option(f"snapshot-property.{key}", str(batch)).append()
 
     def compact(self) -> int:
-        self._spark.catalog.refreshTable(self.name)  # the streaming query wrote through a catalog of its own
-        literal = self.name.replace("\\", "\\\\").replace("'", "\\'")
-        (row,) = execute(self._spark, f"CALL {self._catalog}.system.rewrite_data_files(table => '{literal}')")
+        row = self._call("rewrite_data_files")
         return int(row["rewritten_data_files_count"] - row["added_data_files_count"])
+
+    def _call(self, procedure: str) -> Any:
+        self._spark.catalog.refreshTable(self.name)  # the streaming query wrote through a catalog of its own
+        (row,) = execute(self._spark, f"CALL {self._catalog}.system.{procedure}(table => {literal(self.name)})")
+        return row

@@ -1,27 +1,29 @@
-"""Writes one micro-batch to a table: decode, add columns, write dead letters, then append or upsert."""
+"""Writes one micro-batch to a table: decode, add columns, write dead letters, then commit rows and offsets."""
 
 from __future__ import annotations
 
-import contextlib
-import functools
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import click
 from pyspark.sql import functions as f
 
-from odradek.schemas.registry import RegistryError
 from odradek.spark_jobs.jobs.checkpoint import Checkpoint
 from odradek.spark_jobs.jobs.session import Files
+from odradek.spark_jobs.options import ReadOptions
+from odradek.spark_jobs.position import Position
 from odradek.spark_jobs.schemas.apply import ERROR
-from odradek.spark_jobs.schemas.decoders import MissingPackageError
 from odradek.spark_jobs.tables import columns as c
-from odradek.spark_jobs.tables.decoding import DECODED, Group, Values, undecoded
+from odradek.spark_jobs.tables._batch import RECORD, Batch, caching, decode_batch
+from odradek.spark_jobs.tables._head import Head
+from odradek.spark_jobs.tables._letters import DeadLetterTopic
+from odradek.spark_jobs.tables._partitioning import check_levels
+from odradek.spark_jobs.tables._progress import Letters, Note, furthest, locate
+from odradek.spark_jobs.tables.decoding import Values
 from odradek.spark_jobs.tables.formats import Table
 
 COMPACT_EVERY_BATCHES = 100
-_RECORD = ("topic", "partition", "offset", "timestamp", "key", "value", "headers")
 
 
 @dataclass
@@ -36,93 +38,113 @@ class BatchWriter:
     dead_letters: Mapping[str, str] | None
     """The options of the sink for rejected records. Without them, such a record fails the batch."""
     compact: bool
+    expire: bool = False
+
+    def resume(self, spark: Any, options: ReadOptions) -> None:
+        """Before the query starts: move the checkpoint to the table's position."""
+        table, checkpoint = self.open_table(spark), Checkpoint(Files(spark, self.path), self.checkpoint)
+        head, note = locate(spark, table, options, checkpoint.reached(), upsert=self.upsert)
+        if note.text() != table.note():
+            table.save_note(note.text())
+        if note.position is None:
+            return
+        if note.position != head.position:
+            _commit_offsets(table, head, note.position, note.state)
+        checkpoint.move_to(note.position)
 
     def __call__(self, frame: Any, batch_id: int) -> dict[str, int]:
         spark = frame.sparkSession
-        table = self.open_table(spark)
-        query = Checkpoint(Files(spark, self.path), self.checkpoint).query_id()
-        with contextlib.ExitStack() as stack:
-
-            def cached(rows: Any) -> Any:
-                stack.callback(rows.unpersist)
-                return rows.persist()
-
-            records = cached(frame.select(*_RECORD))
-            total = records.count()
-            if not total:
+        table, checkpoint = self.open_table(spark), Checkpoint(Files(spark, self.path), self.checkpoint)
+        end = checkpoint.position(batch_id)
+        head = table.head()
+        with caching() as cached:
+            records = cached(frame.select(*RECORD))
+            records.count()  # Spark expects every batch to be read
+            if head.position == end:
                 return {"records": 0, "dead_letters": 0}
-            current = table.read().schema
-            groups = [each._replace(records=cached(each.records)) for each in self._groups(records)]
-            schema, groups = self._fit(table, current, groups)
-            rejected = _union([each.records.where(f.isnotnull(ERROR)).drop(DECODED) for each in groups])
-            failed = rejected.count()
-            if failed:
-                self._reject(rejected, failed, query, batch_id)
-            if added := list(c.additions(current, schema)):
-                table.add_columns(added)
-            rows = _union([_rows(each, schema) for each in groups])
-            if failed < total and self.upsert:
-                table.upsert(rows, query)
-            elif failed < total:
-                table.append(
-                    rows.repartition(c.TOPIC, c.PARTITION).sortWithinPartitions(*c.RECORD.names[:3]), query, batch_id
-                )
-        if self.compact and batch_id % COMPACT_EVERY_BATCHES == COMPACT_EVERY_BATCHES - 1:
-            table.compact()
-        return {"records": total - failed, "dead_letters": failed}
+            note = _note_before(table, head, checkpoint.position(batch_id - 1) if batch_id else None, end)
+            batch = decode_batch(records, self.values, table, table.read().schema, cached, upsert=self.upsert)
+            if batch.failed and self.dead_letters is None:
+                raise _rejection(batch)
+            # Before the letters, so that a repeated batch meets the same columns and rejects the same records.
+            rows = _make_columns(table, batch, note)
+            note = self._write_letters(table, batch, note, end)
+            if self.upsert and batch.accepted:
+                with table.marked(end, note.state):
+                    table.upsert(rows, checkpoint.query_id())
+                if (head := table.head()).position != end:  # a MERGE that changes no row need not commit
+                    _commit_offsets(table, head, end, note.state)
+            else:
+                with table.marked(end, note.state):
+                    ordered = rows.repartition(c.TOPIC, c.PARTITION).sortWithinPartitions(*c.RECORD.names[:3])
+                    table.add_rows(ordered, head)
+            table.save_note(note.closed_at(Position(end.offsets, end.topic_ids)).text())
+        if batch_id % COMPACT_EVERY_BATCHES == COMPACT_EVERY_BATCHES - 1:
+            self.maintain(table)
+        return {"records": batch.accepted, "dead_letters": batch.failed}
 
-    def _groups(self, records: Any) -> list[Group]:
-        """Every record in exactly one group."""
-        is_keyless = f.isnull("key") & f.lit(self.upsert)
-        is_decoded = f.isnotnull("value") & ~is_keyless
-        others = undecoded(
-            records.where(~is_decoded), f.when(is_keyless, "the record has no key, which --upsert needs")
-        )
-        try:
-            return [others, *self.values.groups(records.where(is_decoded))]
-        except (RegistryError, MissingPackageError) as error:
-            raise click.ClickException(str(error)) from None
+    def maintain(self, table: Table, *, has_grown: bool = True) -> int:
+        """Compact and expire, as far as that is enabled. Returns by how many the number of data files fell."""
+        compacted = table.compact() if self.compact and has_grown else 0
+        if self.expire:
+            table.expire()
+        return compacted
 
-    def _fit(self, table: Table, schema: Any, groups: list[Group]) -> tuple[Any, list[Group]]:
-        """The table's schema with the groups' new fields, and the groups; those that conflict with it are rejected."""
-        fitted = []
-        for group in groups:
-            try:
-                if group.schema is not None:
-                    columns = c.value_columns(group.records.schema[DECODED].dataType)
-                    for name in columns.names:
-                        if self.upsert and not table.can_upsert(name):
-                            raise c.SchemaConflictError(f"this table format cannot upsert a column named {name!r}")
-                    schema = c.merged(schema, columns)
-                fitted.append(group)
-            except c.SchemaConflictError as error:
-                fitted.append(undecoded(group.records, f"{group.schema} does not fit the table: {error}"))
-        return schema, fitted
+    def _write_letters(self, table: Table, batch: Batch, note: Note, end: Position) -> Note:
+        """Store the open note, then write the batch's dead letters. Returns the note."""
+        if not batch.failed or self.dead_letters is None:
+            table.save_note(note.text())
+            return note
+        topic, earlier = DeadLetterTopic(self.dead_letters, table.name), note.letters
+        letters = Letters(earlier.since, furthest(earlier.until, end)) if earlier else Letters(topic.end(), end)
+        note = replace(note, letters=letters)
+        table.save_note(note.text())
+        topic.write(batch.rejected, batch.largest, earlier.since if earlier else None)
+        return note
 
-    def _reject(self, rejected: Any, count: int, query: str, batch_id: int) -> None:
-        """Write records to the dead-letter topic in one transaction, which a replayed batch does not repeat."""
-        ordered = rejected.repartition(1).sortWithinPartitions("topic", "partition", "offset")
-        if self.dead_letters is None:
-            first = ordered.first()
+
+def _note_before(table: Table, head: Head, previous: Position | None, end: Position) -> Note:
+    """The open note of the batch from ``previous`` to ``end``. Raises click.ClickException."""
+    text = table.note()
+    note = Note() if text is None else Note.parse(text)
+    if head.position is not None:
+        if head.position != previous:
             raise click.ClickException(
-                f"{first['topic']}-{first['partition']} offset {first['offset']}: {first[ERROR]}. Rejected records in "
-                f"this batch: {count}; the batch was not written. To continue without them, add --dead-letter-topic"
+                "the table's offsets changed while the job ran: another job writes to it, or it was rolled back. "
+                "Run one job per table, and start it again to continue from the table's offsets"
             )
-        sources = {"error": ERROR, "topic": "topic", "partition": "partition", "offset": "offset"}
-        added = [
-            f.struct(f.lit(name).alias("key"), f.col(column).cast("string").cast("binary").alias("value"))
-            for name, column in sources.items()
-        ]
-        headers = f.concat(f.coalesce("headers", f.array()), f.array(*added))
-        identity = {"odradek.write.id": f"dead-letters-{query}", "odradek.batch.id": str(batch_id)}
-        options = {**self.dead_letters, "odradek.delivery": "effectively-once", **identity}
-        letters = ordered.select("key", "value", headers.alias("headers"))
-        letters.write.format("odradek").mode("append").options(**options).save()
+        note = replace(note, state=head.state)
+    offsets = (end.query_start or {}) if previous is None else previous.offsets_valid_in(end)
+    return replace(note.closed_at(Position(offsets, end.topic_ids)), is_open=True)
 
 
-def _rows(group: Group, schema: Any) -> Any:
-    return c.table_rows(group.records.where(f.isnull(ERROR)), DECODED, schema)
+def _make_columns(table: Table, batch: Batch, note: Note) -> Any:
+    """Add the batch's new columns, and partition the table if it was waiting for them. Returns the batch's rows."""
+    has_values = any(not name.startswith(c.PREFIX) for name in batch.schema.names)
+    is_due = has_values and table.awaits_columns()
+    if is_due:
+        check_levels(table.partitioning, batch.schema)
+    if added := list(c.additions(table.read().schema, batch.schema)):
+        table.add_columns(added)
+    if not is_due:
+        return table.with_periods(batch.rows)
+    assert note.position is not None
+    with table.marked(table.head().position or note.position, note.state):
+        table.partition()
+    added_names = table.read().columns[len(batch.schema) :]
+    return table.with_periods(
+        batch.rows.withColumns(dict.fromkeys(added_names, f.lit(None))) if added_names else batch.rows
+    )
 
 
-def _union(frames: list[Any]) -> Any:
-    return functools.reduce(lambda first, second: first.union(second), frames)
+def _commit_offsets(table: Table, head: Head, position: Position, state: Mapping[str, Any]) -> None:
+    with table.marked(position, state):
+        table.add_rows(table.read().limit(0), head)
+
+
+def _rejection(batch: Batch) -> click.ClickException:
+    first = batch.rejected.select("topic", "partition", "offset", ERROR).orderBy("topic", "partition", "offset").first()
+    return click.ClickException(
+        f"{first['topic']}-{first['partition']} offset {first['offset']}: {first[ERROR]}. Rejected records in "
+        f"this batch: {batch.failed}; the batch was not written. To continue without them, add --dead-letter-topic"
+    )

@@ -26,6 +26,7 @@ from tests.spark.tables import (
     read_table,
     record,
     send,
+    table_command,
     values,
 )
 from tests.spark.test_schema_registry import AT, avro
@@ -33,10 +34,6 @@ from tests.spark.test_table import job, kind  # noqa: F401
 from tests.spark.topics import fill, make_topic
 
 # ruff: noqa: F811
-
-
-def table_command(cluster, kind, path, topic, *more):
-    return ["table", path, "--format", kind, "--topics", topic, "-b", cluster.bootstrap, *more]
 
 
 @pytest.mark.parametrize("mode", [[], ["--upsert"]], ids=["append", "upsert"])
@@ -127,7 +124,7 @@ def test_an_empty_topic_compaction_and_refusals(job, kind, cluster, tmp_path):
     assert values(read_table(kind, path)) == [{"value": b"%d" % number} for number in range(6)]
     assert "is not an archive" in job.fail("archive", path, "--topics", topic, "-b", cluster.bootstrap)
     shutil.move(path / "_odradek_table", tmp_path / "saved")
-    assert "records would be written twice" in job.fail(*command)
+    assert job.run(*command)["records"] == 0
     other = tmp_path / "other"
     shutil.move(tmp_path / "saved", other / "_odradek_table")
     assert "does not exist" in job.fail(*table_command(cluster, kind, other, topic))
@@ -147,7 +144,7 @@ def test_a_catalog_table_whose_snapshots_expired_before_a_replay(job, kind, clus
     job.sql("CALL lake.system.expire_snapshots('shop.orders', TIMESTAMP '2999-01-01 00:00:00')")
     assert job.sql("SELECT operation FROM lake.shop.orders.snapshots") == [{"operation": "replace"}]
     forget_last_commit(path, kind)
-    assert job.run(*command)["batches"] >= 1
+    assert job.run(*command)["records"] == 0
     assert values(read_table(kind, tmp_path / "shop" / "orders")) == [{"value": b"1"}, {"value": b"2"}]
     job.run(*table_command(cluster, kind, tmp_path / "second", topic, "--iceberg-table", "lake.shop.other"))
     assert "belongs to --iceberg-table lake.shop.orders" in job.fail(*command, "--iceberg-table", "lake.shop.other")
@@ -199,7 +196,7 @@ def test_delta_and_s3_under_spark_connect(cluster, tmp_path, monkeypatch):
                 send(cluster, topic, [Record(b"k", b"%d" % number), Record(b"k", b"bad %d" % number)])
                 assert job.run(*command)["dead_letters"] == 1
             forget_last_commit(path, "delta")
-            assert job.run(*command)["batches"] == 1
+            assert job.run(*command)["dead_letters"] == 0
             assert values(read_table("delta", path)) == [{"value": 1}]
             assert [each.value() for each in committed_records(cluster, f"{topic}-dead")] == [b"bad 0", b"bad 1"]
             archive_twice_and_restore(job, cluster, tmp_path / "delta", "--format", "delta")

@@ -3,13 +3,16 @@
 import contextlib
 import json
 import os
+import pkgutil
 import signal
 import subprocess
 import sys
 import traceback
 from importlib.metadata import version
 from typing import NamedTuple
+from unittest import mock
 
+import click
 from click.testing import CliRunner
 
 from odradek.cli.spark import command
@@ -53,7 +56,7 @@ class Driver:
         self._spark_arguments = spark_arguments
 
     def _ask(self, request):
-        print(json.dumps(request), file=self._process.stdin, flush=True)
+        print(json.dumps(request, default=str), file=self._process.stdin, flush=True)
         for line in self._process.stdout:
             if line.startswith("RESULT "):
                 return json.loads(line.removeprefix("RESULT "))
@@ -71,6 +74,15 @@ class Driver:
         assert outcome.exit_code != 0
         assert "Error: " in outcome.stderr, outcome.stderr[-6000:]
         return outcome.stderr.partition("Error: ")[2]
+
+    def crash(self, step, *arguments):
+        """Run a command that dies in its first batch, right after a step in `STEPS`."""
+        outcome = Outcome(*self._ask({"crash": step, "arguments": [*map(str, arguments), *self._spark_arguments]}))
+        assert f"Error: crashed after {step}" in outcome.stderr, outcome.stderr[-6000:]
+
+    def call(self, function, *arguments):
+        """The result of `function(spark, *arguments)`, in the session of the last command."""
+        return self._ask({"call": f"{function.__module__}:{function.__name__}", "arguments": arguments})
 
     def sql(self, statement):
         """The rows of a statement, in the session of the last command."""
@@ -99,6 +111,39 @@ def driver(directory, environment, spark_arguments=SPARK_ARGUMENTS):
             os.killpg(process.pid, signal.SIGKILL)
 
 
+STEPS = ("note", "letters", "commit")
+
+
+@contextlib.contextmanager
+def _crashing(step):
+    from odradek.spark_jobs.tables import writer
+
+    def crash(*_):
+        raise click.ClickException(f"crashed after {step}")
+
+    write_letters = writer.BatchWriter._write_letters
+
+    def replaced(self, table, *arguments):
+        if step == "note":
+            save = table.save_note
+            table.save_note = lambda text: crash(save(text))
+        note = write_letters(self, table, *arguments)
+        if step == "letters":
+            crash()
+        table.save_note = crash
+        return note
+
+    with mock.patch.object(writer.BatchWriter, "_write_letters", replaced):
+        yield
+
+
+def _invoke(arguments):
+    done = CliRunner().invoke(command, arguments)
+    is_crash = done.exception is not None and not isinstance(done.exception, SystemExit)
+    trace = "".join(traceback.format_exception(done.exception)).replace("Error: ", "Error - ") if is_crash else ""
+    return [done.exit_code, done.stdout, done.stderr + trace]
+
+
 def _serve():
     from pyspark.sql import SparkSession
 
@@ -106,13 +151,13 @@ def _serve():
         request = json.loads(line)
         if isinstance(request, str):
             response = [row.asDict(True) for row in SparkSession.getActiveSession().sql(request).collect()]
+        elif isinstance(request, list):
+            response = _invoke(request)
+        elif "call" in request:
+            response = pkgutil.resolve_name(request["call"])(SparkSession.getActiveSession(), *request["arguments"])
         else:
-            done = CliRunner().invoke(command, request)
-            is_crash = done.exception is not None and not isinstance(done.exception, SystemExit)
-            trace = (
-                "".join(traceback.format_exception(done.exception)).replace("Error: ", "Error - ") if is_crash else ""
-            )
-            response = [done.exit_code, done.stdout, done.stderr + trace]
+            with _crashing(request["crash"]):
+                response = _invoke(request["arguments"])
         print("RESULT " + json.dumps(response, default=str), flush=True)
 
 

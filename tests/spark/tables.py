@@ -2,6 +2,7 @@
 
 import io
 import json
+from pathlib import Path
 from typing import NamedTuple
 
 import fastavro
@@ -107,3 +108,44 @@ def forget_last_commit(path, kind):
     last.with_name(f".{last.name}.crc").unlink(missing_ok=True)
     for name in ("version-hint.text", ".version-hint.text.crc"):  # Iceberg replaces its hint after a commit
         (path / "metadata" / name).unlink(missing_ok=True)
+
+
+def table_command(cluster, kind, path, topic, *more):
+    return ["table", path, "--format", kind, "--topics", topic, "-b", cluster.bootstrap, *more]
+
+
+def sql_name(job, kind, path):
+    """The name of the table at a path in the driver's session."""
+    return job.call(_sql_name, kind, path)
+
+
+def _sql_name(spark, kind, path):
+    from odradek.spark_jobs.jobs.table import open_table
+
+    return open_table(kind, path, None, spark).name
+
+
+def erase_history(job, kind, path):
+    """Maintenance by someone else, after which none of the job's commits is in the table's history."""
+    job.call(_erase_history, kind, path)
+
+
+def _erase_history(spark, kind, path):
+    from pyspark.sql.functions import lit
+
+    name = _sql_name(spark, kind, path)
+    if kind == "iceberg":
+        spark.table(name).writeTo(name).overwrite(lit(True))
+        catalog = name.partition(".")[0]
+        spark.sql(f"CALL {catalog}.system.expire_snapshots('{name}', TIMESTAMP '2999-01-01 00:00:00')").collect()
+        assert spark.table(f"{name}.snapshots").count() == 1
+        return
+    spark.sql(f"ALTER TABLE {name} SET TBLPROPERTIES ('maintained' = 'yes')")
+    logs = spark._jvm.org.apache.spark.sql.delta.DeltaLog
+    logs.forTable(spark._jsparkSession, path).checkpoint()
+    files = [each for each in Path(path, "_delta_log").iterdir() if each.name.lstrip(".")[:20].isdigit()]
+    latest = max(each.name.lstrip(".")[:20] for each in files)
+    for each in files:
+        if each.name.lstrip(".")[:20] < latest:
+            each.unlink()
+    logs.clearCache()

@@ -54,7 +54,7 @@ def test_append_with_schema_evolution_dead_letters_and_a_replay(job, kind, clust
     )
     assert job.run(*command) == {"batches": 1, "records": 1, "dead_letters": 3, "files_compacted": 0}
     forget_last_commit(path, kind)
-    assert job.run(*command)["batches"] == 1
+    assert job.run(*command)["records"] == 0
 
     table = read_table(kind, path)
     assert table.schema.field("id").type == pa.int64()

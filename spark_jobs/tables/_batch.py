@@ -1,0 +1,133 @@
+"""Turns records into the rows of a table and the records that it rejects. Nothing is written."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Any
+
+import click
+from pyspark.sql import functions as f
+
+from odradek.schemas.registry import RegistryError
+from odradek.spark_jobs.schemas.apply import ERROR
+from odradek.spark_jobs.schemas.decoders import MissingPackageError
+from odradek.spark_jobs.tables import columns as c
+from odradek.spark_jobs.tables._letters import REASON_CHARACTERS, record_bytes
+from odradek.spark_jobs.tables._partitioning import refusal
+from odradek.spark_jobs.tables.decoding import DECODED, Group, Values, undecoded
+from odradek.spark_jobs.tables.formats import Table
+
+RECORD = ("topic", "partition", "offset", "timestamp", "key", "value", "headers")
+
+
+@dataclass(frozen=True, slots=True)
+class Batch:
+    """``schema`` is the table's with the new fields of the ``accepted`` records, which ``rows`` has."""
+
+    schema: Any
+    rows: Any
+    accepted: int
+    rejected: Any
+    failed: int
+    largest: int
+    """The size of the largest rejected record."""
+
+
+@contextlib.contextmanager
+def caching() -> Iterator[Callable[[Any], Any]]:
+    """Yields a function that caches a DataFrame until the end of the block."""
+    with contextlib.ExitStack() as stack:
+
+        def cached(rows: Any) -> Any:
+            stack.callback(rows.unpersist)
+            return rows.persist()
+
+        yield cached
+
+
+def decode_batch(
+    records: Any, values: Values, table: Table, schema: Any, keep: Callable[[Any], Any], *, upsert: bool = False
+) -> Batch:
+    """Decode records for a table with this schema. ``keep`` caches a DataFrame. Raises click.ClickException.
+
+    Schemas add their columns in the order of their first decoded records, so batch boundaries do not change the result
+    within a partition.
+    """
+    groups = [each._replace(records=keep(_checked(table, each))) for each in _groups(records, values, upsert)]
+    usable: list[Group] = []
+    accepted = failed = largest = 0
+    for found in sorted(_summaries(groups), key=lambda each: tuple(each["first"] or ())):
+        group, good = groups[found["group"]], found["records"] - found["failed"]
+        try:
+            if good and group.schema is not None:
+                schema = _fitted(table, schema, group, upsert)
+        except c.SchemaConflictError as error:
+            reason = f.coalesce(ERROR, f.lit(f"{group.schema} does not fit the table: {error}"))
+            groups[found["group"]] = Group(group.records.withColumn(ERROR, reason), None)
+            good = 0
+        accepted, failed = accepted + good, failed + found["records"] - good
+        largest = max(largest, (found["largest_failed"] or 0) if good else found["largest"])
+        if good:
+            usable.append(group)
+    usable = usable or [undecoded(records.limit(0))]
+    rows = [c.table_rows(each.records.where(f.isnull(ERROR)), DECODED, schema) for each in usable]
+    reason = f.substring(ERROR, 1, REASON_CHARACTERS).alias(ERROR)
+    rejected = _union([each.records.where(f.isnotnull(ERROR)).select(*RECORD, reason) for each in groups])
+    return Batch(schema, _union(rows), accepted, rejected, failed, largest)
+
+
+def _groups(records: Any, values: Values, upsert: bool) -> list[Group]:
+    """Every record in exactly one group."""
+    is_keyless = f.isnull("key") & f.lit(upsert)
+    is_decoded = f.isnotnull("value") & ~is_keyless
+    others = undecoded(records.where(~is_decoded), f.when(is_keyless, "the record has no key, which --upsert needs"))
+    try:
+        return [others, *values.groups(records.where(is_decoded))]
+    except (RegistryError, MissingPackageError) as error:
+        raise click.ClickException(str(error)) from None
+
+
+def _checked(table: Table, group: Group) -> Any:
+    """The group's records, with an error for those whose values cannot name a partition."""
+    if group.schema is None or not table.partitioning:
+        return group.records
+    kind = group.records.schema[DECODED].dataType
+    reason = refusal(table.partitioning, f.col(DECODED), kind, keeps_empty=table.has_hidden_partitioning)
+    return group.records.withColumn(ERROR, f.coalesce(ERROR, reason))
+
+
+def _summaries(groups: list[Group]) -> list[Any]:
+    """The counts and sizes of each group that has records, and the place of its first decoded record."""
+    place, is_failed = f.struct("topic", "partition", "offset"), f.isnotnull(ERROR)
+    columns = [f.when(~is_failed, place).alias("place"), is_failed.alias("is_failed"), record_bytes().alias("bytes")]
+    parts = [each.records.select(f.lit(number).alias("group"), *columns) for number, each in enumerate(groups)]
+    summary = (
+        _union(parts)
+        .groupBy("group")
+        .agg(
+            f.count("*").alias("records"),
+            f.count_if("is_failed").alias("failed"),
+            f.min("place").alias("first"),
+            f.max("bytes").alias("largest"),
+            f.max(f.when(f.col("is_failed"), f.col("bytes"))).alias("largest_failed"),
+        )
+    )
+    return list(summary.collect())
+
+
+def _fitted(table: Table, schema: Any, group: Group, upsert: bool) -> Any:
+    """The table's schema with the group's new fields. Raises SchemaConflictError."""
+    columns = c.value_columns(group.records.schema[DECODED].dataType)
+    for name in columns.names:
+        if name.lower() in (each.derived for each in table.partitioning):
+            raise c.SchemaConflictError(f"the field name {name!r} is reserved")
+        if upsert and not table.can_upsert(name):
+            raise c.SchemaConflictError(f"this table format cannot upsert a column named {name!r}")
+    return c.merged(schema, columns)
+
+
+def _union(frames: list[Any]) -> Any:
+    return functools.reduce(lambda first, second: first.union(second), frames)

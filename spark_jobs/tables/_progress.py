@@ -1,0 +1,135 @@
+"""How far a table has got in its topics.
+
+Every commit of the job carries the end offsets and topic ids of its batch, and the latest such commit is the truth.
+Maintenance can remove it from the table's history, so the job also keeps a `Note` that maintenance leaves alone. The
+note is not part of a commit. Where it cannot say whether a batch was committed, the rows decide.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
+
+from pyspark.sql import functions as f
+
+from odradek.spark_jobs.cluster import ClusterMetadata
+from odradek.spark_jobs.options import Partition, ReadOptions
+from odradek.spark_jobs.position import Position
+from odradek.spark_jobs.tables import columns as c
+from odradek.spark_jobs.tables._ranges import log_edges, read_ranges, retained
+
+if TYPE_CHECKING:
+    from odradek.spark_jobs.tables._head import Head
+    from odradek.spark_jobs.tables.formats import Table
+
+NOWHERE = Position({})
+
+
+@dataclass(frozen=True, slots=True)
+class Letters:
+    """Records before ``until`` may have dead letters already, at or after ``since`` in the dead-letter topic."""
+
+    since: Position
+    until: Position
+
+
+@dataclass(frozen=True, slots=True)
+class Note:
+    """The table has reached ``position``, which is None before its first batch. If open, it may be further."""
+
+    position: Position | None = None
+    is_open: bool = False
+    letters: Letters | None = None
+    state: Mapping[str, Any] = field(default_factory=dict)
+
+    def text(self) -> str:
+        """As JSON."""
+        letters = self.letters and [self.letters.since.to_json(), self.letters.until.to_json()]
+        position = self.position and self.position.to_json()
+        return json.dumps({"position": position, "open": self.is_open, "letters": letters, "state": self.state})
+
+    @classmethod
+    def parse(cls, text: str) -> Note:
+        """The reverse of `text`."""
+        found = json.loads(text)
+        position = None if found["position"] is None else Position.parse(found["position"])
+        letters = found["letters"] and Letters(*map(Position.parse, found["letters"]))
+        return cls(position, found["open"], letters, found["state"])
+
+    def closed_at(self, position: Position) -> Note:
+        """The note of a table that is exactly at a position, without the letters that it has passed."""
+        is_pending = self.letters is not None and is_ahead(self.letters.until, position)
+        return Note(position, False, self.letters if is_pending else None, self.state)
+
+
+def is_ahead(one: Position | None, other: Position) -> bool:
+    """Whether ``one`` is past ``other`` in some partition. Offsets of different topic ids are not compared."""
+    return one is not None and any(at > other.offsets.get(each, 0) for each, at in one.offsets_valid_in(other).items())
+
+
+def furthest(older: Position, newer: Position) -> Position:
+    """The higher offset of each partition. Of a recreated topic, only the newer offsets count."""
+    offsets = older.offsets_valid_in(newer)
+    offsets |= {each: max(at, offsets.get(each, 0)) for each, at in newer.offsets.items()}
+    return Position(offsets, {**older.topic_ids, **newer.topic_ids})
+
+
+def locate(
+    spark: Any, table: Table, options: ReadOptions, checkpoint: Position | None, *, upsert: bool = False
+) -> tuple[Head, Note]:
+    """The table's current version, and a closed note with the position at which to continue. Nothing is written.
+
+    ``checkpoint`` is a position that the checkpoint says was reached. Earlier releases recorded no other.
+    """
+    text = table.note()  # before the head: a running job writes in the same order
+    noted = Note() if text is None else Note.parse(text)
+    head = table.head()
+    note = replace(noted, position=head.position, state=head.state) if head.position else noted
+    # An earlier release wrote the table or has written to it since, or the table was rolled back.
+    is_stale = text is None or any(is_ahead(each, note.position or NOWHERE) for each in (checkpoint, noted.position))
+    # An upsert may be repeated, and only that restores the state of its commit.
+    if is_stale or (note.is_open and head.position is None and not upsert):
+        with ClusterMetadata(options) as metadata:
+            first, end = log_edges(metadata, options)
+            position = _by_rows(spark, metadata, options, table.read_at(head), note.position or checkpoint, first, end)
+        note = replace(note, position=position, letters=Letters(NOWHERE, end) if is_stale else note.letters)
+    return head, replace(note, is_open=False)
+
+
+def _by_rows(
+    spark: Any,
+    metadata: ClusterMetadata,
+    options: ReadOptions,
+    rows: Any,
+    floor: Position | None,
+    first: Position,
+    end: Position,
+) -> Position | None:
+    """The position after the last records that have rows. A commit takes all records up to an offset, or none.
+
+    A row counts only if the log has its record or has expired its offset, because it may be of a deleted topic with
+    the same name.
+    """
+    rows = rows.select(*(f.col(each).alias(each.removeprefix(c.PREFIX)) for each in c.RECORD.names[:5]))
+    highest = _ends(rows)
+    if not highest:
+        return floor
+    if floor is None:
+        floor = Position({each: min(at, highest.get(each, at)) for each, at in first.offsets.items()}, end.topic_ids)
+    recreated = floor.recreated_in(end)
+    highest = {each: at for each, at in highest.items() if each in end.offsets and each[0] not in recreated}
+    found = {each: at for each, at in highest.items() if at <= first.offsets[each]}
+    limit = Position({each: min(at, end.offsets[each]) for each, at in highest.items()}, end.topic_ids)
+    if ranges := retained(floor, first, limit):
+        records = read_ranges(spark, metadata, replace(options, columns=tuple(rows.columns)), ranges, end)
+        same = [records[name].eqNullSafe(rows[name]) for name in rows.columns]
+        found |= _ends(records.join(rows, same, "left_semi"))
+    ids = {topic: end.topic_ids[topic] for topic, _ in found if topic in end.topic_ids}
+    return furthest(floor, Position(found, ids))
+
+
+def _ends(records: Any) -> dict[Partition, int]:
+    found = records.groupBy("topic", "partition").agg(f.max("offset")).collect()
+    return {(topic, partition): offset + 1 for topic, partition, offset in found if offset is not None}

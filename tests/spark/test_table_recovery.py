@@ -1,0 +1,153 @@
+"""A table continues from its own commit, whatever became of its checkpoint, its history and its topic."""
+
+import shutil
+import uuid
+
+import pytest
+from confluent_kafka.admin import AdminClient, NewPartitions
+
+from tests.spark.table_driver import driver, jar_environment
+from tests.spark.tables import (
+    RELEASES,
+    Record,
+    committed_records,
+    erase_history,
+    forget_last_commit,
+    read_table,
+    send,
+    sql_name,
+    table_command,
+)
+from tests.spark.test_table import job, kind  # noqa: F401
+from tests.spark.topics import make_topic
+from tests.support.releases import KAFKA4_RELEASE, source_of
+
+# ruff: noqa: F811
+
+both_modes = pytest.mark.parametrize("mode", [[], ["--upsert"]], ids=["append", "upsert"])
+
+
+class Pipeline:
+    """A topic of numbers, each under a key of its own, and its table. Negative numbers are sent as invalid JSON."""
+
+    def __init__(self, cluster, kind, directory, mode=()):
+        # Spark redacts table properties that contain this word.
+        self.cluster, self.kind, self.topic = cluster, kind, make_topic(cluster, 1, name=f"token-{uuid.uuid4().hex}")
+        self.admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+        self.path, self.dead, self.sent = directory / "table", make_topic(cluster, 1), []
+        self.checkpoint, self.saved = self.path / "_odradek_table", directory / "saved"
+        schema = directory / "schema.json"
+        schema.write_text('{"type": "integer"}')
+        options = ["--json-schema", schema, "--dead-letter-topic", self.dead, "--no-compact", *mode]
+        self.command = table_command(cluster, kind, self.path, self.topic, *options)
+
+    def produce(self, *numbers, partition=0):
+        records = [Record(b"%d" % n, (b"%d" if n >= 0 else b"bad %d") % n, partition) for n in numbers]
+        send(self.cluster, self.topic, records)
+        self.sent += numbers
+
+    def save_checkpoint(self):
+        shutil.copytree(self.checkpoint, self.saved)
+
+    def restore_checkpoint(self):
+        shutil.rmtree(self.checkpoint)
+        shutil.copytree(self.saved, self.checkpoint)
+
+    def recreate_topic(self):
+        self.admin.delete_topics([self.topic])[self.topic].result()
+        make_topic(self.cluster, 1, name=self.topic)
+
+    def check(self):
+        rows = read_table(self.kind, self.path)["value"].to_pylist()
+        assert sorted(rows) == sorted(n for n in self.sent if n >= 0)
+        letters = [int(each.key()) for each in committed_records(self.cluster, self.dead)]
+        assert sorted(letters) == sorted(n for n in self.sent if n < 0)
+
+
+@both_modes
+def test_a_restored_or_lost_checkpoint(job, kind, cluster, tmp_path, mode):
+    pipeline = Pipeline(cluster, kind, tmp_path, mode)
+    pipeline.produce(0)
+    job.run(*pipeline.command)
+    pipeline.save_checkpoint()
+    pipeline.produce(1, -1)
+    job.run(*pipeline.command)
+    pipeline.restore_checkpoint()
+    pipeline.produce(2, 3)
+    assert job.run(*pipeline.command)["records"] == 2
+    erase_history(job, kind, pipeline.path)
+    shutil.rmtree(pipeline.checkpoint)
+    pipeline.admin.create_partitions([NewPartitions(pipeline.topic, 2)])[pipeline.topic].result()
+    pipeline.produce(4, partition=1)
+    assert job.run(*pipeline.command, "--option", "startingOffsets=latest")["records"] == 1
+    pipeline.check()
+
+
+@both_modes
+def test_crashes_between_the_steps_of_a_batch(job, kind, cluster, tmp_path, mode):
+    pipeline = Pipeline(cluster, kind, tmp_path, mode)
+    pipeline.produce(-1)
+    job.crash("letters", *pipeline.command)
+    shutil.rmtree(pipeline.checkpoint)
+    pipeline.produce(0, -2, 1, -3)
+    job.crash("commit", *pipeline.command)
+    erase_history(job, kind, pipeline.path)
+    pipeline.produce(-4, 2)
+    job.run(*pipeline.command)
+    pipeline.check()
+
+
+def test_a_recreated_topic_is_detected_without_a_checkpoint(job, kind, cluster, tmp_path):
+    pipeline = Pipeline(cluster, kind, tmp_path)
+    pipeline.produce(-1, 0)
+    job.run(*pipeline.command)
+    shutil.rmtree(pipeline.checkpoint)
+    pipeline.recreate_topic()
+    pipeline.produce(-1, 0, 1)
+    assert "was deleted and created again" in job.fail(*pipeline.command)
+    tolerant = [*pipeline.command, "--option", "failOnDataLoss=false"]
+    job.crash("letters", *tolerant)
+    job.run(*tolerant)
+    pipeline.check()
+
+
+def test_a_table_that_was_rolled_back_catches_up(job, kind, cluster, tmp_path):
+    pipeline = Pipeline(cluster, kind, tmp_path)
+    pipeline.produce(0)
+    job.run(*pipeline.command)
+    name = sql_name(job, kind, pipeline.path)
+    if kind == "delta":
+        back = f"RESTORE {name} TO VERSION AS OF {job.sql(f'DESCRIBE HISTORY {name}')[0]['version']}"
+    else:
+        (row,) = job.sql(f"SELECT snapshot_id FROM {name}.refs")
+        back = f"CALL {name.partition('.')[0]}.system.rollback_to_snapshot('{name}', {row['snapshot_id']})"
+    pipeline.produce(1, -1)
+    job.run(*pipeline.command)
+    job.sql(back)
+    assert job.run(*pipeline.command)["records"] == 1
+    pipeline.check()
+
+
+def test_tables_and_checkpoints_of_the_last_release_continue(job, kind, cluster, tmp_path):
+    environment = jar_environment(RELEASES[kind])
+    source = source_of(KAFKA4_RELEASE, tmp_path / "source")
+    spark_home = [environment["SPARK_HOME"].removesuffix("/pyspark")] if "SPARK_HOME" in environment else []
+    environment["PYTHONPATH"] = ":".join([*spark_home, str(source)])
+    cases = {}
+    with driver(source, environment) as released:
+        for case in ("replayed", "restored", "upsert"):
+            (tmp_path / case).mkdir()
+            pipeline = cases[case] = Pipeline(cluster, kind, tmp_path / case, ["--upsert"] * (case == "upsert"))
+            pipeline.produce(0, -1)
+            released.run(*pipeline.command)
+            assert not (pipeline.path / "_odradek_offsets").exists()
+        cases["restored"].save_checkpoint()
+        cases["restored"].produce(1, -2)
+        released.run(*cases["restored"].command)
+    forget_last_commit(cases["replayed"].path, kind)
+    cases["restored"].restore_checkpoint()
+    shutil.rmtree(cases["upsert"].checkpoint)
+    for pipeline in cases.values():
+        pipeline.produce(2, -3, 3)
+        assert job.run(*pipeline.command)["records"] == 2
+        pipeline.check()
