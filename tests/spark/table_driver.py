@@ -40,6 +40,7 @@ def jar_environment(release=None):
         environment = {**os.environ, **python_environment()}
     else:
         environment = releases.environment(releases.SUPPORTED[release])
+        del environment["SPARK_HOME"]  # with it, every Python worker would compile PySpark from its zip
     return {**environment, "ODRADEK_JAR_DIR": str(cache_folder() / "spark-jars")}
 
 
