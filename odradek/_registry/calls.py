@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from asyncio import BaseTransport
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, TypeVar
@@ -38,11 +39,17 @@ class Call:
     authorization: str
     forwarded_to: str | None
     caller: Caller
+    connection: BaseTransport | None
     is_current: bool = False
     """Whether the state has caught up with the topic since the request arrived."""
 
     def __repr__(self) -> str:
         return f"Call({self.method})"
+
+    def check_connected(self) -> None:
+        """A client that has given up retries, so its queued writes would only delay the others."""
+        if self.connection is None or self.connection.is_closing():
+            raise RestError(Code.REQUEST_TIMEOUT, "The client has disconnected")
 
     def headers(self) -> dict[str, str]:
         """For forwarding. The writer checks the user's permissions again."""

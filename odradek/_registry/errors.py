@@ -39,7 +39,6 @@ class Code(IntEnum):
     STORE = 50001
     TIMEOUT = 50002
     FORWARDING = 50003
-    NO_WRITER = 50004
 
 
 class RestError(Exception):

@@ -40,7 +40,6 @@ class Epoch:
         client = topic.client
         self._topic = topic
         self._transaction = Transaction(client, client.clock, transactional_id(topic.partition.topic), _STEP_TIMEOUT_MS)
-        topic.check_compaction()
         self._transaction.begin(_TRANSACTION_TIMEOUT_MS)
         self._producer = Producer(client, client.clock, _SETTINGS, self._transaction, on_stored=self._on_stored)
         self._end: int | None = None

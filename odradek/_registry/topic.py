@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import TypeVar
+
 from odradek.client._configs import TOPIC_RESOURCE, describe_configs
 from odradek.client._fetcher import Fetcher, FetchError, FetchSettings, PartitionGone
 from odradek.client._offsets import EARLIEST, LATEST, find_offsets
 from odradek.client._routing import is_retriable
-from odradek.client._topics import NOT_YET, TOPIC_PATIENCE_MS, create_topic
+from odradek.client._topics import NOT_YET, create_topic, described_topics
 from odradek.client.batches import Fetched, visible_records
 from odradek.client.errors import CommandError
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.timer._pause import pause
+
+T = TypeVar("T")
 
 _UNCOMMITTED, _COMMITTED = 0, 1
 _REPLICAS = 3
@@ -38,20 +44,24 @@ class SchemasTopic:
     def open(self, replication_factor: int | None) -> int:
         """Create the topic if it is missing, and return its first offset. Raises CommandError, ApiError, OSError."""
         client, name = self.client, self.partition.topic
-        known = client.metadata([name])
-        if name not in known.topics or known.topics[name].error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            replicas = replication_factor or max(1, min(_REPLICAS, len(known.brokers)))
+        known = described_topics(client, client.clock, [name], client.request_timeout_ms).get(name)
+        if known is None or known.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            replicas = replication_factor or min(_REPLICAS, len(client.brokers()))
             configs = {
                 "cleanup.policy": "compact",
                 "min.insync.replicas": str(replicas // 2 + 1 if replicas > 2 else 1),
                 "unclean.leader.election.enable": "false",
             }
             create_topic(client, name, 1, replicas, configs.items(), exist_ok=True)
-        found = client.topic(name, refresh=True)
+        found = self._once_known(lambda: client.topic(name, refresh=True))
         if len(found.partitions) != 1:
             raise CommandError(f"{name} has {len(found.partitions)} partitions, and a registry's topic must have one")
         self._topic_id = found.topic_id
-        self.check_compaction()
+        policy = self._once_known(self._cleanup_policy)
+        if {each.strip() for each in policy.split(",")} != {"compact"}:
+            raise CommandError(
+                f"{name} has cleanup.policy={policy}, so retention would delete schemas; set cleanup.policy=compact"
+            )
         self._position = self._offset(EARLIEST, _UNCOMMITTED, client.failover_timeout_ms)
         self._fetcher.route({}, {name: self._topic_id})
         return self._position
@@ -60,26 +70,17 @@ class SchemasTopic:
         """End the retries of calls on other threads, for which the process would wait at its exit."""
         self._closed = True
 
-    def check_compaction(self) -> None:
-        """Raises CommandError if retention could delete schemas."""
-        name, clock = self.partition.topic, self.client.clock
-        deadline = clock.monotonic_ms() + TOPIC_PATIENCE_MS
-        while True:
-            (result,) = describe_configs(self.client, TOPIC_RESOURCE, [name], ["cleanup.policy"])
-            if result.error_code not in NOT_YET or clock.monotonic_ms() >= deadline:
-                break
-            pause(clock, self.client.retry_backoff_ms)
-        if result.error_code:
-            raise ApiError(ErrorCode.of(result.error_code), f"the configs of {name}")
-        policy = next(each.value for each in result.configs if each.name == "cleanup.policy")
-        if {each.strip() for each in policy.split(",")} != {"compact"}:
-            raise CommandError(
-                f"{name} has cleanup.policy={policy}, so retention would delete schemas; set cleanup.policy=compact"
-            )
-
     def check_identity(self) -> None:
-        """Raises TopicLostError if the topic was deleted and created again."""
-        if self.client.topic(self.partition.topic, refresh=True).topic_id != self._topic_id:
+        """Raises TopicLostError if the topic was deleted and created again.
+
+        Only the leader is asked: it has the records, and any other broker may hang without harm to the topic.
+        """
+        name = self.partition.topic
+        request = MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False)
+        (found,) = self.client.call_leader(name, 0, request).topics
+        if found.error_code:
+            raise ApiError(ErrorCode.of(found.error_code), name)
+        if found.topic_id != self._topic_id:
             raise self._lost("was deleted and created again")
 
     def committed_end(self, timeout_ms: int) -> int:
@@ -109,6 +110,24 @@ class SchemasTopic:
         found = [record for part in parts for batch in part.batches for record in part.records(batch)]
         self._position = parts[-1].end if parts else self._position
         return found, self._position
+
+    def _cleanup_policy(self) -> str:
+        (result,) = describe_configs(self.client, TOPIC_RESOURCE, [self.partition.topic], ["cleanup.policy"])
+        if result.error_code:
+            raise ApiError(ErrorCode.of(result.error_code), f"the configs of {self.partition.topic}")
+        return str(next(each.value for each in result.configs if each.name == "cleanup.policy"))
+
+    def _once_known(self, ask: Callable[[], T]) -> T:
+        """Brokers hear of a new topic one after the other."""
+        clock = self.client.clock
+        deadline = clock.monotonic_ms() + self.client.request_timeout_ms
+        while True:
+            try:
+                return ask()
+            except ApiError as error:
+                if error.code not in NOT_YET or clock.monotonic_ms() >= deadline:
+                    raise
+            pause(clock, self.client.retry_backoff_ms)
 
     def _offset(self, which: int, isolation_level: int, timeout_ms: int) -> int:
         found, failures = find_offsets(

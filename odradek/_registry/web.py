@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from typing import Any
-from urllib.parse import unquote
+from urllib.parse import unquote_to_bytes
 
 from aiohttp import web
 from aiohttp.http import HttpProcessingError
@@ -62,9 +62,8 @@ class Front:
         authorization = headers.get("Authorization", "") if self._logins else ""
         caller = await self._logins.caller(authorization) if self._logins else _ANYBODY
         route, context, path = _find(method, url.raw_path)
-        call = Call(
-            method, url.raw_path_qs, context, path, url.query, b"", authorization, headers.get(FORWARDED), caller
-        )
+        target, meant_for = url.raw_path_qs, headers.get(FORWARDED)
+        call = Call(method, target, context, path, url.query, b"", authorization, meant_for, caller, request.transport)
         if method == "GET":
             return await self._read(route, call)
         if "Origin" in headers:
@@ -131,8 +130,8 @@ def without_requests(record: logging.LogRecord) -> bool:
 def _find(method: str, raw_path: str) -> tuple[Route, str, dict[str, str]]:
     """The route, the context and the path's variables. Segments are decoded singly, since a subject may hold `/`."""
     try:
-        segments = [unquote(each, errors="strict") for each in raw_path.strip("/").split("/")]
-    except UnicodeDecodeError:
+        segments = [unquote_to_bytes(each).decode() for each in raw_path.strip("/").split("/")]
+    except UnicodeError:
         raise RestError(Code.BAD_REQUEST, "The path is not UTF-8") from None
     context = DEFAULT_CONTEXT
     if len(segments) > 2 and segments[0] == "contexts":

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any
 from weakref import WeakValueDictionary
 
@@ -55,6 +56,7 @@ class Writes:
         while True:
             try:
                 async with self._locks.setdefault(scope, asyncio.Lock()):
+                    call.check_connected()
                     await store.catch_up()
                     decide = await prepare()
                     change = decide()
@@ -63,7 +65,7 @@ class Writes:
                     if not store.is_writer:
                         await store.settled()
                     if store.is_writer:
-                        return await store.commit(decide)
+                        return await store.commit(partial(_if_connected, call, decide))
             except StaleError:
                 continue
             except NotWriterError as error:
@@ -98,6 +100,11 @@ class Writes:
     async def _back_off(self) -> None:
         """Random, so that two instances do not keep fencing each other."""
         await asyncio.sleep(self._chance.random() * _BACKOFF_S)
+
+
+def _if_connected(call: Call, decide: Callable[[], Change]) -> Change:
+    call.check_connected()
+    return decide()
 
 
 def _check_repeatable(call: Call, error: NotWriterError) -> None:
