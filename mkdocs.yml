@@ -67,6 +67,10 @@ nav:
       - Producing and consuming: command-line/produce-and-consume.md
       - Schema registries: command-line/schemas.md
       - Coming from kcat and rpk: command-line/kcat-and-rpk.md
+  - Schema registry:
+      - Overview and REST API: registry/README.md
+      - Operating the registry: registry/operations.md
+      - Securing the registry: registry/security.md
   - Concepts:
       - Overview: concepts/README.md
       - Request handling: concepts/requests.md

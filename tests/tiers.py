@@ -76,6 +76,7 @@ SYSTEM_OR_LONG = {
     "installation/": LONG,
     "operations/": LONG,
     "reference/": LONG,
+    "registry/test_security.py": LONG,
     "simulation/real/test_planted_faults.py": LONG,
     "site/": LONG,
     "spark/": LONG,
