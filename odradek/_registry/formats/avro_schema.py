@@ -61,9 +61,12 @@ class AvroSchema:
         if isinstance(given, list):
             return self._union(given, space)
         kind = _required(given, "type", str, "a type")
+        properties = _without(given, _TYPE_ATTRIBUTES)
+        for key, value in properties.items() if kind in ("record", "error", *CONTENT) else ():
+            if isinstance(value, int) and not -(2**63) <= value < 2**63:
+                raise InvalidSchemaError(f"the property {key} has more than 64 bits, which Java Avro cannot parse")
         if kind in ("record", "error", "enum", "fixed"):
             return self._define(given, kind, space)
-        properties = _without(given, _TYPE_ATTRIBUTES)
         if kind in CONTENT:
             content = _required(given, CONTENT[kind], object, f"the {kind}")
             return {"type": kind, CONTENT[kind]: self._type(content, space), **properties}

@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from odradek._registry.formats import json_values as values
-from odradek._registry.formats.json_schema import JsonSchema, Node
-from odradek._registry.formats.json_values import Parts, flattened, same
+from odradek._registry.formats.json_schema import JsonSchema, Node, hashable
+from odradek._registry.formats.json_values import Parts, flattened
 from odradek._registry.formats.values import Reason, below
 
 _SIZES = {"string": "Length", "array": "Items", "object": "Properties"}
@@ -37,6 +37,7 @@ class _Proof:
     def __init__(self, lenient: bool, *, is_nested: bool = False) -> None:
         self._lenient = lenient
         self._is_nested = is_nested
+        self._same = values.Equality()
         self._proven: dict[object, None] = {}
         """In order. It includes the comparisons in progress, which a recursive schema may rely on."""
         self._refuted: dict[object, list[Reason]] = {}
@@ -57,7 +58,7 @@ class _Proof:
         return found
 
     def _differences(self, reader: Parts, writer: Parts, only: str | None) -> Iterator[Reason]:
-        reader = tuple(part for part in reader if not any(same(part, each) for each in writer))
+        reader = tuple(part for part in reader if not any(self._same(part, each) for each in writer))
         if not reader or values.is_nothing(*writer):
             return
         if shares := self._shares(writer):
@@ -74,9 +75,9 @@ class _Proof:
                 yield Reason(
                     code, "", f"the writer allows the type {kind}, the reader {' or '.join(allowed) or 'none'}"
                 )
-            elif listed is not None:
+            elif listed:
                 yield from _rejected_values(reader, listed)
-            else:
+            elif listed is None:
                 for part in reader:
                     yield from self._part(part, writer, kind)
 
@@ -117,7 +118,8 @@ class _Proof:
     def _choice(self, part: Node, writer: Parts, kind: str) -> Iterator[Reason]:
         options = values.branches(part)
         misses = []
-        for branch in options:
+        # An unchanged branch is the likeliest to fit.
+        for branch in sorted(options, key=lambda each: not any(self._same(each, other) for other in writer)):
             found = self.compare(flattened([branch]), writer, kind)
             if not found:
                 others = [each for each in options if each is not branch] if "oneOf" in part else []
@@ -132,7 +134,7 @@ class _Proof:
         yield from min(misses, key=len, default=[])
 
     def _condition(self, part: Node, writer: Parts, kind: str) -> Iterator[Reason]:
-        alike = [each for each in writer if same(each.get("if"), part["if"])]
+        alike = [each for each in writer if self._same(each.get("if"), part["if"])]
         for keyword in ("then", "else"):
             if keyword == "then" and self._is_excluded(part["if"], writer, kind):
                 continue
@@ -141,13 +143,15 @@ class _Proof:
 
     def _is_excluded(self, node: Node, writer: Parts, kind: str) -> bool:
         """Whether no value of the writer of this type matches `node`."""
-        negated = [each["not"] for each in writer if "not" in each]
-        negated += [other for each in writer for other in each.get(_OTHER_THAN, ())]
         parts = flattened([node])
         if self._are_disjoint(parts, writer, kind, 2):
             return True
         if self._is_nested:  # a recursive schema would start proofs without end
             return False
+        negated = [each["not"] for each in writer if "not" in each]
+        negated += [other for each in writer for other in each.get(_OTHER_THAN, ())]
+        if any(self._same(node, each) for each in negated):
+            return True
         # The roles are swapped here, so neither the trust in the writer nor this proof's assumptions apply.
         proof = _Proof(lenient=False, is_nested=True)
         return any(not proof.compare(flattened([each]), parts, kind) for each in negated)
@@ -169,9 +173,10 @@ class _Proof:
             return False
         for name in values.required(both):
             ours, theirs = values.property_parts(parts, name), values.property_parts(writer, name)
-            if self._is_trusted_absent(writer, name):
+            listings = [set(map(hashable, each["enum"])) for each in ours + theirs if "enum" in each]
+            if self._is_trusted_absent(writer, name) or (listings and not set.intersection(*listings)):
                 return True
-            if all(self._are_disjoint(ours, theirs, each, depth - 1) for each in values.TYPES):
+            if all(self._are_disjoint(ours, theirs, each, depth - 1) for each in values.types(ours + theirs)):
                 return True
         return False
 
@@ -193,7 +198,9 @@ class _Proof:
         if part.get("uniqueItems") and most > 1 and not any(each.get("uniqueItems") for each in writer):
             yield Reason("UNIQUE_ITEMS_ADDED", "", "only the reader requires unique items")
         keywords = ("contains", "minContains", "maxContains")
-        if "contains" in part and not any(all(same(each.get(k), part.get(k)) for k in keywords) for each in writer):
+        if "contains" in part and not any(
+            all(self._same(each.get(k), part.get(k)) for k in keywords) for each in writer
+        ):
             yield Reason("CONTAINS_CHANGED", "", "the writer does not have the reader's `contains`")
 
     def _declared_properties(self, part: Node, writer: Parts) -> Iterator[Reason]:
@@ -269,8 +276,9 @@ def _undeclared(part: Node, excluded: dict[str, Node]) -> list[Node]:
 
 
 def _rejected_values(reader: Parts, listed: list[Any]) -> Iterator[Reason]:
+    accepts = values.acceptor(reader)
     for value in listed:
-        if not all(values.accepts(each, value) for each in reader):
+        if not accepts(value):
             code = "ENUM_ARRAY_NARROWED" if any("enum" in each for each in reader) else "VALUE_REJECTED"
             yield Reason(code, "", f"the reader rejects the writer's value {_shown(value)}")
 

@@ -103,8 +103,7 @@ class JsonSchema:
         document = json_text.read(text, _number)
         uri = str(document.get("$schema")) if isinstance(document, dict) else ""
         draft = next((each for name, each in _DRAFTS.items() if name in uri), _DRAFTS["draft-07"])
-        _check(document, draft, "")
-        self._checked.add(id(document))
+        self._check(document, draft, "")
         level = [document]
         while level:
             self._drafts.update((id(each), draft) for each in level if isinstance(each, dict))
@@ -138,7 +137,9 @@ class JsonSchema:
 
         members = []
         for key, value in _modernized(schema, draft).items():
-            if key in _VALUES:
+            if key == "enum" and "const" in schema and draft.knows("const"):
+                members.append({key: _exact(value)})
+            elif key in _VALUES:
                 node[key] = _exact(value)
             elif key in _SCHEMAS:
                 node[key] = inner(value)
@@ -149,11 +150,11 @@ class JsonSchema:
             elif key == "prefixItems":
                 node[key] = [inner(each) for each in value]
             elif key == "const":
-                members.append({"enum": [_exact(value)]})
+                node["enum"] = [_exact(value)]
             elif key == "allOf":
                 members += map(inner, value)
             elif key in ("anyOf", "oneOf"):
-                members.append({key: [inner(each) for each in value]})
+                members.append(_choice(key, [inner(each) for each in value]))
             elif key in _REFERENCES:
                 node["allOf"] = members
                 self._targets.append((node, *self._resolve(value, resolver, draft)))
@@ -169,9 +170,33 @@ class JsonSchema:
         except Unresolvable:
             raise InvalidSchemaError(f"the $ref {reference} cannot be resolved: {ONLY_LOCAL}") from None
         if id(found.contents) not in self._checked:  # it may lie under a keyword that the metaschema does not know
-            self._checked.add(id(found.contents))
-            _check(found.contents, self._drafts.get(id(found.contents), draft), reference)
+            self._check(found.contents, self._drafts.get(id(found.contents), draft), reference)
         return found.contents, found.resolver
+
+    def _check(self, schema: Any, draft: _Draft, reference: str) -> None:
+        errors = draft.validator(draft.validator.META_SCHEMA).iter_errors(_exact(schema))
+        if (first := next(errors, None)) is not None:
+            error = jsonschema.exceptions.best_match([first])
+            place = "/".join([reference or "#", *map(str, error.absolute_path)])
+            raise InvalidSchemaError(f"the schema is not a valid JSON schema at {place}: {error.message}")
+        self._checked.add(id(schema))
+        for keyword in ("definitions", *["$defs"] * (draft.number >= 2019)) if isinstance(schema, dict) else ():
+            self._checked.update(map(id, schema.get(keyword, {}).values()))
+
+
+def hashable(value: Any) -> object:
+    """A key that is equal for equal values of a translated schema."""
+    if isinstance(value, dict):
+        return frozenset((key, hashable(each)) for key, each in value.items())
+    return type(value), tuple(map(hashable, value)) if isinstance(value, list) else value
+
+
+def _choice(keyword: str, branches: list[Node]) -> Node:
+    """A choice of constants, the usual way to give each a title, becomes an enum, which is much quicker to compare."""
+    values = [value for each in branches for value in each.get("enum", ())]
+    if all(each.keys() == {"enum"} for each in branches) and len(set(map(hashable, values))) == len(values):
+        return {"enum": values}
+    return {keyword: branches}
 
 
 def _number(text: str) -> Decimal:
@@ -187,14 +212,6 @@ def _exact(value: Any) -> Any:
     if isinstance(value, dict):
         return {key: _exact(each) for key, each in value.items()}
     return [_exact(each) for each in value] if isinstance(value, list) else value
-
-
-def _check(schema: Any, draft: _Draft, reference: str) -> None:
-    errors = draft.validator(draft.validator.META_SCHEMA).iter_errors(_exact(schema))
-    if (first := next(errors, None)) is not None:
-        error = jsonschema.exceptions.best_match([first])
-        place = "/".join([reference or "#", *map(str, error.absolute_path)])
-        raise InvalidSchemaError(f"the schema is not a valid JSON schema at {place}: {error.message}")
 
 
 def _modernized(schema: dict[str, Any], draft: _Draft) -> dict[str, Any]:

@@ -19,7 +19,7 @@ _SURROGATE = re.compile("[\ud800-\udfff]")
 def read(text: str, parse_float: Callable[[str], Any] = float) -> Any:
     """The value of a JSON text. Raises InvalidSchemaError."""
     try:
-        value = json.loads(text, parse_float=parse_float, parse_constant=_refuse_constant)
+        value = json.loads(text.removeprefix("\ufeff"), parse_float=parse_float, parse_constant=_refuse_constant)
     except RecursionError:
         raise InvalidSchemaError(TOO_DEEP) from None
     except (ValueError, ArithmeticError) as error:

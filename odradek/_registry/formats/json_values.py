@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, TypeAlias
 
 import jsonschema
 
-from odradek._registry.formats.json_schema import Node
+from odradek._registry.formats.json_schema import Node, hashable
 
 Parts: TypeAlias = tuple[Node, ...]
 
@@ -39,8 +39,10 @@ def branches(part: Node) -> list[Node]:
 
 def types(parts: Parts) -> list[str]:
     """The members of TYPES that every part's ``type`` allows."""
-    allowed = [{*each["type"], *["integer"] * (FRACTION in each["type"])} for each in parts if "type" in each]
-    return [kind for kind in TYPES if all(kind in each for each in allowed)]
+    found = list(TYPES)
+    for allowed in (each["type"] for each in parts if "type" in each):
+        found = [kind for kind in found if kind in allowed or (kind == "integer" and FRACTION in allowed)]
+    return found
 
 
 def type_of(value: Any) -> str:
@@ -49,9 +51,19 @@ def type_of(value: Any) -> str:
     return kinds.get(type(value), FRACTION)
 
 
-def accepts(node: Node, value: Any) -> bool:
-    """Raises re.error for a pattern that Python cannot compile."""
-    return bool(jsonschema.Draft202012Validator(node).is_valid(value))
+def acceptor(parts: Parts) -> Callable[[Any], bool]:
+    """A test whether a value satisfies the parts. It raises re.error for a pattern that Python cannot compile."""
+    # The library searches an enum linearly, which is too slow for comparing two long ones.
+    listings = [{hashable(value) for value in each["enum"]} for each in parts if "enum" in each]
+    validators = []
+    for each in parts:
+        needs_members = "unevaluatedProperties" in each or "unevaluatedItems" in each
+        own = {key: each[key] for key in each if key != "enum" and (key != "allOf" or needs_members)}
+        if own:
+            validators.append(jsonschema.Draft202012Validator(own))
+    return lambda value: (
+        all(hashable(value) in each for each in listings) and all(each.is_valid(value) for each in validators)
+    )
 
 
 def listed_values(parts: Parts, kind: str) -> list[Any] | None:
@@ -60,9 +72,8 @@ def listed_values(parts: Parts, kind: str) -> list[Any] | None:
     values = {"null": [None], "boolean": [False, True]}.get(kind) if listing is None else listing["enum"]
     if values is None:
         return None
-    # A value need not be searched for in the list that it comes from.
-    others = [{k: v for k, v in each.items() if k != "enum"} if each is listing else each for each in parts]
-    return [value for value in values if type_of(value) == kind and all(accepts(each, value) for each in others)]
+    candidates = [value for value in values if type_of(value) == kind]
+    return list(filter(acceptor(parts), candidates)) if candidates else []
 
 
 def at_least(parts: Parts, keyword: str) -> int:
@@ -139,20 +150,33 @@ def is_nothing(*parts: Node) -> bool:
     return any(each.get("enum") == [] or each.get("not") == {} for each in parts)
 
 
-def same(first: Any, second: Any) -> bool:
-    """Whether two translated schemas, or two values, are equal. Unlike `==` it handles cycles, and 1 is not true."""
-    seen = set()
-    pending = [(first, second)]
-    while pending:
-        one, other = pending.pop()
-        if type(one) is not type(other):
-            return False
-        if not isinstance(one, (dict, list)):
-            if one != other:
+class Equality:
+    """Compares translated schemas. Unlike `==` it handles cycles, and 1 is not true.
+
+    It remembers pairs by identity, so the objects must outlive it.
+    """
+
+    def __init__(self) -> None:
+        self._known: dict[tuple[int, int], bool] = {}
+
+    def __call__(self, first: Any, second: Any) -> bool:
+        parents: dict[tuple[int, int], tuple[int, int] | None] = {}
+        pending: list[tuple[Any, Any, tuple[int, int] | None]] = [(first, second, None)]
+        for one, other, parent in pending:
+            pair = (id(one), id(other))
+            if one is other or pair in parents or self._known.get(pair):
+                continue
+            if pair in self._known or _outline(one) != _outline(other):
+                while parent is not None:
+                    self._known[parent], parent = False, parents[parent]
                 return False
-        elif one is not other and (id(one), id(other)) not in seen:
-            seen.add((id(one), id(other)))
-            if len(one) != len(other) or (isinstance(one, dict) and one.keys() != other.keys()):
-                return False
-            pending += [(one[key], other[key]) for key in (one if isinstance(one, dict) else range(len(one)))]
-    return True
+            if isinstance(one, (dict, list)):
+                parents[pair] = parent
+                keys = one if isinstance(one, dict) else range(len(one))
+                pending += [(one[key], other[key], pair) for key in keys]
+        self._known.update(dict.fromkeys(parents, True))
+        return True
+
+
+def _outline(value: Any) -> object:
+    return type(value), value.keys() if isinstance(value, dict) else len(value) if isinstance(value, list) else value

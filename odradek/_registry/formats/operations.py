@@ -6,7 +6,6 @@ are imported when its first schema arrives.
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -17,7 +16,12 @@ from odradek._registry.formats.values import InvalidSchemaError, Parsed, Reason,
 from odradek.schemas.errors import missing
 from odradek.schemas.registry import AVRO, JSON, PROTOBUF
 
-_MAX_CACHED_CHARACTERS = 32 << 10
+_CACHE_CHARACTERS = 2 << 20
+_MIN_CHARACTERS = 16 << 10
+"""The least that an entry counts for: a short Protobuf file may import large built-in ones."""
+
+_cache: dict[Source, tuple[Any, int]] = {}
+"""Parsed schemas with their sizes, the most recently used last."""
 
 
 def parse(source: Source) -> Parsed:
@@ -59,7 +63,10 @@ def reasons(reader: Source, writer: Source, lenient: bool = False) -> list[str]:
 def _load(source: Source) -> Any:
     source.check_limits()
     size = len(source.text) + sum(len(name) + len(text) for name, text in source.references)
-    return _cached(source) if size <= _MAX_CACHED_CHARACTERS else _build(source)
+    entry = _cache[source] = _cache.pop(source, None) or (_build(source), max(size, _MIN_CHARACTERS))
+    while sum(each for _, each in _cache.values()) > _CACHE_CHARACTERS:
+        del _cache[next(iter(_cache))]
+    return entry[0]
 
 
 def _build(source: Source) -> Any:
@@ -72,9 +79,6 @@ def _build(source: Source) -> Any:
     from odradek._registry.formats.protobuf_schema import ProtobufSchema
 
     return ProtobufSchema(source)
-
-
-_cached = functools.lru_cache(maxsize=64)(_build)
 
 
 @contextmanager

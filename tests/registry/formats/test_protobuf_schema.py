@@ -1,0 +1,183 @@
+"""Validation, imports and printed forms of Protobuf schemas."""
+
+import base64
+import random
+
+import pytest
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
+
+from odradek._registry.formats.operations import parse, serialized
+from odradek._registry.formats.values import MAX_NESTING, InvalidSchemaError, Source
+from odradek.schemas.protobuf import compile_schema, message_paths
+from odradek.schemas.protobuf_imports import built_in
+from odradek.schemas.registry import Schema
+from tests.registry.formats.protobuf_files import OPTIONS, varied
+
+PROTO3 = 'syntax = "proto3"; '
+
+
+def source(text, references=()):
+    return Source("PROTOBUF", text, references)
+
+
+def encoded(file):
+    return base64.b64encode(file.SerializeToString()).decode()
+
+
+def descriptor(given):
+    return FileDescriptorProto.FromString(base64.b64decode(serialized(given)))
+
+
+def test_the_canonical_text():
+    text = """// A comment.
+    syntax="proto3"; package shop; import "confluent/meta.proto"; import "confluent/type/decimal.proto";
+    message Order { enum State { NEW = 0; } State state = 2; map<string,int32> counts = 1;
+      oneof price { confluent.type.Decimal exact = 3 [(confluent.field_meta).doc = "é"]; } optional bool paid = 4; }"""
+    assert parse(source(text)).canonical.splitlines() == [
+        'syntax = "proto3";',
+        "package shop;",
+        "",
+        'import "confluent/meta.proto";',
+        'import "confluent/type/decimal.proto";',
+        "",
+        "message Order {",
+        "  .shop.Order.State state = 2;",
+        "  map<string, int32> counts = 1;",
+        "  oneof price {",
+        '    .confluent.type.Decimal exact = 3 [(confluent.field_meta) = { doc: "é" }];',
+        "  }",
+        "  optional bool paid = 4;",
+        "",
+        "  enum State {",
+        "    NEW = 0;",
+        "  }",
+        "}",
+    ]
+
+
+def test_the_order_of_imports_and_fields_does_not_change_the_normalized_text():
+    imports, fields = (
+        ['import "google/type/date.proto";', 'import public "google/protobuf/any.proto";'],
+        ["int32 a = 1;", "int32 b = 2;"],
+    )
+    one, other = (
+        parse(source(f"{PROTO3}{''.join(imports[::n])} message M {{ {''.join(fields[::n])} }}")) for n in (1, -1)
+    )
+    assert one.canonical != other.canonical
+    assert one.normalized == other.normalized
+
+
+def indexes(given):
+    schema = Schema(1, "PROTOBUF", serialized(given), given.references)
+    return message_paths(schema, compile_schema(schema))
+
+
+@pytest.mark.parametrize("count", [30, pytest.param(500, marks=[pytest.mark.system, pytest.mark.long])])
+def test_printed_text_compiles_to_the_same_descriptor(count):
+    references = (("options.proto", OPTIONS),)
+    for seed in range(count):
+        given = source(varied(random.Random(seed)), references)
+        parsed = parse(given)
+        assert descriptor(source(parsed.canonical, references)) == descriptor(given), (seed, given.text)
+        assert parse(source(serialized(given), references)) == parsed, seed
+        assert parse(source(parsed.normalized, references)).normalized == parsed.normalized, seed
+        assert indexes(source(parsed.normalized, references)) == indexes(given), seed
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "google/protobuf/descriptor.proto",
+        "google/protobuf/struct.proto",
+        "google/type/money.proto",
+        "confluent/meta.proto",
+    ],
+)
+def test_a_descriptor_from_generated_code_is_returned_as_text_with_the_same_messages(name):
+    file = built_in(name)
+    text = parse(source(encoded(file))).canonical
+    assert text.startswith("syntax = ")
+
+    def outline(messages):
+        return [
+            (m.name, [(f.name, f.number, f.type, f.type_name) for f in m.field], outline(m.nested_type))
+            for m in messages
+        ]
+
+    assert outline(descriptor(source(text)).message_type) == outline(file.message_type)
+
+
+def test_a_reference_may_be_a_descriptor():
+    imported = serialized(source(PROTO3 + "message A {}"))
+    assert (
+        "  .A a = 1;"
+        in parse(source(PROTO3 + 'import "x/a.proto"; message B { A a = 1; }', (("x/a.proto", imported),))).canonical
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        (" ", "is empty"),
+        ("hello", "not a valid Protobuf file"),
+        (PROTO3 + "\nmessage M { Unknown a = 1; }", 'schema:2:13: "Unknown" is not defined'),
+        (PROTO3 + "message M { int32 a = 1; int32 b = 1; }", "already been used"),
+        (PROTO3 + "message M {", "schema:1:"),
+        (PROTO3 + "\0", "schema:1:"),
+        ('{"type": "string"}', "schema:1:1"),
+        (PROTO3 + 'import "other.proto";', "imports other.proto, but has no schema reference"),
+        (encoded(FileDescriptorProto(dependency=["other.proto"])), "imports other.proto, but has no schema reference"),
+        (encoded(FileDescriptorProto(message_type=[{"name": "A {} message B"}])), "not a valid Protobuf file"),
+        (encoded(FileDescriptorProto(public_dependency=[3])), "not a valid Protobuf file"),
+        (
+            encoded(
+                FileDescriptorProto(
+                    message_type=[{"name": "M", "field": [{"name": "a", "number": 1, "type": 9, "oneof_index": 2}]}]
+                )
+            ),
+            "not a valid Protobuf file",
+        ),
+        (PROTO3 + "message M {" * (MAX_NESTING + 1), "levels deep"),
+    ],
+    ids=lambda each: ascii(each[-30:]),
+)
+def test_invalid_schemas(text, message, capfd):
+    with pytest.raises(InvalidSchemaError, match=message):
+        parse(source(text))
+    assert capfd.readouterr().err == ""
+
+
+def test_an_error_in_a_reference_names_it():
+    with pytest.raises(InvalidSchemaError, match=r"^x/a\.proto:1:"):
+        parse(source(PROTO3 + 'import "x/a.proto";', (("x/a.proto", "message {"),)))
+
+
+def test_an_import_opens_no_file(tmp_path, monkeypatch):
+    file = tmp_path / "local.proto"
+    file.write_text(PROTO3)
+    monkeypatch.chdir(tmp_path)
+    names = [
+        f'"{file}"',
+        '"local.proto"',
+        f'"{"../" * 9}{file}"',
+        "/**/ public 'local' \".proto\"",
+        r'"\154ocal.proto"',
+    ]
+    for name in names:
+        text = f"{PROTO3} import {name};"
+        for given in (source(text), source(PROTO3 + 'import "a.proto";', (("a.proto", text),))):
+            with pytest.raises(InvalidSchemaError, match="has no schema reference"):
+                parse(given)
+
+
+def test_the_name_of_a_reference_writes_no_file(tmp_path):
+    for name in (f"{tmp_path}/a.proto", f"{'../' * 9}{tmp_path}/a.proto", "", "a\0", "odradek_main.proto"):
+        with pytest.raises(InvalidSchemaError, match="must be a relative path"):
+            parse(source(PROTO3, ((name, PROTO3),)))
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize("names", [("a", "a/b"), ("a/b", "a"), ("a" * 300,)])
+def test_names_of_references_that_cannot_be_files(names):
+    with pytest.raises(InvalidSchemaError, match="names of the references"):
+        parse(source(PROTO3, tuple((name, PROTO3) for name in names)))
