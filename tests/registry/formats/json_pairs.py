@@ -98,7 +98,7 @@ class _Builder:
             ],
             "array": [
                 lambda: {rng.choice(["minItems", "maxItems"]): size},
-                lambda: {"items": inner()},
+                lambda: {"items": {"allOf": [inner()]}},  # jsonschema fails on a boolean next to additionalItems
                 lambda: {"items" if is_old else "prefixItems": [inner(), inner()][: rng.randint(1, 2)]},
                 lambda: {"additionalItems" if is_old else "unevaluatedItems": rng.choice([False, inner()])},
                 lambda: {"uniqueItems": rng.random() < 0.7},

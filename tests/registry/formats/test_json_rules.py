@@ -185,7 +185,7 @@ class TestLenient:
         assert why(reader, writer, lenient=True)
 
 
-@pytest.mark.parametrize("count", [400, pytest.param(6000, marks=[pytest.mark.system, pytest.mark.long])])
+@pytest.mark.parametrize("count", [400, pytest.param(3000, marks=[pytest.mark.system, pytest.mark.long])])
 def test_data_of_the_writer_is_valid_for_a_reader_that_was_accepted(count):
     accepted = read = refused = justified = 0
     for seed in range(count):

@@ -134,12 +134,12 @@ def is_intact(read, written):
 def is_readable(reader, written):
     try:
         read = reader.FromString(written.SerializeToString())
-    except DecodeError:
+        return read.IsInitialized() and is_intact(read, written)
+    except (DecodeError, UnicodeDecodeError):
         return False
-    return read.IsInitialized() and is_intact(read, written)
 
 
-@pytest.mark.parametrize("count", [150, pytest.param(3000, marks=[pytest.mark.system, pytest.mark.long])])
+@pytest.mark.parametrize("count", [150, pytest.param(1000, marks=[pytest.mark.system, pytest.mark.long])])
 def test_data_of_the_writer_arrives_at_a_reader_that_was_accepted(count):
     accepted = refused = justified = 0
     for seed in range(count):

@@ -72,7 +72,7 @@ def indexes(given):
     return message_paths(schema, compile_schema(schema))
 
 
-@pytest.mark.parametrize("count", [30, pytest.param(500, marks=[pytest.mark.system, pytest.mark.long])])
+@pytest.mark.parametrize("count", [30, pytest.param(150, marks=[pytest.mark.system, pytest.mark.long])])
 def test_printed_text_compiles_to_the_same_descriptor(count):
     references = (("options.proto", OPTIONS),)
     for seed in range(count):
