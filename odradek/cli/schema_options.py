@@ -14,14 +14,16 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 from click.core import ParameterSource
 
+from odradek.cli._undecodable import Undecodable
 from odradek.cli.produce_input import BadLine, Encode
 from odradek.client.errors import CommandError
 
 if TYPE_CHECKING:
+    from odradek.schemas._identity import Headers
     from odradek.schemas.registry import Registry
 
-Decode = Callable[[bytes], object]
-"""Returns a JSON value. Raises CommandError."""
+Decode = Callable[..., object]
+"""Takes a key or value and, optionally, the record's headers. Returns a JSON value. Raises CommandError."""
 
 REGISTRY_VARIABLE = "ODRADEK_SCHEMA_REGISTRY"
 PASSWORD_VARIABLE = "ODRADEK_REGISTRY_PASSWORD"
@@ -95,16 +97,19 @@ def decoders() -> tuple[Decode | None, Decode | None]:
     if wanted is None:
         _refuse_unused("--schema-registry or --decode")
         return None, None
+    from odradek.schemas.errors import MissingPackageError, RegistryError
     from odradek.schemas.values import SchemaError, ValueDecoder
 
     decoder = ValueDecoder(_registry("--decode"))
 
     def for_part(part: str) -> Decode | None:
-        def decode(data: bytes) -> object:
+        def decode(data: bytes, headers: Headers = ()) -> object:
             try:
-                return decoder.decode(data).value
-            except SchemaError as error:
+                return decoder.decode(data, headers, part).value
+            except (MissingPackageError, RegistryError) as error:
                 raise CommandError(f"cannot decode the {part}: {error}; {_UNDECODED}") from None
+            except SchemaError as error:
+                raise Undecodable(f"cannot decode the {part}: {error}") from None
 
         return decode if wanted in (part, "both") else None
 
