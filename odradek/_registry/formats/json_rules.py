@@ -225,7 +225,8 @@ class _Proof:
         patterns = part.get("patternProperties", {})
         for pattern, node in patterns.items():
             attempts = [self._all_read(node, _for_pattern(each, pattern)) for each in writer or ({},)]
-            yield from below(_step("patternProperties", pattern), min(attempts, key=len))
+            found = min(attempts, key=len)
+            yield from below(_step("patternProperties", pattern), found)
         for node in values.additional(part):
             attempts = [self._all_read(node, _undeclared(each, patterns)) for each in writer or ({},)]
             found = min(attempts, key=len)

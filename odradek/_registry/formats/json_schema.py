@@ -54,7 +54,7 @@ class _Draft(NamedTuple):
 
 def _objects_only(specification: Any) -> Any:
     """The library takes the arrays in a ``dependencies`` for schemas if its first value is one."""
-    return referencing.Specification(
+    return type(specification)(
         name=specification.name,
         id_of=specification.id_of,
         subresources_of=lambda each: [one for one in specification.subresources_of(each) if isinstance(one, dict)],

@@ -19,6 +19,7 @@ Parts: TypeAlias = tuple[Node, ...]
 FRACTION = "number"
 """As a member of TYPES, only the numbers that are not integers."""
 TYPES = ("null", "boolean", "integer", FRACTION, "string", "array", "object")
+_FINITE: dict[str, list[Any]] = {"null": [None], "boolean": [False, True]}
 
 
 def flattened(nodes: Iterable[Node]) -> Parts:
@@ -69,7 +70,7 @@ def acceptor(parts: Parts) -> Callable[[Any], bool]:
 def listed_values(parts: Parts, kind: str) -> list[Any] | None:
     """All values of a type that the parts allow, or None if they are not listed."""
     listing = next((each for each in parts if "enum" in each), None)
-    values = {"null": [None], "boolean": [False, True]}.get(kind) if listing is None else listing["enum"]
+    values = _FINITE.get(kind) if listing is None else listing["enum"]
     if values is None:
         return None
     candidates = [value for value in values if type_of(value) == kind]

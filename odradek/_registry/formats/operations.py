@@ -63,7 +63,8 @@ def reasons(reader: Source, writer: Source, lenient: bool = False) -> list[str]:
 def _load(source: Source) -> Any:
     source.check_limits()
     size = len(source.text) + sum(len(name) + len(text) for name, text in source.references)
-    entry = _cache[source] = _cache.pop(source, None) or (_build(source), max(size, _MIN_CHARACTERS))
+    entry = _cache.pop(source) if source in _cache else (_build(source), max(size, _MIN_CHARACTERS))
+    _cache[source] = entry
     while sum(each for _, each in _cache.values()) > _CACHE_CHARACTERS:
         del _cache[next(iter(_cache))]
     return entry[0]
