@@ -69,6 +69,7 @@ nav:
       - Coming from kcat and rpk: command-line/kcat-and-rpk.md
   - Schema registry:
       - Overview and REST API: registry/README.md
+      - Compatibility rules: registry/compatibility.md
       - Operating the registry: registry/operations.md
       - Securing the registry: registry/security.md
   - Concepts:
