@@ -1,5 +1,6 @@
 """The REST contract, on one instance."""
 
+import contextlib
 import hashlib
 import itertools
 import json
@@ -10,6 +11,7 @@ from urllib.parse import quote, urlsplit
 
 import pytest
 
+from odradek._registry.web import MAX_PENDING
 from tests.support.registry import avro
 
 REQUIRED = {"name": "required", "type": "int"}
@@ -345,10 +347,33 @@ def test_headers_are_checked(registry, headers, code):
     assert registry.call("POST", "/subjects/known/versions", body("int"), headers).code == code
 
 
-def test_a_client_that_waits_for_continue_gets_it(registry):
+def start_request(registry):
+    """A connection on which the registry waits for a body of two bytes."""
     address = urlsplit(registry.url)
-    with socket.create_connection((address.hostname, address.port), 60) as connection:
-        connection.sendall(b"PUT /config HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n")
-        assert connection.recv(100).startswith(b"HTTP/1.1 100 ")
-        connection.sendall(b"{}")
-        assert connection.recv(100).startswith(b"HTTP/1.1 422 ")
+    connection = socket.create_connection((address.hostname, address.port), 60)
+    connection.sendall(b"PUT /config HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n")
+    assert connection.recv(100).startswith(b"HTTP/1.1 100 ")
+    return connection
+
+
+def test_requests_beyond_the_limit_are_refused_while_reads_continue(registry):
+    with contextlib.ExitStack() as stack:
+        waiting = [stack.enter_context(start_request(registry)) for _ in range(MAX_PENDING)]
+        assert registry.call("PUT", "/config", {}).code == 429
+        assert registry.get("/schemas/types")
+        for each in waiting:
+            each.sendall(b"{}")
+            assert each.recv(100).startswith(b"HTTP/1.1 422 ")
+    assert registry.call("PUT", "/config", {}).code == 42203
+
+
+def test_a_write_whose_client_has_gone_is_dropped(registry, c):
+    registry.register(f"{c}s", avro("R"))
+    registry.pause()
+    try:
+        with contextlib.closing(registry.connect()) as connection:
+            connection.request("POST", f"/subjects/{c}s/versions", json.dumps(body(avro("R", "gone"))))
+    finally:
+        registry.resume()
+    assert registry.register(f"{c}s", avro("R", "present")) == 2
+    assert "Traceback" not in registry.log()

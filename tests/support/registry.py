@@ -12,6 +12,7 @@ from urllib.parse import quote, urlsplit
 from odradek.cli._registry import READY
 from odradek.dev.processes import ODRADEK, ManagedProcess
 from tests.support.polling import eventually
+from tests.support.suspend import suspend
 
 
 class Reply(NamedTuple):
@@ -122,7 +123,8 @@ class Registry(Rest):
             self.process.kill()
 
     def pause(self):
-        self.process.signal(signal.SIGSTOP)
+        """It stands still when this returns."""
+        suspend(self.process.pid)
 
     def resume(self):
         self.process.signal(signal.SIGCONT)
