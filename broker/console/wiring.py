@@ -13,6 +13,8 @@ from odradek.broker.console.clients import Clients
 from odradek.broker.console.internals.controller_trail import ControllerTrail
 from odradek.broker.console.internals.sampling import Sampler, Sources
 from odradek.broker.console.internals.stream import Internals
+from odradek.broker.console.records._budget import Budget
+from odradek.broker.console.records._originals import Originals
 from odradek.broker.console.records.browse import RecordBrowser
 from odradek.broker.console.records.registry_config import configured_worker
 from odradek.broker.console.room import Console, Reader
@@ -67,9 +69,12 @@ def make_console(parts: Parts) -> Console:
             "schema_registry": schemas is not None,
         }
 
-    posts: dict[str, Reader] = {"records": RecordBrowser(context.clock, schemas).browse}
+    budget, producer = Budget(), RecordProducer(context.clock, context.chance)
+    originals = Originals(context.clock, budget, producer)
+    browser = RecordBrowser(context.clock, schemas, budget)
+    posts: dict[str, Reader] = {"records": browser.browse, "export-records": originals.export}
     if writes:
-        posts |= {**CHANGES, "produce-record": RecordProducer(context.clock, context.chance).produce}
+        posts |= {**CHANGES, "produce-record": producer.produce, "resend-record": originals.resend}
     console = Console(
         Doorkeeper(config.get_str("odradek.console.access"), hosts),
         Clients(config, context.clock, parts.client_endpoints),

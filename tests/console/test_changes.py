@@ -20,7 +20,15 @@ from tests.console.visit import Visit
 from tests.support import wire
 from tests.support.cluster import HOST, Cluster
 
-CHANGES = ("create-topic", "delete-topic", "alter-config", "delete-records", "reset-offsets", "produce-record")
+CHANGES = (
+    "create-topic",
+    "delete-topic",
+    "alter-config",
+    "delete-records",
+    "reset-offsets",
+    "produce-record",
+    "resend-record",
+)
 
 
 def asked(

@@ -91,7 +91,7 @@ def test_nothing_is_told_without_a_login(guarded: Cluster) -> None:
         connection.request("GET", f"/console/api/{question}")
         answer = connection.getresponse()
         assert (answer.status, json.loads(answer.read())["error"]) == (401, "login"), question
-    for question in ("records", "create-topic", "produce-record"):
+    for question in ("records", "create-topic", "produce-record", "export-records", "resend-record"):
         connection.request("POST", f"/console/api/{question}", json.dumps({"topic": "seen"}))
         answer = connection.getresponse()
         assert (answer.status, json.loads(answer.read())["error"]) == (401, "login"), question
@@ -131,6 +131,18 @@ def test_a_user_changes_only_what_he_may(guarded_visit: Visit) -> None:
     dialog.get_by_label("Name").fill("not-mine")
     dialog.get_by_role("button", name="Create").click()
     expect(dialog.get_by_text("TOPIC_AUTHORIZATION_FAILED")).to_be_visible()
+
+
+def test_a_record_is_sent_again_under_the_users_own_acls(guarded_visit: Visit, guarded: Cluster) -> None:
+    broker = guarded.brokers[0]
+    offset = wire.produce(broker, "seen", wire.batch([b"once"])).base_offset
+    logged_in(guarded_visit, "alice", USERS["alice"])
+    page = guarded_visit.open(f"/records?topic=seen&record=0-{offset}")
+    page.get_by_role("button", name="Send again").click()
+    dialog = page.get_by_role("dialog")
+    dialog.get_by_role("button", name="Send").click()
+    expect(dialog.get_by_text("TOPIC_AUTHORIZATION_FAILED")).to_be_visible()
+    assert wire.fetch(broker, "seen", offset).high_watermark == offset + 1
 
 
 def test_who_may_everything_sees_everything(guarded_visit: Visit) -> None:

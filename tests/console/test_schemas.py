@@ -13,6 +13,7 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from playwright.sync_api import expect
 
 from odradek.dev.processes import free_ports
+from odradek.log.records.varint import encode_varlong
 from odradek.network.http_client import basic_credentials
 from tests.console.content import HARM
 from tests.console.test_records import SCHEMA, shown
@@ -24,11 +25,13 @@ from tests.support.schema_registries import framed, mock_registry
 USER, PASSWORD = "console-key", "console-secret"
 ORDERS = 150
 PROTO = 'syntax = "proto3"; message Click { string page = 1; }'
+BIG = 1234567890123456789
+EXACT_JSON = f'{{"id": {BIG}, "rate": 0.12345678901234567890, "id": 1.50}}'
 
 
 def write_records(cluster: Cluster, registry: SchemaRegistryClient) -> None:
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
-    for topic in ("orders", "mixed"):
+    for topic in ("orders", "mixed", "numbers"):
         wire.create_topic(cluster, topic)
     keys, values = AvroSerializer(registry, '"string"'), AvroSerializer(registry, SCHEMA)
     for number in range(ORDERS):
@@ -44,6 +47,13 @@ def write_records(cluster: Cluster, registry: SchemaRegistryClient) -> None:
         framed(999, b"?"),
     ):
         producer.produce("mixed", key=(7).to_bytes(8), value=data)
+    wide = registry.register_schema("wide-value", Schema('syntax = "proto3"; message W { sint64 id = 1; }', "PROTOBUF"))
+    for data in (
+        values({"id": BIG, "who": "a"}, SerializationContext("orders", MessageField.VALUE)),
+        framed(wide, b"\0\x08" + encode_varlong(BIG)),
+        framed(json_schema, EXACT_JSON.encode()),
+    ):
+        producer.produce("numbers", value=data)
     assert producer.flush(60) == 0
 
 
@@ -92,6 +102,22 @@ def test_protobuf_json_schema_and_data_without_a_schema(visit: Visit) -> None:
     assert found[0][3].startswith("00 00 00 00 00 00 00 07")
     expect(visit.page.locator(".note")).to_contain_text("the registry has no schema 999")
     assert visit.page.locator("#app img, #app script").count() == 0
+
+
+def test_decoded_numbers_keep_their_digits_and_are_filtered_by_them(visit: Visit) -> None:
+    assert len(decoded(visit, "/records?topic=numbers&start=first", str(BIG))) == 3
+    page = visit.open(f"/records?topic=numbers&start=first&field=id={BIG}")
+    assert len(shown(page)) == 3
+    expected = [
+        f'{{"id":{BIG},"who":"a"}}',
+        f'{{"id":"{BIG}"}}',
+        EXACT_JSON.replace(" ", ""),
+    ]
+    for index, text in enumerate(expected):
+        page.locator(f'.tbody .row[data-index="{index}"]').click()
+        assert "".join(page.locator(".detail pre").inner_text().split()) == text
+    visit.open(f"/records?topic=numbers&start=first&field=id={BIG - 1}")
+    expect(page.get_by_text("0 records found in 3 scanned, to the end")).to_be_visible()
 
 
 def test_a_chosen_format_wins(visit: Visit, tmp_path_factory: pytest.TempPathFactory) -> None:

@@ -12,11 +12,15 @@ from odradek.broker.http.server import MAX_BODY_BYTES
 from odradek.client._outgoing import Batch
 from odradek.client._producer import ProduceError, Producer, ProducerSettings
 from odradek.client.java_hash import partition_of_key
+from odradek.log.records.compression import Codec
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.messages.metadata import MetadataRequest
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from odradek.log.records.record import Header
     from odradek.network.client.cluster_client import ClusterClient
     from odradek.network.client.cluster_metadata import TopicMetadata
     from odradek.timer.chance import Chance
@@ -47,11 +51,24 @@ class RecordProducer:
             text = f"The record has {size:,} bytes; the console produces at most {MAX_RECORD_BYTES:,}."
             raise Problem(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "size", text)
         wanted = question.number("partition", -1, low=-1, high=2**31 - 1)
-        _, topic = visible_topic(client, question.text("topic"))
+        return self.send(client, question.text("topic"), wanted, key, value, headers)
+
+    def send(
+        self,
+        client: ClusterClient,
+        name: str,
+        wanted: int,
+        key: bytes | None,
+        value: bytes | None,
+        headers: Sequence[Header],
+        codec: int = Codec.NONE,
+    ) -> dict[str, int]:
+        """Send a record to the wanted partition of a topic, or to the default one for -1."""
+        _, topic = visible_topic(client, name)
         partition = self._partition(topic, key) if wanted < 0 else wanted
         if partition not in topic.partitions:
             raise Problem(HTTPStatus.NOT_FOUND, "partition", f"{topic.name} has no partition {partition}.")
-        batch = Batch.of([(self._clock.wall_ms(), key, value, headers)])
+        batch = Batch.of([(self._clock.wall_ms(), key, value, headers)], codec)
         return {"partition": partition, "offset": _send(client, self._clock, (topic.name, partition), batch)}
 
     def _partition(self, topic: TopicMetadata, key: bytes | None) -> int:

@@ -39,7 +39,7 @@ class Question:
         value = self._values.get(name, default)
         if isinstance(value, str):
             try:
-                value = int(value[:20])
+                value = int(value) if len(value) <= 20 else None
             except ValueError:
                 value = None
         if isinstance(value, bool) or not isinstance(value, int) or not low <= value <= high:

@@ -15,6 +15,7 @@ from collections.abc import Callable
 from typing import Any
 
 from odradek.network.json_text import parse_json
+from odradek.schemas.decimals import decimal_text
 from odradek.timer.plurals import counted
 
 MAX_DEPTH = 64
@@ -25,6 +26,7 @@ MAX_SCHEMA_TEXT = 4_000_000
 MAX_NAME = 1024
 """Characters of a type's full name, which repeats its namespace."""
 _REGISTRY_HEAD = 5
+_MAX_DECIMAL_DIGITS = 2000
 _MAX_VARINT_BYTES = 10
 
 Read = Callable[["_Reader", int], Any]
@@ -82,7 +84,9 @@ class AvroSchema:
             return self._define(schema, space, _enum([str(symbol) for symbol in schema["symbols"]]))
         if kind == "fixed":
             size = int(schema["size"])
-            return self._define(schema, space, lambda reader, _: reader.take(size))
+            return self._define(schema, space, _with_decimal(schema, lambda reader, _: reader.take(size)))
+        if kind == "bytes":
+            return _with_decimal(schema, _PRIMITIVES[kind])
         if kind == "array":
             return _blocks(self._of(schema["items"], space, depth + 1), named=False)
         if kind == "map":
@@ -169,6 +173,23 @@ class _Reader:
 
     def bytes(self) -> bytes:
         return self.take(self.long())
+
+
+def _with_decimal(schema: Any, read_bytes: Read) -> Read:
+    """A decimal is read as a string of its digits. Avro's specification has an invalid logical type ignored."""
+    precision, scale = schema.get("precision"), schema.get("scale", 0)
+    is_valid = type(precision) is int and type(scale) is int and 0 <= scale <= precision <= _MAX_DECIMAL_DIGITS
+    if schema.get("logicalType") != "decimal" or not is_valid:
+        return read_bytes
+
+    def read(reader: _Reader, level: int) -> Any:
+        unscaled = read_bytes(reader, level)
+        if 2 * len(unscaled) > _MAX_DECIMAL_DIGITS:
+            raise AvroError(f"Avro: a decimal of {len(unscaled)} bytes is too long")
+        reader.charge(0, scale)
+        return decimal_text(unscaled, scale)
+
+    return read
 
 
 def _union(branches: list[Read]) -> Read:

@@ -2,32 +2,39 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+import json
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.question import Question, refused
 from odradek.broker.console.api.reading import EARLIEST, LATEST, offsets
+from odradek.broker.console.api.topics import visible_topic
+from odradek.broker.console.records._batch_records import Entry, Unreadable
+from odradek.broker.console.records._budget import DECODED_BYTES, Budget, give_way
+from odradek.broker.console.records._json_filter import JsonFilter
+from odradek.broker.console.records._responses import responses
+from odradek.broker.console.records._scan import Cursor, NotSearchable, Scan
 from odradek.broker.console.records.avro import AvroError, AvroSchema
-from odradek.broker.console.records.fetching import Fetched, fetch
 from odradek.broker.console.records.registry_config import URL
 from odradek.broker.console.records.registry_values import REGISTRY, RegistryDecoder, RegistryLookups
 from odradek.broker.console.records.values import AUTO, AVRO, FORMATS, Decoder
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.uuids import ZERO_UUID
 
 if TYPE_CHECKING:
     from odradek.broker.console.records.schema_worker import SchemaWorker
     from odradek.network.client.cluster_client import ClusterClient
+    from odradek.network.client.cluster_metadata import ClusterMetadata, TopicMetadata
     from odradek.timer.clock import Clock
 
 FIRST, END, OFFSET, TIME, CURSORS = "first", "end", "offset", "time", "cursors"
 MAX_RECORDS = 200
-MAX_PARTITIONS = 100
-"""Of one topic at a time; the others have to be named."""
+MAX_PARTITIONS = 10_000
+"""Of one topic at a time; the others have to be named. Their cursors must fit into a request's body."""
 MAX_SCHEMA = 128 * 1024
 SHOWN_BYTES = 8 * 1024
 """Of a key, a value or a header in a list of records."""
@@ -37,8 +44,14 @@ MAX_HEADERS = 100
 SCAN_MS = 800
 """For one page: who seeks a rare record asks again from where the search has come to."""
 DECODE_MS = 5_000
-"""For the records of one fetch: a response can hold thousands that each reach a decoder's limits."""
+"""For showing the records of one page, each of which may reach a decoder's limits."""
 ANSWER_BYTES = 2 * 1024 * 1024
+_OLDER, _NEWER = "older", "newer"
+_AT_THE_END = 2**63 - 1
+_RAW_BYTES = 32 * 1024
+"""A larger match is turned into its row at once, so that its bytes need not be kept."""
+_HEADER_BYTES = 100
+_NAME_CHARACTERS = 1024
 
 
 @dataclass(slots=True)
@@ -52,141 +65,177 @@ class _Wish:
     """What has to be in key, value and a header; empty for whatever."""
     shown: int
     lookups: RegistryLookups | None = None
+    field: JsonFilter | None = None
 
 
-@dataclass(slots=True)
-class _Page:
-    positions: dict[TopicPartition, int]
+class _Found(NamedTuple):
+    partition: int
+    content: Entry | dict[str, Any]
+    """The record, or already its row."""
+    outcome: str | None
+
+
+class _Range(NamedTuple):
+    """The offsets of the partitions whose leaders responded, and where the page starts in all partitions."""
+
+    firsts: dict[TopicPartition, int]
     ends: dict[TopicPartition, int]
-    rows: list[dict[str, Any]] = field(default_factory=list)
-    scanned: int = 0
-    size: int = 0
-    problems: dict[str, str] = field(default_factory=dict)
-
-    def open(self) -> dict[TopicPartition, int]:
-        """Partitions that have more, and where to go on."""
-        return {
-            tp: position
-            for tp, position in self.positions.items()
-            if position < self.ends.get(tp, 0) and str(tp.partition) not in self.problems
-        }
+    starts: dict[TopicPartition, int]
+    is_backward: bool
+    is_recreated: bool
 
 
 class RecordBrowser:
     """Answers `POST records`."""
 
-    def __init__(self, clock: Clock, schemas: SchemaWorker | None = None) -> None:
+    def __init__(self, clock: Clock, schemas: SchemaWorker | None = None, budget: Budget | None = None) -> None:
         self._clock = clock
         self._schemas = schemas
+        self._budget = budget or Budget()
 
     def browse(self, client: ClusterClient, question: Question) -> Any:
-        """Records in order, where each partition goes on, and how many were looked at."""
-        topic = question.text("topic")
+        """The matches between `begins` and `cursors`, oldest first, and how many records were looked at.
+
+        The next newer page starts at `cursors`; the next older one starts at `begins`, with the direction `older`.
+        """
         partition = question.number("partition", -1, low=-1, high=2**31 - 1)
-        limit = question.number("limit", 50, low=1, high=MAX_RECORDS)
-        committed = bool(question.number("committed", 0, high=1))
-        wish = _wish(question, limit, self._schemas)
-        seen = client.metadata([topic])
-        found = seen.topics.get(topic)
-        if found is None or found.error is not ErrorCode.NONE:
-            code = found.error if found is not None else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-            status = HTTPStatus.FORBIDDEN if code is ErrorCode.TOPIC_AUTHORIZATION_FAILED else HTTPStatus.NOT_FOUND
-            raise Problem(status, code.name, code.message)
-        numbers = [number for number in found.partitions if partition in (-1, number)]
+        isolation = question.number("committed", 0, high=1)
+        wish = _wish(question, question.number("limit", 50, low=1, high=MAX_RECORDS), self._schemas)
+        seen, topic = visible_topic(client, question.text("topic"))
+        numbers = sorted(number for number in topic.partitions if partition in (-1, number))
         if not numbers:
-            raise Problem(HTTPStatus.NOT_FOUND, "partition", f"{topic} has no partition {partition}.")
-        names = [TopicPartition(topic, number) for number in numbers[:MAX_PARTITIONS]]
-        isolation = 1 if committed else 0
-        firsts = offsets(client, seen, names, EARLIEST, isolation)
-        ends = offsets(client, seen, names, LATEST, isolation)
-        page = _Page(self._positions(client, question, seen, names, firsts, ends, limit), ends)
-        for tp in names:
-            if tp not in ends:
-                page.problems[str(tp.partition)] = "its leader does not respond, or you are not authorized to read it"
-        begins = dict(page.positions)
-        self._fill(client, page, wish, isolation)
+            raise Problem(HTTPStatus.NOT_FOUND, "partition", f"{topic.name} has no partition {partition}.")
+        names = [TopicPartition(topic.name, number) for number in numbers[:MAX_PARTITIONS]]
+        firsts, ends, starts, is_backward, is_recreated = _range(client, question, seen, topic, names, isolation)
+        cursors = [Cursor(tp, starts[tp], firsts[tp] if is_backward else ends[tp]) for tp in ends]
+        scan = Scan(
+            cursors,
+            lambda positions, size: responses(client, positions, isolation, size),
+            lambda number, entry, outcome: _select(_Found(number, entry, outcome), entry, wish),
+            self._clock,
+            limit=wish.limit,
+            is_backward=is_backward,
+        )
+        with self._budget.page():
+            rows = self._rows(scan.run(SCAN_MS), wish)
+            scan.shorten(len(rows))
+        stops = starts | {each.partition: each.position for each in cursors}
+        silent = "its leader does not respond, or you are not authorized to read it"
+        problems = {tp: silent for tp in names if tp not in ends}
         return {
-            "records": in_order(page.rows),
-            "begins": {str(tp.partition): position for tp, position in begins.items()},
-            "cursors": {str(tp.partition): position for tp, position in page.positions.items()},
-            "firsts": {str(tp.partition): offset for tp, offset in firsts.items()},
-            "ends": {str(tp.partition): offset for tp, offset in ends.items()},
-            "scanned": page.scanned,
-            "more": bool(page.open()),
+            "records": in_order(rows),
+            "begins": _by_number(stops if is_backward else starts),
+            "cursors": _by_number(starts if is_backward else stops),
+            "firsts": _by_number(firsts),
+            "ends": _by_number(ends),
+            "topic_id": topic.topic_id.hex(),
+            "recreated": is_recreated,
+            "scanned": sum(each.scanned for each in cursors),
+            "unsearched": sum(each.unsearched for each in cursors),
+            "more": any(each.has_more for each in cursors),
+            "full": scan.is_full,
             "left_out": max(0, len(numbers) - MAX_PARTITIONS),
-            "problems": page.problems,
+            "problems": _by_number(problems | {each.partition: each.problem for each in cursors if each.problem}),
             "schema_problem": None if wish.lookups is None else wish.lookups.failure,
         }
 
-    def _positions(
-        self,
-        client: ClusterClient,
-        question: Question,
-        seen: Any,
-        names: list[TopicPartition],
-        firsts: dict[TopicPartition, int],
-        ends: dict[TopicPartition, int],
-        limit: int,
-    ) -> dict[TopicPartition, int]:
-        start = question.one_of("start", (FIRST, END, OFFSET, TIME, CURSORS), END)
-        known = [tp for tp in names if tp in firsts and tp in ends]
-        if start == FIRST:
-            wanted = {tp: firsts[tp] for tp in known}
-        elif start == END:
-            each = -(-limit // max(1, len(known)))
-            wanted = {tp: ends[tp] - each for tp in known}
-        elif start == OFFSET:
-            wanted = dict.fromkeys(known, question.number("value"))
-        elif start == TIME:
-            found = offsets(client, seen, known, question.number("value"))
-            wanted = {tp: found[tp] if found.get(tp, -1) >= 0 else ends[tp] for tp in known}
-        else:
-            cursors = question.map("cursors", MAX_PARTITIONS)
-            wanted = {tp: _cursor(cursors, tp.partition, ends[tp]) for tp in known}
-        return {tp: min(max(offset, firsts[tp]), ends[tp]) for tp, offset in wanted.items()}
-
-    def _fill(self, client: ClusterClient, page: _Page, wish: _Wish, isolation: int) -> None:
-        deadline = self._clock.monotonic_ms() + SCAN_MS
-        while (left := wish.limit - len(page.rows)) > 0 and page.size < ANSWER_BYTES:
-            is_open = page.open()
-            if not is_open:
-                return
-            before = dict(page.positions)
-            share = -(-left // len(is_open))
-            fetched = fetch(client, is_open, isolation)
-            if wish.lookups is not None:
-                wish.lookups.prepare(_framed(fetched.values(), wish, share))
-            stop_ms = self._clock.monotonic_ms() + DECODE_MS
-            for tp, answer in fetched.items():
-                self._take(page, tp, answer, wish, min(share, wish.limit - len(page.rows)), stop_ms)
-            if page.positions == before or self._clock.monotonic_ms() > deadline:
-                return
-
-    def _take(self, page: _Page, tp: TopicPartition, answer: Fetched, wish: _Wish, share: int, stop_ms: float) -> None:
-        """Records of one answer, until this partition has had its share; the position is behind the last one."""
-        for record in answer.records:
-            if record.offset >= page.ends[tp]:
-                page.positions[tp] = page.ends[tp]
-                return
-            if share <= 0 or page.size >= ANSWER_BYTES or self._clock.monotonic_ms() > stop_ms:
-                page.positions[tp] = record.offset
-                return
-            page.scanned += 1
-            if fits(record, wish.texts, wish.key, wish.value):
-                row = shown(record, tp.partition, wish.key, wish.value, wish.shown)
-                row["transaction"] = answer.outcomes.of(record.offset)
-                page.rows.append(row)
-                page.size += _size(row)
-                share -= 1
-        if answer.problem is not None:
-            page.problems[str(tp.partition)] = answer.problem
-        page.positions[tp] = max(page.positions[tp], answer.next_offset)
+    def _rows(self, matches: list[_Found], wish: _Wish) -> list[dict[str, Any]]:
+        """The rows of as many of the first matches as size and time allow."""
+        if wish.lookups is not None:
+            wish.lookups.prepare(_framed(matches, wish))
+        rows, size, stop_ms = [], 0, self._clock.monotonic_ms() + DECODE_MS
+        for match in matches:
+            rows.append(_row(match, wish))
+            size += _size(rows[-1])
+            if size >= ANSWER_BYTES or self._clock.monotonic_ms() > stop_ms:
+                break
+        return rows
 
 
-def _framed(answers: Iterable[Fetched], wish: _Wish, share: int) -> Iterator[bytes]:
-    """The keys and values that need the registry, of the records that a page without a filter shows."""
-    for answer in answers:
-        for record in answer.records[:share]:
+def _by_number(values: Mapping[TopicPartition, object]) -> dict[str, object]:
+    return {str(tp.partition): value for tp, value in values.items()}
+
+
+def _range(
+    client: ClusterClient,
+    question: Question,
+    seen: ClusterMetadata,
+    topic: TopicMetadata,
+    names: list[TopicPartition],
+    isolation: int,
+) -> _Range:
+    firsts = offsets(client, seen, names, EARLIEST, isolation)
+    ends = offsets(client, seen, firsts, LATEST, isolation)
+    start = question.one_of("start", (FIRST, END, OFFSET, TIME, CURSORS), END)
+    is_backward, is_recreated = start == END, False
+    if start == CURSORS:
+        is_backward = question.one_of("direction", (_OLDER, _NEWER), _NEWER) == _OLDER
+        cursors, known_id = question.map("cursors", MAX_PARTITIONS), question.text("topic_id", "")
+        # A caller that names the topic's id sends all of its cursors, so a partition without one is new.
+        wanted = {tp: _cursor(cursors, tp.partition, 0 if known_id else _AT_THE_END) for tp in names}
+        is_recreated = known_id not in ("", topic.topic_id.hex())
+        if known_id and topic.topic_id == ZERO_UUID:  # a cluster without topic ids
+            is_recreated = any(end < wanted[tp] < _AT_THE_END for tp, end in ends.items())
+        if is_recreated:
+            wanted = dict.fromkeys(names, _AT_THE_END if is_backward else 0)
+    elif start == TIME:
+        found = offsets(client, seen, ends, question.number("value"))
+        ends = {tp: end for tp, end in ends.items() if tp in found}
+        wanted = {tp: _AT_THE_END if found.get(tp) == -1 else found.get(tp, 0) for tp in names}
+    else:
+        wanted = dict.fromkeys(names, question.number("value") if start == OFFSET else _AT_THE_END * is_backward)
+    # The last stable offset can be below the start of the log.
+    ends = {tp: max(end, firsts[tp]) for tp, end in ends.items()}
+    starts = wanted | {tp: min(max(wanted[tp], firsts[tp]), end) for tp, end in ends.items()}
+    return _Range({tp: firsts[tp] for tp in ends}, ends, starts, is_backward, is_recreated)
+
+
+def _select(found: _Found, entry: Entry, wish: _Wish) -> tuple[_Found, int] | None:
+    """A match as it is kept, and its memory. Raises `NotSearchable`."""
+    if isinstance(entry, Unreadable):
+        if any(wish.texts) or wish.field is not None:
+            raise NotSearchable
+        return found, 0
+    if not _matches(entry, wish):
+        return None
+    size = len(entry.key or b"") + len(entry.value or b"")
+    size += sum(_HEADER_BYTES + len(name) + len(data or b"") for name, data in entry.headers)
+    if size <= _RAW_BYTES:
+        return found, size
+    row = _row(found, wish)
+    return found._replace(content=row), _size(row)
+
+
+def _matches(record: Record, wish: _Wish) -> bool:
+    in_key, in_value, _ = wish.texts
+    for data, is_decoded in (
+        (record.key, in_key and wish.key.reads_bytes),
+        (record.value, (in_value and wish.value.reads_bytes) or wish.field is not None),
+    ):
+        if is_decoded and len(data or b"") > DECODED_BYTES:
+            raise NotSearchable
+    if not fits(record, wish.texts, wish.key, wish.value):
+        return False
+    if wish.field is None:
+        return True
+    return record.value is not None and wish.field.matches(wish.value.json_text(record.value))
+
+
+def _row(found: _Found, wish: _Wish) -> dict[str, Any]:
+    partition, content, outcome = found
+    if isinstance(content, dict):
+        return content
+    give_way()
+    if isinstance(content, Unreadable):
+        row = shown(Record(content.offset, content.timestamp), partition, wish.key, wish.value, wish.shown)
+        return {**row, "transaction": outcome, "unreadable": content.reason}
+    return {**shown(content, partition, wish.key, wish.value, wish.shown), "transaction": outcome}
+
+
+def _framed(matches: Iterable[_Found], wish: _Wish) -> Iterator[bytes]:
+    """The keys and values that need the registry."""
+    for _, record, _ in matches:
+        if isinstance(record, Record):
             for data, decoder in ((record.key, wish.key), (record.value, wish.value)):
                 if data is not None and decoder.needs_schema(data):
                     yield data
@@ -210,7 +259,12 @@ def _wish(question: Question, limit: int, schemas: SchemaWorker | None) -> _Wish
         for form in forms
     )
     texts = question.text("key", ""), question.text("text", ""), question.text("header", "")
-    return _Wish(limit, key, value, texts, WHOLE_BYTES if limit == 1 else SHOWN_BYTES, lookups)
+    condition = question.text("field", "").strip()
+    try:
+        field = JsonFilter(condition) if condition else None
+    except ValueError as error:
+        raise refused(str(error)) from None
+    return _Wish(limit, key, value, texts, WHOLE_BYTES if limit == 1 else SHOWN_BYTES, lookups, field)
 
 
 def _cursor(cursors: dict[str, Any], partition: int, default: int) -> int:
@@ -245,16 +299,21 @@ def _holds(data: bytes | None, text: str, decoder: Decoder) -> bool:
 
 def shown(record: Record, partition: int, key: Decoder, value: Decoder, limit: int) -> dict[str, Any]:
     """A record as the page gets it."""
-    plain = Decoder("auto")
+    plain, headers = Decoder("auto"), record.headers[:MAX_HEADERS]
+    each = min(limit, WHOLE_BYTES // max(1, len(headers)))
     return {
         "partition": partition,
         "offset": record.offset,
         "time": record.timestamp,
         "key": _part(record.key, key, limit),
         "value": _part(record.value, value, limit),
-        "headers": [[name, _part(data, plain, limit)] for name, data in record.headers[:MAX_HEADERS]],
+        "headers": [[_cut(name), _part(data, plain, each)] for name, data in headers],
         "more_headers": max(0, len(record.headers) - MAX_HEADERS),
     }
+
+
+def _cut(name: str) -> str:
+    return name if len(name) <= _NAME_CHARACTERS else f"{name[:_NAME_CHARACTERS]}…"
 
 
 def _part(data: bytes | None, decoder: Decoder, limit: int) -> dict[str, Any] | None:
@@ -277,5 +336,4 @@ def in_order(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
 
 
 def _size(row: dict[str, Any]) -> int:
-    parts = [row["key"], row["value"], *(part for _, part in row["headers"])]
-    return sum(len(part["text"]) for part in parts if part is not None) + 100
+    return len(json.dumps(row))

@@ -24,9 +24,22 @@ class MessagePackError(ValueError):
     """The bytes are no MessagePack value."""
 
 
-def unpack(data: bytes) -> Any:
-    """The value; maps become dicts with texts as keys. Raises `MessagePackError`, also for bytes left over."""
-    reader = _Reader(data)
+class _RepeatedKey(str):
+    """A key that a dict holds beside an equal one."""
+
+    __slots__ = ()
+    __hash__ = object.__hash__
+
+    def __eq__(self, other: object) -> bool:
+        return self is other
+
+
+def unpack(data: bytes, *, keeps_duplicates: bool = False) -> Any:
+    """The value; maps become dicts with texts as keys. Raises `MessagePackError`, also for bytes left over.
+
+    With `keeps_duplicates`, entries whose keys have the same text, such as 1 and "1", all appear in the value's JSON.
+    """
+    reader = _Reader(data, keeps_duplicates)
     try:
         value = reader.value(0)
     except (msgpack.OutOfData, IndexError):
@@ -39,7 +52,8 @@ def unpack(data: bytes) -> Any:
 
 
 class _Reader:
-    def __init__(self, data: bytes) -> None:
+    def __init__(self, data: bytes, keeps_duplicates: bool) -> None:
+        self._keeps_duplicates = keeps_duplicates
         self._data = data
         self._items_left = MAX_ITEMS
         self._open_keys = 0
@@ -57,7 +71,11 @@ class _Reader:
         if first in _ARRAYS:
             return [self.value(depth + 1) for _ in self._items(self.unpacker.read_array_header())]
         if first in _MAPS:
-            return {self._key(depth + 1): self.value(depth + 1) for _ in self._items(self.unpacker.read_map_header())}
+            entries: dict[str, Any] = {}
+            for _ in self._items(self.unpacker.read_map_header()):
+                key = self._key(depth + 1)
+                entries[_RepeatedKey(key) if self._keeps_duplicates and key in entries else key] = self.value(depth + 1)
+            return entries
         value = self.unpacker.unpack()
         if isinstance(value, msgpack.Timestamp):
             return {"timestamp": value.seconds} | ({"nanoseconds": value.nanoseconds} if value.nanoseconds else {})

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.records.values import AUTO, Decoder, as_json
-from odradek.schemas.framing import NOT_FRAMED, is_framed, schema_id
+from odradek.schemas.framing import HEAD, NOT_FRAMED, is_framed, schema_id
 
 if TYPE_CHECKING:
     from odradek.broker.console.records.schema_worker import SchemaWorker
@@ -61,7 +61,11 @@ class RegistryDecoder(Decoder):
         found = self._result(data)
         if found is None or isinstance(found, str):
             return super().contains(data, text)
-        return text in as_json(found.value)
+        return text in _text(found, data)
+
+    def json_text(self, data: bytes) -> str:
+        found = self._result(data)
+        return super().json_text(data) if found is None or isinstance(found, str) else _text(found, data)
 
     def part(self, data: bytes, limit: int) -> dict[str, Any]:
         found = self._result(data)
@@ -69,10 +73,17 @@ class RegistryDecoder(Decoder):
             return super().part(data, limit)
         if isinstance(found, str):
             return {**super().part(data, limit), "problem": found}
-        part = self._part(found.kind.lower(), as_json(found.value), len(data), limit)
+        part = self._part(found.kind.lower(), _text(found, data), len(data), limit)
         return {**part, "schema_id": found.schema_id}
 
     def _result(self, data: bytes) -> Decoded | str | None:
         if self.needs_schema(data):
             return self._lookups.result(data)
         return NOT_FRAMED if self._is_explicit else None
+
+
+def _text(found: Decoded, data: bytes) -> str:
+    """Data with a JSON Schema is shown as it was written: parsing rounds decimals and drops duplicate keys."""
+    if found.kind != "JSON":
+        return as_json(found.value)
+    return (data[HEAD:] if is_framed(data) else data).decode("utf-8", "replace")

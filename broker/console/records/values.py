@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import codecs
 import json
 from collections.abc import Callable
 from typing import Any
 
+from odradek.broker.console.records._budget import DECODED_BYTES, MIB
 from odradek.broker.console.records.avro import AvroError, AvroSchema
 from odradek.broker.console.records.messagepack import MessagePackError, unpack
 from odradek.network.json_text import parse_json
@@ -25,7 +27,7 @@ class Decoder:
             TEXT: lambda data: (TEXT, data.decode("utf-8", "replace")),
             JSON_TEXT: _json_text,
             HEX: lambda data: (HEX, hex_lines(data)),
-            MESSAGE_PACK: lambda data: (MESSAGE_PACK, as_json(unpack(data))),
+            MESSAGE_PACK: lambda data: (MESSAGE_PACK, as_json(unpack(data, keeps_duplicates=True))),
             AVRO: lambda data: (AVRO, as_json(schema.decode(data) if schema else _no_schema())),
         }
         self._decode = self._forms[form]
@@ -51,9 +53,16 @@ class Decoder:
             return text in self.decode(data)[1]
         return text.encode("utf-8", "replace") in data
 
+    def json_text(self, data: bytes) -> str:
+        """The text in which a filter looks for a JSON field."""
+        return self.decode(data)[1] if self.reads_bytes else data.decode("utf-8", "replace")
+
     def part(self, data: bytes, limit: int) -> dict[str, Any]:
         """Data as the page gets it. Data that is too large is decoded whole, where it takes that, and its text cut."""
-        whole = data if self.reads_bytes else data[:limit]
+        if self.reads_bytes and len(data) > DECODED_BYTES:
+            reason = f"not decoded: the console decodes at most {DECODED_BYTES // MIB} MiB"
+            return {**Decoder(AUTO).part(data, limit), "problem": reason}
+        whole = data if self.reads_bytes else _beginning(data, limit)
         form, text, problem = self.decode(whole)
         part = self._part(form, text, len(data), limit)
         if len(data) > len(whole):
@@ -68,6 +77,16 @@ class Decoder:
         if len(text) > 4 * limit:
             part["cut"] = True
         return part
+
+
+def _beginning(data: bytes, limit: int) -> bytes:
+    """At most `limit` bytes, without half a character at the end of UTF-8 text."""
+    if len(data) <= limit:
+        return data
+    try:
+        return data[: codecs.utf_8_decode(data[:limit], "strict", False)[1]]
+    except UnicodeDecodeError:
+        return data[:limit]
 
 
 def guess(data: bytes) -> tuple[str, str]:

@@ -1,6 +1,7 @@
 // Questions to the broker that this page came from.
 
 import { early } from "./early.js";
+import { parse, stringify } from "./exact.js";
 
 let token = "";
 
@@ -15,8 +16,9 @@ export class ApiError extends Error {
 async function answer(response) {
   let value;
   try {
-    value = await response.json();
-  } catch {
+    value = parse(await response.text());
+  } catch (error) {
+    if (error.name === "AbortError") throw error;
     if (response.status === 413) throw new ApiError(413, "size", "The request is larger than the broker's HTTP server accepts.");
     throw new ApiError(response.status, "form", "The broker's response cannot be read.");
   }
@@ -40,7 +42,7 @@ export async function get(name, parameters, signal) {
 
 export async function post(name, body, signal) {
   const headers = { "content-type": "application/json", "x-odradek-token": token };
-  return answer(await send(name, { method: "POST", headers, body: JSON.stringify(body ?? {}), signal }));
+  return answer(await send(name, { method: "POST", headers, body: stringify(body ?? {}), signal }));
 }
 
 export async function session() {

@@ -6,8 +6,9 @@ export const NONE = "–";
 
 export const count = (value) => (value === null || value === undefined ? NONE : whole.format(value));
 
-export function bytes(value) {
-  if (value === null || value === undefined || value < 0) return NONE;
+export function bytes(size) {
+  if (size === null || size === undefined || size < 0) return NONE;
+  let value = Number(size);
   let unit = 0;
   while (value >= 1024 && unit < UNITS.length - 1) {
     value /= 1024;
@@ -19,6 +20,7 @@ export function bytes(value) {
 
 export function duration(ms) {
   if (ms === null || ms === undefined) return NONE;
+  if (typeof ms === "bigint") return `${count(ms)} ms`;
   if (ms < 10) return `${ms.toFixed(ms < 1 ? 2 : 1)} ms`;
   if (ms < 1000) return `${Math.round(ms)} ms`;
   if (ms < 60_000) return `${(ms / 1000).toFixed(1)} s`;
@@ -29,7 +31,7 @@ export function duration(ms) {
 
 export function time(ms) {
   if (ms === null || ms === undefined || ms < 0) return NONE;
-  const date = new Date(ms);
+  const date = new Date(Number(ms));
   if (Number.isNaN(date.getTime())) return String(ms);
   const pad = (n, width = 2) => String(n).padStart(width, "0");
   return (

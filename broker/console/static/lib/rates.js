@@ -1,6 +1,8 @@
 // A topic's write rates, from successive readings of its partitions' end offsets and log sizes.
 // Those come from each partition's leader, so the sums cover the whole topic, whichever broker serves the page.
 
+import { minus } from "./exact.js";
+
 export const WINDOW_MS = 20_000;
 
 export function reading(topic, at) {
@@ -10,7 +12,7 @@ export function reading(topic, at) {
   return { at, partitions: new Map(partitions) };
 }
 
-const growth = (before, after) => (before === null || after === null || after < before ? null : after - before);
+const growth = (before, after) => (before === null || after === null || after < before ? null : Number(minus(after, before)));
 
 export const recordsAdded = (before, after) => growth(before.end, after.end);
 

@@ -8,14 +8,19 @@ import { current, setParameters } from "./router.js";
 import { empty } from "./widgets.js";
 
 const SPARE = 6;
+// A column of numbers widens for a text that is longer than this, so that no digit is cut off.
+const SHORT_NUMBER = 9;
+const DIGIT_PX = 8.5;
 const phone = matchMedia("(max-width: 720px)");
 const natural = new Intl.Collator("en", { numeric: true });
+
+const isNumber = (value) => typeof value === "number" || typeof value === "bigint";
 
 function compare(left, right) {
   if (left === right) return 0;
   if (left === null || left === undefined) return 1;
   if (right === null || right === undefined) return -1;
-  return typeof left === "number" && typeof right === "number" ? left - right : natural.compare(left, right);
+  return isNumber(left) && isNumber(right) ? (left > right) - (left < right) : natural.compare(left, right);
 }
 
 export class Table {
@@ -27,6 +32,7 @@ export class Table {
     this.shown = new Map();
     this.spare = [];
     this.here = -1;
+    this.lengths = new Map();
     this.order = options.fixed ? null : (current().parameters.get("sort") ?? options.order ?? null);
     this.head = h("div", { class: "thead row", role: "row" });
     this.space = h("div", { class: "tspace", role: "presentation" });
@@ -53,13 +59,21 @@ export class Table {
   columnsChanged() {
     const small = phone.matches || this.narrow;
     this.columns = this.options.columns.filter((column) => !(small && column.phone === false));
-    const widths = this.columns.map((column) => (small && column.phoneWidth) || column.width || "minmax(0, 1fr)");
-    this.element.style.setProperty("--columns", widths.join(" "));
+    this.widths = this.columns.map((column) => (small && column.phoneWidth) || column.width || "minmax(0, 1fr)");
+    this.setWidths();
     this.shown.clear();
     this.spare = [];
     this.space.replaceChildren();
     this.drawHead();
     this.later();
+  }
+
+  setWidths() {
+    const widths = this.columns.map((column, place) => {
+      const needed = Math.ceil((this.lengths.get(column) ?? 0) * DIGIT_PX);
+      return needed > Number(/(\d+)px/.exec(this.widths[place])?.[1] ?? 0) ? `${needed}px` : this.widths[place];
+    });
+    this.element.style.setProperty("--columns", widths.join(" "));
   }
 
   // As on a phone, for as long as something stands beside the table.
@@ -175,6 +189,10 @@ export class Table {
       const content = column.cell ? column.cell(row) : row[column.key];
       if (content instanceof Node) cell.replaceChildren(content);
       else if (cell.textContent !== String(content ?? "") || cell.firstElementChild) cell.textContent = String(content ?? "");
+      if (column.num && cell.textContent.length > (this.lengths.get(column) ?? SHORT_NUMBER) && /^[\d,]{10}/.test(cell.textContent)) {
+        this.lengths.set(column, cell.textContent.length);
+        this.setWidths();
+      }
     });
     element.classList.toggle("link", Boolean(this.options.open));
     element.classList.toggle("here", index === this.here);

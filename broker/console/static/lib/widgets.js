@@ -14,7 +14,7 @@ export const tag = (text) => h("span", { class: "tag" }, text);
 
 export function stats(items) {
   return h("dl", { class: "stats" }, items.filter(Boolean).map(([label, value, note, kind]) =>
-    h("div", { class: "stat" }, h("dt", null, label), h("dd", { class: kind ?? null, title: String(value) }, value), note ? h("small", null, note) : null)));
+    h("div", { class: /^[\d,]{12,}$/.test(value) ? "stat long" : "stat" }, h("dt", null, label), h("dd", { class: kind ?? null, title: String(value) }, value), note ? h("small", null, note) : null)));
 }
 
 // The last values of a series as a line with room for `length` of them, the newest at the right.

@@ -2,6 +2,7 @@
 
 import { post } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
+import { integer, stringify } from "../lib/exact.js";
 import { count, NONE } from "../lib/format.js";
 import { topicAddress } from "../lib/router.js";
 import { ask, field, note, say } from "../lib/widgets.js";
@@ -78,7 +79,7 @@ export function deleteRecords(topic, latest, done) {
       field("Type the topic name to confirm", { name: "confirm", required: true }),
     ],
     send: async (data) => {
-      const before = data.get("before") === "" ? -1 : Number(data.get("before"));
+      const before = data.get("before") === "" ? -1 : integer(data.get("before"));
       const answer = await post("delete-records", { topic, partition: Number(data.get("partition")), before, confirm: data.get("confirm") });
       say(`The partition now starts at offset ${count(answer.first)}.`);
       await done();
@@ -113,8 +114,8 @@ export function resetOffsets(group, latest, done) {
     send: async (data) => {
       const text = data.get("value");
       const wanted = { group, topic: data.get("topic"), target: data.get("target"),
-        value: data.get("target") === "to_datetime" ? Date.parse(text) || 0 : Number(text) || 0 };
-      const key = JSON.stringify(wanted);
+        value: data.get("target") === "to_datetime" ? Date.parse(text) || 0 : integer(text) };
+      const key = stringify(wanted);
       const execute = key === wasShown ? 1 : 0;
       const answer = await post("reset-offsets", { ...wanted, execute });
       if (execute) {

@@ -2,6 +2,7 @@
 
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
+import { largest, minus, total } from "../lib/exact.js";
 import { brokerName, count, NONE, plural } from "../lib/format.js";
 import { topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
@@ -22,7 +23,7 @@ const CONSUMER = {
   rows(group) {
     const names = new Map(group.members.map((member) => [member.id, member.client]));
     return group.offsets.map(([topic, partition, offset, end, owner]) => ({
-      topic, partition, offset, end, owner: names.get(owner) ?? owner, lag: offset === null || end === null ? null : Math.max(0, end - offset),
+      topic, partition, offset, end, owner: names.get(owner) ?? owner, lag: offset === null || end === null ? null : largest([0, minus(end, offset)]),
     }));
   },
 };
@@ -110,7 +111,7 @@ export async function show({ page, life, args, facts }) {
     const rows = kind.rows(latest);
     const failed = rows.filter((row) => row.error);
     const known = rows.filter((row) => row.lag !== null);
-    const worst = known.reduce((most, row) => Math.max(most, row.lag), 0);
+    const worst = largest([0, ...known.map((row) => row.lag)]);
     const strategy = latest.strategy === "-" ? null : latest.strategy || null;
     replace(sub, groupState(latest.state));
     notices.show([
@@ -118,7 +119,7 @@ export async function show({ page, life, args, facts }) {
       failed.length ? ["warn", `The lag leaves out ${plural(failed.length, "partition")}: ${failed[0].error}`] : null,
     ]);
     replace(numbers, stats([
-      ["Lag", known.length ? count(known.reduce((sum, row) => sum + row.lag, 0)) : NONE, kind.lag],
+      ["Lag", known.length ? count(total(known.map((row) => row.lag))) : NONE, kind.lag],
       ["Largest lag", known.length ? count(worst) : NONE, "one partition"],
       ["Members", count(latest.members.length), TYPES[latest.type]],
       ["Coordinator", brokerName(latest.coordinator), null, "text"],

@@ -1,6 +1,7 @@
 // Replication as arrows: what this broker copies from leaders, and what its followers copy from it.
 
 import { h, replace, s } from "../lib/dom.js";
+import { largest } from "../lib/exact.js";
 import { count, plural } from "../lib/format.js";
 import { empty, state } from "../lib/widgets.js";
 
@@ -29,7 +30,7 @@ function arrows(replication) {
   for (const fetcher of replication.fetchers) {
     const known = leaders.get(fetcher.leader) ?? { broker: fetcher.leader, partitions: 0, lag: 0, out: 0 };
     known.partitions += fetcher.partitions;
-    known.lag = Math.max(known.lag, fetcher.lag);
+    known.lag = largest([known.lag, fetcher.lag]);
     leaders.set(fetcher.leader, known);
   }
   const left = [...leaders.values()];

@@ -1,6 +1,7 @@
 // The workings of the broker that serves this page, once a second for as long as the page is in sight.
 
 import { h, replace } from "../lib/dom.js";
+import { parse } from "../lib/exact.js";
 import { get } from "../lib/api.js";
 import { head, Notices, tabs } from "../lib/widgets.js";
 import * as controller from "./inside_controller.js";
@@ -44,7 +45,7 @@ function listen(life, take, tell) {
     stop();
     if (document.hidden || life.signal.aborted) return;
     source = new EventSource("api/internals");
-    source.onmessage = (event) => take(JSON.parse(event.data));
+    source.onmessage = (event) => take(parse(event.data));
     source.onerror = async () => {
       if (source?.readyState !== EventSource.CLOSED) return;
       // The browser gives up when the answer is a refusal, and does not say which.

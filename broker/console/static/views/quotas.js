@@ -1,6 +1,7 @@
 // All client quotas: of users, client ids and IP addresses.
 
 import { h } from "../lib/dom.js";
+import { digits } from "../lib/exact.js";
 import { bytes } from "../lib/format.js";
 import { empty } from "../lib/widgets.js";
 import { showList, twoLines } from "./access.js";
@@ -10,13 +11,13 @@ const TYPES = [["user", "user"], ["client-id", "client id"], ["ip", "IP"]];
 const UNITS = {
   producer_byte_rate: (value) => `${bytes(value)}/s`,
   consumer_byte_rate: (value) => `${bytes(value)}/s`,
-  request_percentage: (value) => `${value} %`,
-  controller_mutation_rate: (value) => `${value} partitions/s`,
-  connection_creation_rate: (value) => `${value} connections/s`,
+  request_percentage: (value) => `${digits(value)} %`,
+  controller_mutation_rate: (value) => `${digits(value)} partitions/s`,
+  connection_creation_rate: (value) => `${digits(value)} connections/s`,
 };
 const KINDS = [["", "All quotas"], ...Object.keys(UNITS).map((key) => [key, key])];
 
-const limit = (row) => (row.value === null ? "unlimited" : UNITS[row.kind]?.(row.value) ?? row.value);
+const limit = (row) => (row.value === null ? "unlimited" : UNITS[row.kind]?.(row.value) ?? digits(row.value));
 
 // The default entity must not look like one whose name is "default".
 function entityCell({ entity, name }) {
@@ -30,7 +31,7 @@ const nameOf = (entity) => TYPES.filter(([type]) => type in entity).map(([type, 
 const COLUMNS = [
   { key: "name", label: "Applies to", width: "minmax(0, 2fr)", cell: (row) => twoLines(entityCell(row), row.kind) },
   { key: "kind", label: "Quota", width: "minmax(0, 1fr)", phone: false, cell: (row) => h("span", { class: "mono" }, row.kind) },
-  { key: "value", label: "Limit per broker", width: "160px", phoneWidth: "124px", num: true, cell: (row) => h("span", { title: String(row.value ?? "") }, limit(row)) },
+  { key: "value", label: "Limit per broker", width: "160px", phoneWidth: "124px", num: true, cell: (row) => h("span", { title: digits(row.value ?? "") }, limit(row)) },
 ];
 
 export const show = (view) => showList(view, {

@@ -1,6 +1,7 @@
 // One record, whole.
 
 import { h, replace } from "../lib/dom.js";
+import { indented } from "../lib/exact.js";
 import { bytes, count, plural, time } from "../lib/format.js";
 import { note, say } from "../lib/widgets.js";
 
@@ -11,23 +12,23 @@ const OUTCOMES = {
 
 export const outcomeTag = ({ transaction }) => (OUTCOMES[transaction] ? h("span", { class: `tag ${OUTCOMES[transaction][0]}`, title: OUTCOMES[transaction][1] }, transaction) : null);
 
-export function detail(aside, row, load, close) {
+export function detail(aside, row, { load, close, resend }) {
   const draw = (record) => replace(aside,
     h("div", { class: "detail-head" },
       h("h2", null, `Offset ${count(record.offset)}`),
       h("div", { class: "tools" },
+        resend ? h("button", { type: "button", class: "quiet", onclick: resend }, "Send again") : null,
         h("button", { type: "button", class: "quiet", onclick: copyLink }, "Copy link"),
         h("button", { type: "button", class: "quiet icon", onclick: close, "aria-label": "Close" }, "✕")),
       h("div", { class: "muted" }, `Partition ${record.partition} · ${time(record.time)}`, record.transaction === "committed" ? " · committed transaction" : null)),
     OUTCOMES[record.transaction] ? note(...OUTCOMES[record.transaction]) : null,
-    part("Key", record.key), part("Value", record.value), headers(record));
+    record.unreadable ? note("warn", `This record was not read: ${record.unreadable}.`) : [part("Key", record.key), part("Value", record.value), headers(record)]);
   draw(row);
   aside.hidden = false;
   aside.dataset.record = `${row.partition}-${row.offset}`;
   const isCut = [row.key, row.value, ...row.headers.map(([, value]) => value)].some((each) => each?.cut);
   if (!isCut) return;
-  load().then((answer) => {
-    const [record] = answer.records;
+  load().then((record) => {
     if (record && aside.dataset.record === `${record.partition}-${record.offset}`) draw(record);
   }).catch((error) => say(error.message));
 }
@@ -46,19 +47,10 @@ function headers(record) {
   return h("section", null,
     h("h3", null, plural(record.headers.length + record.more_headers, "header")),
     h("dl", { class: "facts headers" }, record.headers.map(([name, value]) => [
-      h("dt", { class: "mono" }, name), h("dd", { class: "mono" }, value === null ? "null" : value.text)])));
+      h("dt", { class: "mono" }, name), h("dd", { class: "mono" }, value === null ? "null" : `${value.text}${value.cut ? "…" : ""}`)])));
 }
 
-// JSON with its lines, as long as a number in it keeps its digits that way.
-function shown(content) {
-  if (!["json", "msgpack", "avro", "protobuf"].includes(content.form) || content.cut) return content.text;
-  try {
-    const spread = JSON.stringify(JSON.parse(content.text), null, 2);
-    return spread.replace(/\s/g, "").length === content.text.replace(/\s/g, "").length ? spread : content.text;
-  } catch {
-    return content.text;
-  }
-}
+const shown = ({ form, text, cut }) => (["json", "msgpack", "avro", "protobuf"].includes(form) && !cut ? indented(text) : text);
 
 async function copyLink() {
   try {

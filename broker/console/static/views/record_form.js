@@ -1,6 +1,7 @@
 // What records are wanted: fields whose values stand in the address.
 
 import { h, replace } from "../lib/dom.js";
+import { integer } from "../lib/exact.js";
 import { current, setParameters } from "../lib/router.js";
 import { say } from "../lib/widgets.js";
 
@@ -12,14 +13,14 @@ const MAX_SCHEMA = 128 * 1024;
 const get = (name, fallback = "") => current().parameters.get(name) ?? fallback;
 
 // The question that the address asks.
-export function question(limit) {
+export function question() {
   const wanted = {
-    topic: get("topic"), partition: Number(get("partition", "-1")), start: get("start", "end"), limit,
-    key: get("key"), text: get("text"), header: get("header"), committed: get("committed") ? 1 : 0,
+    topic: get("topic"), partition: Number(get("partition", "-1")), start: get("start", "end"),
+    key: get("key"), text: get("text"), header: get("header"), field: get("field"), committed: get("committed") ? 1 : 0,
     key_format: get("keys", "auto"), value_format: get("values", "auto"),
   };
   const value = get("value");
-  if (wanted.start === "offset") wanted.value = Number(value) || 0;
+  if (wanted.start === "offset") wanted.value = integer(value);
   if (wanted.start === "time") wanted.value = Date.parse(value) || 0;
   if (wanted.key_format === "avro" || wanted.value_format === "avro") wanted.schema = sessionStorage.getItem(SCHEMA) ?? "";
   return wanted;
@@ -46,12 +47,13 @@ export function form(life, { names, ask, hasRegistry }) {
     h("div", { class: "fields" },
       h("label", null, "Key contains", text("key")),
       h("label", null, "Value contains", text("text")),
+      h("label", { class: "wide" }, "JSON field", text("field", { placeholder: "order.id = 42", title: "A path, optionally with =, !=, <, <=, >, >= or ~ (contains) and a value" })),
       h("label", null, "Header", text("header", { placeholder: "name=text, or text" })),
       h("label", null, "Decode keys as", select("keys", formatsOf("keys"), "auto")),
       h("label", null, "Decode values as", select("values", formatsOf("values"), "auto")),
       h("label", { class: "check" }, h("input", { type: "checkbox", name: "committed", checked: get("committed") === "1" }), "Committed only"),
       schemaLine));
-  more.open = ["key", "text", "header", "keys", "values", "committed"].some((name) => get(name));
+  more.open = ["key", "text", "header", "field", "keys", "values", "committed"].some((name) => get(name));
   const element = h("form", { class: "record-form" },
     h("div", { class: "fields first" },
       h("label", { class: "grow" }, "Topic", topic, list), h("label", null, "Partition", partition),
@@ -85,7 +87,7 @@ export function form(life, { names, ask, hasRegistry }) {
     const { elements } = element;
     const plain = { topic: topic.value.trim(), partition: partition.value === "-1" ? "" : partition.value,
       start: start.value === "end" ? "" : start.value, value: place.hidden ? "" : value.value,
-      key: elements.key.value, text: elements.text.value, header: elements.header.value,
+      key: elements.key.value, text: elements.text.value, header: elements.header.value, field: elements.field.value.trim(),
       keys: elements.keys.value === "auto" ? "" : elements.keys.value, values: elements.values.value === "auto" ? "" : elements.values.value,
       committed: elements.committed.checked ? "1" : "", record: "" };
     setParameters(plain);
@@ -109,7 +111,7 @@ export function form(life, { names, ask, hasRegistry }) {
   arrange();
   return {
     element,
-    isFiltered: () => Boolean(get("key") || get("text") || get("header")),
+    isFiltered: () => Boolean(get("key") || get("text") || get("header") || get("field")),
     busy: (on) => { button.disabled = on; },
     load: async () => {
       try {

@@ -2,7 +2,8 @@
 
 import { get, post } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
-import { count, NONE, plural, time } from "../lib/format.js";
+import { count, plural, time } from "../lib/format.js";
+import { idOf, Pager } from "../lib/pager.js";
 import { current, setParameters } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { empty, head, Notices } from "../lib/widgets.js";
@@ -10,16 +11,21 @@ import { detail, outcomeTag } from "./record.js";
 import { form, question } from "./record_form.js";
 
 export const title = "Records";
-const LIMIT = 100;
-const KEPT = 2000;
 const TAIL_MS = 1000;
+const MAX_PROBLEMS = 3;
+// Only a page that takes longer than this offers Stop.
+const PATIENCE_MS = 300;
 
 export async function show({ page, main, life, facts }) {
   main.className = "fixed";
   const notices = new Notices();
-  const found = { rows: [], answer: null, scanned: 0 };
+  const exportNotices = new Notices();
   const aside = h("aside", { class: "detail", hidden: true, tabindex: "-1", "aria-label": "Record" });
-  let asked = null;
+  let pager = null;
+  // The reading in progress: { how, controller, isSlow }.
+  let running = null;
+  let openRow = null;
+  let isExporting = false;
   const table = new Table({
     label: "Records", life, fixed: true, key: idOf, open: (row) => (openRecord(row), null),
     onHere: (row) => !aside.hidden && row && openRecord(row),
@@ -27,19 +33,22 @@ export async function show({ page, main, life, facts }) {
       { key: "time", label: "Time", width: "184px", phone: false, cell: (row) => h("span", { class: "mono muted" }, time(row.time)) },
       { key: "partition", label: "Part.", width: "44px", phoneWidth: "36px", num: true },
       { key: "offset", label: "Offset", width: "84px", phoneWidth: "64px", num: true, cell: (row) => count(row.offset) },
-      { key: "key", label: "Key", width: "minmax(0, 1fr)", cell: (row) => preview(row.key) },
+      { key: "key", label: "Key", width: "minmax(0, 1fr)", cell: (row) => (row.unreadable ? "" : preview(row.key)) },
       { key: "value", label: "Value", width: "minmax(0, 3fr)", phoneWidth: "minmax(0, 1.6fr)", cell: valueCell },
     ],
     empty: h("div"),
   });
-  const older = h("button", { type: "button", onclick: () => turn("older") }, "Older");
-  const newer = h("button", { type: "button", onclick: () => turn("newer") }, "Newer");
+  const older = h("button", { type: "button", disabled: true, onclick: () => turn("older") }, "Older");
+  const newer = h("button", { type: "button", disabled: true, onclick: () => turn("newer") }, "Newer");
   const live = h("button", { type: "button", class: "live", "aria-pressed": "false", onclick: () => setLive(!isLive()) }, h("i", { "aria-hidden": "true" }), "Live");
+  const stop = h("button", { type: "button", hidden: true, onclick: () => (setLive(false), running?.controller.abort()) }, "Stop");
+  const progress = h("progress", { hidden: true, "aria-label": "Progress" });
   const said = h("span", { class: "muted said-found", role: "status" });
   const controls = form(life, { names: topicNames, hasRegistry: facts.schema_registry, ask: () => (hideRecord(), ask("anew")) });
-  const produce = facts.write ? h("button", { type: "button", class: "push", disabled: true, onclick: openProduce }, "Produce record") : null;
-  replace(page, head({ title: "Records" }), controls.element, notices.element,
-    h("div", { class: "tools" }, live, older, newer, said, produce),
+  const save = h("button", { type: "button", class: "push", disabled: true, title: "Download the listed records as JSON Lines", onclick: exportRows }, "Export");
+  const produce = facts.write ? h("button", { type: "button", disabled: true, onclick: openProduce }, "Produce record") : null;
+  replace(page, head({ title: "Records" }), controls.element, notices.element, exportNotices.element,
+    h("div", { class: "tools" }, live, older, newer, stop, progress, said, save, produce),
     h("div", { class: "records" }, table.element, aside));
 
   async function topicNames() {
@@ -47,28 +56,21 @@ export async function show({ page, main, life, facts }) {
   }
 
   async function openProduce() {
-    const { topic, partition } = question(LIMIT);
-    (await import("./produce.js")).produceRecord({ topic, partition, maxBytes: facts.max_record_bytes, done: () => ask(isLive() ? "tail" : "anew") });
+    const { topic, partition } = question();
+    (await import("./produce.js")).produceRecord({ topic, partition, maxBytes: facts.max_record_bytes, done: () => isLive() || ask("anew") });
   }
 
-  // Live keeps its rows, so those of open transactions are read again until their outcome is known.
-  async function settlePending() {
-    const pending = found.rows.filter((row) => row.transaction === "pending");
-    if (!pending.length) return;
-    const cursors = {};
-    for (const row of pending) cursors[row.partition] = Math.min(row.offset, cursors[row.partition] ?? Infinity);
+  async function exportRows() {
+    save.disabled = isExporting = true;
+    const [source, rows] = [pager.source, [...pager.rows]];
     try {
-      const answer = await post("records", { ...question(LIMIT), start: "cursors", cursors }, life.signal);
-      const outcomes = new Map(answer.records.map((row) => [idOf(row), row.transaction]));
-      const settled = pending.filter((row) => (outcomes.get(idOf(row)) ?? "pending") !== "pending");
-      for (const row of settled) {
-        row.transaction = outcomes.get(idOf(row));
-        if (!aside.hidden && aside.dataset.record === idOf(row) && found.rows.includes(row)) openRecord(row);
-      }
-      if (settled.length) table.refresh();
+      const warning = await (await import("./originals.js")).exportRecords(source, rows, life.signal);
+      exportNotices.show([warning && ["warn", warning]]);
     } catch (error) {
-      if (error.name !== "AbortError") notices.show([["bad", error.message]]);
+      if (error.name !== "AbortError") exportNotices.show([["bad", `Nothing was exported. ${error.message}`]]);
     }
+    isExporting = false;
+    drawTools();
   }
 
   const isLive = () => current().parameters.get("live") === "1";
@@ -76,82 +78,86 @@ export async function show({ page, main, life, facts }) {
   function setLive(on) {
     setParameters({ live: on ? "1" : "" });
     live.setAttribute("aria-pressed", String(on));
-    if (on) ask("tail");
+    if (on) follow();
   }
 
-  function isBackwards() {
-    return (current().parameters.get("start") ?? "end") === "end";
+  async function follow() {
+    if (!isLive() || running || !current().parameters.get("topic")) return;
+    await ask(pager?.last ? "tail" : "anew");
   }
 
+  // `how` is "anew", "older", "newer" or "tail".
   async function ask(how) {
     if (life.signal.aborted) return;
-    const wanted = question(LIMIT);
-    if (produce) produce.disabled = !wanted.topic;
-    if (!wanted.topic) {
-      blank("Choose a topic", "Its records appear here: newest first, or starting at an offset or a time.");
+    running?.controller.abort();
+    const mine = { how, controller: new AbortController(), isSlow: false };
+    running = mine;
+    if (how !== "tail") exportNotices.show([]);
+    const timer = setTimeout(() => ((mine.isSlow = how !== "tail"), drawTools()), PATIENCE_MS);
+    const failure = await read(how, mine.controller.signal).catch((error) => error);
+    clearTimeout(timer);
+    if (running !== mine || life.signal.aborted) return;
+    running = null;
+    const isStopped = failure?.name === "AbortError";
+    if (failure?.status === 401) location.reload();
+    if (pager?.last) {
+      draw(failure ? (isStopped ? "stopped" : "failed") : "done");
+      document.body.dataset.records = `${pager.rows.length} ${how}`;
+    } else {
+      // The rows of the previous topic must not stay under the new one's name.
+      said.textContent = "";
+      notices.show([]);
+      table.setRows([]);
+      if (failure) blank("Nothing to show", isStopped ? "The search was stopped." : failure.message);
+      else blank("Choose a topic", "Its records appear here: newest first, or starting at an offset or a time.");
+      drawTools();
+    }
+    if (failure && !isStopped) notices.show([["bad", failure.message]]);
+  }
+
+  async function read(how, signal) {
+    if (how === "anew") {
+      pager = null;
+      if (produce) produce.disabled = !current().parameters.get("topic");
+      const wanted = question();
+      if (wanted.topic) pager = new Pager(wanted, () => draw("running"));
+    }
+    drawTools();
+    if (how !== "tail") {
+      await pager?.turn(how === "anew" ? null : how, signal);
       return;
     }
-    asked?.abort();
-    const mine = new AbortController();
-    asked = mine;
-    life.signal.addEventListener("abort", () => mine.abort(), { once: true });
-    if (how !== "anew" && found.answer) {
-      wanted.start = "cursors";
-      wanted.cursors = how === "older" ? before(found.answer) : found.answer.cursors;
-    }
-    controls.busy(how !== "tail");
-    try {
-      const answer = await post("records", wanted, mine.signal);
-      if (mine.signal.aborted) return;
-      take(answer, how);
-    } catch (error) {
-      if (error.name === "AbortError") return;
-      if (error.status === 401) location.reload();
-      notices.show([["bad", error.message]]);
-      if (how === "anew") {
-        // The rows of the previous topic must not stay under the new one's name.
-        Object.assign(found, { rows: [], answer: null, scanned: 0 });
-        older.disabled = newer.disabled = true;
-        said.textContent = "";
-        blank("Nothing to show", error.message);
-      }
-    } finally {
-      if (asked === mine) controls.busy(false);
-    }
+    await pager.tail(signal);
+    for (const row of await pager.settle(signal)) if (!aside.hidden && aside.dataset.record === idOf(row)) openRecord(row);
   }
 
-  function take(answer, how) {
-    const adds = how === "tail" || (how === "newer" && controls.isFiltered());
-    found.answer = adds && found.answer ? { ...answer, begins: found.answer.begins } : answer;
-    found.scanned = adds ? found.scanned + answer.scanned : answer.scanned;
-    const fresh = isBackwards() ? [...answer.records].reverse() : answer.records;
-    if (!adds) found.rows = fresh;
-    else if (fresh.length) found.rows = isBackwards() ? [...fresh, ...found.rows].slice(0, KEPT) : [...found.rows, ...fresh].slice(-KEPT);
-    const problems = Object.entries(answer.problems).map(([partition, text]) => ["warn", `Partition ${partition}: ${text}`]);
-    found.schemaProblem = answer.schema_problem ?? (adds ? found.schemaProblem : null);
-    if (found.schemaProblem) problems.push(["warn", `Some keys or values could not be decoded with the schema registry and are shown as bytes: ${found.schemaProblem}`]);
-    notices.show([...problems, answer.left_out ? ["warn", `Not shown: the last ${plural(answer.left_out, "partition")}. Select a partition to see its records.`] : null]);
-    const hasOlder = Object.entries(found.answer.begins).some(([partition, offset]) => offset > (answer.firsts[partition] ?? 0));
-    older.disabled = !hasOlder;
-    newer.disabled = !answer.more;
-    newer.textContent = controls.isFiltered() ? "Search further" : "Newer";
-    const total = Object.values(answer.ends).reduce((sum, offset) => sum + offset, 0) - Object.values(answer.firsts).reduce((sum, offset) => sum + offset, 0);
-    said.textContent = controls.isFiltered()
-      ? `${plural(found.rows.length, "record")} found in ${count(found.scanned)} scanned${answer.more ? "" : ", to the end"}`
-      : `${plural(found.rows.length, "record")} of ${plural(total, "offset")}`;
-    if (!found.rows.length) {
-      const nothing = total === 0 ? ["This topic has no records", "Send one with odradek produce TOPIC or any producer. With Live on, it appears immediately."]
-        : answer.more ? ["Nothing found so far", "Search further, or use fewer filters."] : ["No matches", "Start earlier, or use fewer filters: the key, value and header filters must all match."];
-      blank(...nothing);
-    }
-    table.setRows(found.rows);
-    document.body.dataset.records = `${found.rows.length} ${how}`;
+  function drawTools() {
+    const isTurning = Boolean(running) && running.how !== "tail";
+    older.disabled = isTurning || !pager?.hasOlder;
+    newer.disabled = isTurning || !pager?.hasNewer;
+    save.disabled = isTurning || isExporting || !pager?.rows.length;
+    stop.hidden = progress.hidden = !running?.isSlow;
+    if (pager?.last) progress.value = pager.progress;
+    else progress.removeAttribute("value");
+    controls.busy(isTurning && !running.isSlow);
   }
 
-  function blank(...lines) {
-    replace(table.blank, empty(...lines));
-    if (!found.rows.length || !question(LIMIT).topic) table.setRows([]);
+  // `state` is "running", "done", "stopped" or "failed".
+  function draw(state) {
+    if (state === "running" && running.how === "tail") return;
+    const { rows } = pager;
+    const isFiltered = controls.isFiltered();
+    if (pager.wasRecreated && !rows.includes(openRow)) hideRecord();
+    notices.show(warnings(pager));
+    said.textContent = isFiltered
+      ? `${plural(pager.found, "record")} found in ${count(pager.scanned)} scanned${extent(pager, state)}`
+      : `${plural(rows.length, "record")} of ${plural(pager.offsets, "offset")}`;
+    if (!rows.length) blank(...absence(pager, state, isFiltered));
+    table.setRows(pager.wanted.start === "end" ? [...rows].reverse() : rows);
+    drawTools();
   }
+
+  const blank = (...lines) => replace(table.blank, empty(...lines));
 
   const turn = (how) => {
     if (how === "older") setLive(false);
@@ -160,10 +166,17 @@ export async function show({ page, main, life, facts }) {
   };
 
   function openRecord(row) {
+    if (!pager?.last) return;
+    openRow = row;
     setParameters({ record: idOf(row) });
-    const wanted = { ...question(1), partition: row.partition, start: "offset", value: row.offset };
-    for (const name of ["key", "text", "header"]) delete wanted[name];
-    detail(aside, row, () => post("records", wanted, life.signal), close);
+    const { source } = pager;
+    const wanted = { ...pager.wanted, limit: 1, partition: row.partition, start: "offset", value: row.offset, key: "", text: "", header: "", field: "" };
+    const resend = async () => (await import("./originals.js")).sendAgain(source, row, () => isLive() || ask("anew"));
+    const load = async () => {
+      const response = await post("records", wanted, life.signal);
+      return response.topic_id === source.topic_id ? response.records[0] : null;
+    };
+    detail(aside, row, { load, close, resend: facts.write && !row.unreadable ? resend : null });
     aside.parentElement.classList.add("open");
     table.setNarrow(true);
     if (matchMedia("(max-width: 720px)").matches) aside.focus();
@@ -182,31 +195,49 @@ export async function show({ page, main, life, facts }) {
   }
 
   life.on(document, "keydown", (event) => event.key === "Escape" && !aside.hidden && !event.target.closest("input, select, textarea, dialog") && close());
-  older.disabled = newer.disabled = true;
+  life.signal.addEventListener("abort", () => running?.controller.abort());
   live.setAttribute("aria-pressed", String(isLive()));
   await controls.load();
-  await ask("anew");
-  if (life.signal.aborted) return;
   const wanted = current().parameters.get("record");
-  const row = found.rows.find((each) => idOf(each) === wanted);
-  if (row) openRecord(row);
-  life.every(TAIL_MS, async () => {
-    if (!isLive() || !found.answer || !question(LIMIT).topic) return;
-    await ask("tail");
-    await settlePending();
+  const first = ask("anew").then(() => {
+    const row = !life.signal.aborted && pager?.rows.find((each) => idOf(each) === wanted);
+    if (row) openRecord(row);
   });
+  // A search can take long, and the view is usable meanwhile.
+  if (!controls.isFiltered()) await first;
+  life.every(TAIL_MS, follow);
 }
 
-const idOf = (row) => `${row.partition}-${row.offset}`;
+function warnings({ last, unsearched, schemaProblem, wasRecreated }) {
+  return [
+    wasRecreated && "The topic was deleted and created again. These are the new topic's records.",
+    ...Object.entries(last.problems).slice(0, MAX_PROBLEMS).map(([partition, text]) => `Partition ${partition}: ${text}`),
+    Object.keys(last.problems).length > MAX_PROBLEMS && `In all, ${plural(Object.keys(last.problems).length, "partition")} cannot be read.`,
+    schemaProblem && `Some keys or values could not be decoded with the schema registry and are shown as bytes: ${schemaProblem}`,
+    unsearched && `Too large for this filter, and not searched: ${plural(unsearched, "record")}.`,
+    last.left_out && `Not shown: the last ${plural(last.left_out, "partition")}. Select a partition to see its records.`,
+  ].filter(Boolean).map((text) => ["warn", text]);
+}
 
-// A page back: as far as a page goes, spread over the partitions.
-function before(answer) {
-  const partitions = Object.keys(answer.begins);
-  const step = Math.ceil(LIMIT / Math.max(1, partitions.length));
-  return Object.fromEntries(partitions.map((each) => [each, Math.max(answer.firsts[each] ?? 0, answer.begins[each] - step)]));
+// How far a search has come. It claims the end only if every partition was read.
+function extent({ last, isBackward, progress }, state) {
+  if (state === "running") return `, searching (${Math.floor(100 * progress)} %)`;
+  if (state !== "done") return `, stopped at ${Math.floor(100 * progress)} %`;
+  if (last.more) return "";
+  if (last.left_out || Object.keys(last.problems).length) return ", not in all partitions";
+  return isBackward ? ", back to the oldest" : ", to the end";
+}
+
+function absence({ last, offsets, isBackward }, state, isFiltered) {
+  if (state === "running") return ["Searching …", "Matches appear here as they are found."];
+  if (last.more) return ["Nothing found so far", `${isBackward ? "Older" : "Newer"} continues from here.`];
+  if (Object.keys(last.problems).length) return ["Nothing to show", "Not all partitions could be read."];
+  if (offsets === 0) return ["This topic has no records", "Send one with odradek produce TOPIC or any producer. With Live on, it appears immediately."];
+  return isFiltered ? ["No matches", "A record must match all of the filters."] : ["No records here", "Choose another start, or turn on Live to wait for new records."];
 }
 
 function valueCell(row) {
+  if (row.unreadable) return h("span", { class: "warn" }, `Not read: ${row.unreadable}`);
   const mark = outcomeTag(row);
   return mark ? h("span", { class: `outcome-${row.transaction}` }, mark, preview(row.value)) : preview(row.value);
 }

@@ -2,6 +2,7 @@
 
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
+import { largest, minus, total } from "../lib/exact.js";
 import { bytes, count, NONE, plural } from "../lib/format.js";
 import { address, current, topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
@@ -63,14 +64,14 @@ export async function show({ page, life, args, facts }) {
     }
     const { partitions } = latest;
     const known = partitions.filter((each) => each.first !== null && each.end !== null);
-    const sum = (of) => partitions.reduce((total, row) => total + (of(row) ?? 0), 0);
+    const sum = (of) => total(partitions.map((row) => of(row) ?? 0));
     const isSized = partitions.some((row) => row.copies.length);
     const behind = partitions.filter((row) => row.isr.length < row.replicas.length).length;
     sub.textContent = latest.internal ? "internal topic" : "";
     notices.show([notices.silent(latest.silent, "sizes and lags")]);
     replace(numbers, stats([
       ["Partitions", count(partitions.length), plural(Math.max(0, ...partitions.map((row) => row.replicas.length)), "replica") + " each"],
-      ["Offsets held", known.length ? count(known.reduce((total, row) => total + row.end - row.first, 0)) : NONE, known.length < partitions.length ? `of ${plural(known.length, "partition")}` : "from first to end"],
+      ["Offsets held", known.length ? count(total(known.map((row) => minus(row.end, row.first)))) : NONE, known.length < partitions.length ? `of ${plural(known.length, "partition")}` : "from first to end"],
       ["Size", isSized ? bytes(sum(sizeOf)) : NONE, isSized ? "of one replica" : "needs Describe on the cluster"],
       ["In sync", count(partitions.length - behind), behind ? `${count(behind)} under-replicated` : "all partitions", behind ? "warn" : null],
     ]));
@@ -93,5 +94,5 @@ function sizeOf(row) {
 // Records that the follower that is furthest behind has still to copy, as its broker says.
 function lagOf(row) {
   const lags = row.copies.filter(([broker]) => broker !== row.leader).map(([, , , lag]) => lag);
-  return lags.length ? Math.max(...lags) : null;
+  return lags.length ? largest(lags) : null;
 }

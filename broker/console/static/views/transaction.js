@@ -33,7 +33,7 @@ export async function show({ page, life, args }) {
       const isOpen = found.started_ms !== null;
       replace(numbers, stats([
         ["Producer", found.producer_id, `epoch ${found.producer_epoch}`],
-        ["Open for", isOpen ? duration(Date.now() - found.started_ms) : NONE, isOpen ? `since ${time(found.started_ms)}` : null],
+        ["Open for", isOpen ? duration(Date.now() - Number(found.started_ms)) : NONE, isOpen ? `since ${time(found.started_ms)}` : null],
         ["Timeout", duration(found.timeout_ms), null],
         ["Partitions", count(found.partitions.length), null],
         ["Coordinator", brokerName(found.coordinator), null, "text"],

@@ -1,0 +1,109 @@
+"""A condition on a field of a JSON value, such as `customer.city = Berlin` or `items[*].count > 2`."""
+
+from __future__ import annotations
+
+import json
+import operator
+import re
+from collections.abc import Callable, Iterator
+from decimal import Decimal, InvalidOperation
+from typing import Any
+
+_STEP = re.compile(r'\.?(?P<name>[^\s.\[\]"=!<>~]+)|\.?\[(?:(?P<index>[0-9]+|\*)|(?P<quoted>"(?:[^"\\]|\\.)*"))\]')
+_CONDITION = re.compile(r"\s*(==|=|!=|<=|>=|<|>|~)\s*(.+?)\s*", re.DOTALL)
+_NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?")
+_ORDERS: dict[str, Callable[[Any, Any], bool]] = {
+    "<": operator.lt,
+    "<=": operator.le,
+    ">": operator.gt,
+    ">=": operator.ge,
+}
+_LITERALS = {"true": True, "false": False, "null": None}
+_SYNTAX = "Write the JSON field filter as a path, optionally with =, !=, <, <=, >, >= or ~ and a value: order.id = 42"
+_EVERY_ITEM = -1
+
+
+class _Number(str):
+    """A JSON number as it was written."""
+
+    __slots__ = ()
+
+
+# An object is a tuple of its pairs, which keeps duplicate keys.
+_DECODER = json.JSONDecoder(parse_int=_Number, parse_float=_Number, object_pairs_hook=tuple)
+
+
+class JsonFilter:
+    """Raises ValueError for a text that is not a filter."""
+
+    def __init__(self, text: str) -> None:
+        text = re.sub(r"^\$(?=[.\[])", "", text.strip())
+        self._path: list[str | int] = []
+        position = 0
+        while step := _STEP.match(text, position):
+            if step["index"]:
+                self._path.append(_EVERY_ITEM if step["index"] == "*" else int(step["index"]))
+            else:
+                self._path.append(step["name"] or _string(step["quoted"]))
+            position = step.end()
+        condition = _CONDITION.fullmatch(text, position)
+        if not self._path or (condition is None and position < len(text)):
+            raise ValueError(_SYNTAX)
+        self._operator, operand = condition.groups() if condition else ("", "")
+        is_quoted = operand.startswith('"')
+        self._text = _string(operand) if is_quoted else operand
+        self._number = None if is_quoted else _decimal(operand)
+        self._is_literal = not is_quoted and operand in _LITERALS
+
+    def matches(self, text: str) -> bool:
+        """Whether the text is JSON in which some value at the path meets the condition."""
+        try:
+            values = [_DECODER.decode(text.removeprefix("\ufeff"))]
+        except (ValueError, RecursionError):
+            return False
+        for step in self._path:
+            values = [child for value in values for child in _children(value, step)]
+        return any(map(self._holds, values))
+
+    def _holds(self, value: object) -> bool:
+        if not self._operator:
+            return True
+        if self._operator == "~":
+            return isinstance(value, str) and self._text in value
+        pair = self._comparable(value)
+        if self._operator in _ORDERS:
+            return pair is not None and not self._is_literal and _ORDERS[self._operator](*pair)
+        return (pair is not None and pair[0] == pair[1]) != (self._operator == "!=")
+
+    def _comparable(self, value: object) -> tuple[object, object] | None:
+        """The value and the operand as one type; None if their types differ."""
+        if self._is_literal:
+            return (value, _LITERALS[self._text]) if value is None or isinstance(value, bool) else None
+        if not isinstance(value, str):
+            return None
+        if self._number is not None:
+            # Also a string: Protobuf's 64-bit integers and decimals are strings in JSON.
+            number = _decimal(value)
+            return None if number is None else (number, self._number)
+        return None if isinstance(value, _Number) else (value, self._text)
+
+
+def _children(value: object, step: str | int) -> Iterator[object]:
+    if isinstance(step, str) and isinstance(value, tuple):
+        yield from (child for name, child in value if name == step)
+    elif isinstance(step, int) and isinstance(value, list):
+        yield from value if step == _EVERY_ITEM else value[step : step + 1]
+
+
+def _string(quoted: str) -> str:
+    try:
+        return str(json.loads(quoted))
+    except ValueError:
+        raise ValueError(f"{quoted} in the JSON field filter is not a valid JSON string.") from None
+
+
+def _decimal(text: str) -> Decimal | None:
+    try:
+        return Decimal(text) if _NUMBER.fullmatch(text) else None
+    except InvalidOperation:  # an exponent of more than 18 digits
+        return None

@@ -1,0 +1,59 @@
+"""The filter on a JSON field."""
+
+import pytest
+
+from odradek.broker.console.records._json_filter import JsonFilter
+
+VALUE = """{"id": 1234567890123456789, "price": 0.10, "long": "9007199254740993", "twice": 1, "twice": 2, "ok": true,
+    "none": null, "a.b": {"c d": "x=y"}, "who": {"city": "K\\u00f6ln"}, "items": [{"n": 1}, {"n": 30}], "one": 1}"""
+MATCHING = """id = 1234567890123456789
+id>1234567890123456788
+id ~ 56789
+price == 1e-1
+price != 0.10000000000000001
+long = 9007199254740993
+long = "9007199254740993"
+twice = 1
+twice = 2
+ok = true
+none = null
+none
+["a.b"]["c d"] = x=y
+$.who.city = Köln
+who.city < L
+who != 1
+items[1].n >= 30
+items[*].n < 4"""
+OTHERS = """id = 1234567890123456788
+id = "1234567890123456789"
+id = 1e99999999999999999999
+long = 9007199254740992
+ok = 1
+one = true
+ok > false
+ok = "true"
+absent
+absent != 1
+absent = null
+a.b
+who.city = köln
+who[0]
+items.n
+items[0].n = 30
+items[2]"""
+
+
+@pytest.mark.parametrize("text", [*MATCHING.splitlines(), *OTHERS.splitlines()])
+def test_a_condition(text):
+    assert JsonFilter(text).matches(VALUE) == (text in MATCHING.splitlines())
+
+
+@pytest.mark.parametrize("value", ["", "id", '{"id": 1', "[" * 100_000, '"id"'], ids=range(5))
+def test_other_values_do_not_match(value):
+    assert not JsonFilter("id").matches(value)
+
+
+@pytest.mark.parametrize("text", ["= 1", "id =", "id 1", "a..b", "a[", "a[-1]", 'a = "open', '["\\x"]'])
+def test_a_malformed_filter_is_refused(text):
+    with pytest.raises(ValueError, match="JSON field filter"):
+        JsonFilter(text)
