@@ -238,7 +238,7 @@ def _framed(matches: Iterable[_Found], wish: _Wish) -> Iterator[bytes]:
         if isinstance(record, Record):
             for data, decoder in ((record.key, wish.key), (record.value, wish.value)):
                 if data is not None and decoder.needs_schema(data):
-                    yield data
+                    yield decoder.framed(data)
 
 
 def _wish(question: Question, limit: int, schemas: SchemaWorker | None) -> _Wish:
@@ -253,10 +253,10 @@ def _wish(question: Question, limit: int, schemas: SchemaWorker | None) -> _Wish
         raise refused(f"This broker has no schema registry: set {URL}.")
     lookups = None if schemas is None else RegistryLookups(schemas)
     key, value = (
-        RegistryDecoder(lookups, is_explicit=form == REGISTRY)
+        RegistryDecoder(lookups, is_explicit=form == REGISTRY, part=part)
         if lookups is not None and form in (AUTO, REGISTRY)
         else Decoder(form, schema)
-        for form in forms
+        for part, form in zip(("key", "value"), forms, strict=True)
     )
     texts = question.text("key", ""), question.text("text", ""), question.text("header", "")
     condition = question.text("field", "").strip()
@@ -279,9 +279,9 @@ def _cursor(cursors: dict[str, Any], partition: int, default: int) -> int:
 def fits(record: Record, texts: tuple[str, str, str], key: Decoder, value: Decoder) -> bool:
     """Whether each wanted text is where it is wanted. `name=text` asks for a header of that name."""
     in_key, in_value, in_header = texts
-    if in_key and not _holds(record.key, in_key, key):
+    if in_key and not _holds(record.key, in_key, key.with_headers(record.headers)):
         return False
-    if in_value and not _holds(record.value, in_value, value):
+    if in_value and not _holds(record.value, in_value, value.with_headers(record.headers)):
         return False
     if not in_header:
         return True
