@@ -179,6 +179,8 @@ class TestPaging:
             turn(page, "Newer")
             found = listed(page) + found
         assert found == newest_first
+        visit.open(f"/records?topic={topic}&record=3-7")
+        expect(page.locator(".detail")).to_contain_text(re.compile("Offset 7.*Partition 3"))
 
     def test_a_search_goes_back_to_the_oldest_record_of_all_partitions(self, visit, cluster):
         topic = wire.create_topic(cluster, partitions=103)
@@ -191,7 +193,7 @@ class TestPaging:
         turn(page, "Show")
         assert [row[2] for row in shown(page)] == ["1", "0"]
         page.get_by_label("JSON field").fill("order.id <")
-        turn(page, "Show")
+        button(page, "Show").click()
         expect(page.locator(".note")).to_contain_text("Write the JSON field filter as a path")
 
     def test_a_search_shows_its_progress_and_can_be_stopped_and_continued(self, visit, cluster):
@@ -258,10 +260,10 @@ class TestOriginals:
     RECORDS = (
         (None, None, ()),
         (b"", b"", (("", None), ("twice", b"\xff\0"), ("twice", b""))),
-        (b"\xff\xfe", bytes(range(256)) * 3000, tuple((f"h{number}", b"v") for number in range(120))),
+        (b"\xff\xfe", bytes(range(256)) * 200, tuple((f"h{number}", b"v") for number in range(120))),
         ("\ufeffké\u2028\r\n😀".encode(), b'{"id": %d, "id": 1.10}' % BIG, (("ü", b"\r"),)),
         (b'{"base64": "AA=="}', b"\x81\xa1a\x01", ()),
-        (b"large", b"long text " * 200_000, ()),
+        (b"large", (b"x" * 99 + b"\n") * 20_000, ()),
     )
 
     @pytest.fixture

@@ -218,7 +218,9 @@ def _matches(record: Record, wish: _Wish) -> bool:
         return False
     if wish.field is None:
         return True
-    return record.value is not None and wish.field.matches(wish.value.json_text(record.value))
+    return record.value is not None and wish.field.matches(
+        wish.value.with_headers(record.headers).json_text(record.value)
+    )
 
 
 def _row(found: _Found, wish: _Wish) -> dict[str, Any]:
@@ -236,7 +238,8 @@ def _framed(matches: Iterable[_Found], wish: _Wish) -> Iterator[bytes]:
     """The keys and values that need the registry."""
     for _, record, _ in matches:
         if isinstance(record, Record):
-            for data, decoder in ((record.key, wish.key), (record.value, wish.value)):
+            for data, chosen in ((record.key, wish.key), (record.value, wish.value)):
+                decoder = chosen.with_headers(record.headers)
                 if data is not None and decoder.needs_schema(data):
                     yield decoder.framed(data)
 

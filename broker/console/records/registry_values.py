@@ -79,11 +79,11 @@ class RegistryDecoder(Decoder):
         found = self._result(data)
         if found is None or isinstance(found, str):
             return super().contains(data, text)
-        return text in _text(found, data)
+        return text in _text(found, self.framed(data))
 
     def json_text(self, data: bytes) -> str:
         found = self._result(data)
-        return super().json_text(data) if found is None or isinstance(found, str) else _text(found, data)
+        return super().json_text(data) if found is None or isinstance(found, str) else _text(found, self.framed(data))
 
     def part(self, data: bytes, limit: int) -> dict[str, Any]:
         found = self._result(data)
@@ -91,7 +91,7 @@ class RegistryDecoder(Decoder):
             return super().part(data, limit)
         if isinstance(found, str):
             return {**super().part(data, limit), "problem": found}
-        part = self._part(found.kind.lower(), as_json(found.value), len(data), limit)
+        part = self._part(found.kind.lower(), _text(found, self.framed(data)), len(data), limit)
         return {**part, "schema_id": str(found.schema_id) if isinstance(found.schema_id, Guid) else found.schema_id}
 
     def _result(self, data: bytes) -> Decoded | str | None:
@@ -108,4 +108,4 @@ def _text(found: Decoded, data: bytes) -> str:
     """Data with a JSON Schema is shown as it was written: parsing rounds decimals and drops duplicate keys."""
     if found.kind != "JSON":
         return as_json(found.value)
-    return (data[HEAD:] if is_framed(data) else data).decode("utf-8", "replace")
+    return data[len(head(data)) :].decode("utf-8", "replace")

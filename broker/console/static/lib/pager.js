@@ -12,6 +12,8 @@ export const idOf = (row) => `${row.partition}-${row.offset}`;
 // The offsets between two sets of cursors.
 const distance = (from, to) => total(Object.keys(to).filter((each) => each in from).map((each) => largest([0, minus(to[each], from[each])])));
 
+const lowest = (cursors, others) => Object.fromEntries(Object.entries(cursors).map(([each, offset]) => [each, smallest([offset, others?.[each] ?? offset])]));
+
 export class Pager {
   // `wanted` is the request for the first page. `changed` is called after each response.
   constructor(wanted, changed) {
@@ -22,7 +24,7 @@ export class Pager {
     this.last = null;
     this.begins = this.cursors = null;
     this.isBackward = wanted.start === "end";
-    this.scanned = this.unsearched = 0;
+    this.found = this.scanned = this.unsearched = 0;
     this.wasRecreated = false;
     this.schemaProblem = null;
   }
@@ -33,6 +35,10 @@ export class Pager {
 
   get hasNewer() {
     return Boolean(this.last) && distance(this.cursors, this.last.ends) > 0;
+  }
+
+  get hasMore() {
+    return this.isBackward ? this.hasOlder : this.hasNewer;
   }
 
   get offsets() {
@@ -50,49 +56,50 @@ export class Pager {
   // The present rows stay until another is found.
   async turn(direction, signal) {
     if (direction) this.isBackward = direction === "older";
-    this.scanned = this.unsearched = 0;
-    this.wasRecreated = false;
-    this.schemaProblem = null;
-    this.found = 0;
+    Object.assign(this, { found: 0, scanned: 0, unsearched: 0, wasRecreated: false, schemaProblem: null });
+    const from = this.isBackward ? this.begins : this.cursors;
     do {
-      const from = this.isBackward ? this.begins : this.cursors;
-      const response = await this.request(LIMIT - this.found, signal);
-      if (!this.found && response.records.length) {
-        this.rows = [];
-        this.begins = this.cursors = response.recreated ? null : from;
-      }
-      this.add(response);
+      const response = await this.request(this.isBackward, LIMIT - this.found, signal);
+      if (!this.found && response.records.length && this.rows.length) Object.assign(this, { rows: [], begins: from, cursors: from });
+      this.add(this.isBackward, response);
     } while (this.last.more && !this.last.full && this.found < LIMIT);
   }
 
   // Adds newer records to the page.
   async tail(signal) {
-    this.isBackward = false;
-    this.add(await this.request(TAIL_LIMIT, signal));
+    this.add(false, await this.request(false, TAIL_LIMIT, signal));
   }
 
-  async request(limit, signal) {
+  async request(isBackward, limit, signal) {
     const position = this.last && {
       start: "cursors", topic_id: this.last.topic_id,
-      direction: this.isBackward ? "older" : "newer", cursors: this.isBackward ? this.begins : this.cursors,
+      direction: isBackward ? "older" : "newer", cursors: isBackward ? this.begins : this.cursors,
     };
     const response = await post("records", { ...this.wanted, ...position, limit }, signal);
     signal.throwIfAborted();
     return response;
   }
 
-  add(response) {
+  add(isBackward, response) {
     if (response.recreated) Object.assign(this, { rows: [], begins: null, cursors: null, found: 0, scanned: 0, unsearched: 0, wasRecreated: true });
     this.last = response;
     this.found += response.records.length;
     this.scanned += response.scanned;
     this.unsearched += response.unsearched;
     this.schemaProblem ??= response.schema_problem;
-    this.rows = this.isBackward ? [...response.records, ...this.rows] : [...this.rows, ...response.records];
-    this.begins = { ...response.begins, ...(this.isBackward ? null : this.begins) };
-    this.cursors = { ...response.cursors, ...(this.isBackward ? this.cursors : null) };
+    this.rows = isBackward ? [...response.records, ...this.rows] : [...this.rows, ...response.records];
+    this.begins = lowest(response.begins, this.begins);
+    // The cursor of a partition whose leader has not responded before lies beyond its end.
+    this.cursors = isBackward ? lowest({ ...response.cursors, ...this.cursors }, response.ends) : response.cursors;
     for (const row of this.rows.splice(0, this.rows.length - KEPT)) this.begins[row.partition] = plus(row.offset, 1);
     this.changed();
+  }
+
+  // One record, with up to 1 MiB of its key and value; null if it no longer exists.
+  async whole(partition, offset, signal) {
+    const unfiltered = { ...this.wanted, key: "", text: "", header: "", field: "" };
+    const { topic_id, records: [record] } = await post("records", { ...unfiltered, partition, start: "offset", value: offset, limit: 1 }, signal);
+    return topic_id === this.last.topic_id && record?.offset === offset ? record : null;
   }
 
   // Reads the rows of open transactions again, and returns those whose outcome is now known.

@@ -5,6 +5,7 @@ import { indented } from "../lib/exact.js";
 import { bytes, count, plural, time } from "../lib/format.js";
 import { note, say } from "../lib/widgets.js";
 
+const BLOCK_LINES = 200;
 const OUTCOMES = {
   aborted: ["bad", "The transaction was aborted. Consumers with isolation.level=read_committed skip this record."],
   pending: ["warn", "This transaction, or an earlier one in the partition, is still open. Consumers with isolation.level=read_committed do not see this record yet."],
@@ -38,7 +39,7 @@ function part(label, content) {
   return h("section", null,
     h("div", { class: "detail-label" }, h("h3", null, label), h("span", { class: "faint" }, content.form, "schema_id" in content ? ` · schema ${content.schema_id}` : null, ` · ${bytes(content.size)}`)),
     content.problem ? h("p", { class: "warn" }, content.problem) : null,
-    content.size === 0 ? h("p", { class: "faint" }, "empty") : h("pre", { class: "content", tabindex: "0" }, shown(content)),
+    content.size === 0 ? h("p", { class: "faint" }, "empty") : h("pre", { class: "content", tabindex: "0" }, inBlocks(shown(content))),
     content.cut ? h("p", { class: "faint" }, "Only the beginning is shown.") : null);
 }
 
@@ -51,6 +52,13 @@ function headers(record) {
 }
 
 const shown = ({ form, text, cut }) => (["json", "msgpack", "avro", "protobuf"].includes(form) && !cut ? indented(text) : text);
+
+// The browser lays out only the blocks in sight; a megabyte in hex would otherwise freeze the page.
+function inBlocks(text) {
+  const lines = text.split(/(?<=\n)/);
+  if (lines.length <= BLOCK_LINES) return text;
+  return Array.from({ length: Math.ceil(lines.length / BLOCK_LINES) }, (_, block) => h("span", { class: "lines" }, lines.slice(block * BLOCK_LINES, (block + 1) * BLOCK_LINES).join("")));
+}
 
 async function copyLink() {
   try {

@@ -39,7 +39,7 @@ export function form(life, { names, ask, hasRegistry }) {
   const partition = select("partition", [["-1", "All"], ...(get("partition") && get("partition") !== "-1" ? [[get("partition"), get("partition")]] : [])], "-1");
   const start = select("start", STARTS, "end");
   const value = text("value", { "aria-label": "Offset or time" });
-  const place = h("label", null, h("span"), value);
+  const place = h("label", { class: "wide" }, h("span"), value);
   const file = h("input", { type: "file", accept: ".avsc,.json,application/json" });
   const schemaLine = h("label", { class: "schema" }, "Avro schema file (.avsc)", file);
   const button = h("button", { class: "primary", type: "submit" }, "Show");
@@ -48,7 +48,7 @@ export function form(life, { names, ask, hasRegistry }) {
       h("label", null, "Key contains", text("key")),
       h("label", null, "Value contains", text("text")),
       h("label", { class: "wide" }, "JSON field", text("field", { placeholder: "order.id = 42", title: "A path, optionally with =, !=, <, <=, >, >= or ~ (contains) and a value" })),
-      h("label", null, "Header", text("header", { placeholder: "name=text, or text" })),
+      h("label", null, "Header", text("header", { placeholder: "name=text", title: "name=text, or text in any name or value" })),
       h("label", null, "Decode keys as", select("keys", formatsOf("keys"), "auto")),
       h("label", null, "Decode values as", select("values", formatsOf("values"), "auto")),
       h("label", { class: "check" }, h("input", { type: "checkbox", name: "committed", checked: get("committed") === "1" }), "Committed only"),

@@ -1,12 +1,13 @@
 // The record browser. Everything that is asked for stands in the address; contents are text and never anything else.
 
-import { get, post } from "../lib/api.js";
+import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
+import { integer } from "../lib/exact.js";
 import { count, plural, time } from "../lib/format.js";
 import { idOf, Pager } from "../lib/pager.js";
 import { current, setParameters } from "../lib/router.js";
 import { Table } from "../lib/table.js";
-import { empty, head, Notices } from "../lib/widgets.js";
+import { empty, head, Notices, say } from "../lib/widgets.js";
 import { detail, outcomeTag } from "./record.js";
 import { form, question } from "./record_form.js";
 
@@ -150,7 +151,7 @@ export async function show({ page, main, life, facts }) {
     if (pager.wasRecreated && !rows.includes(openRow)) hideRecord();
     notices.show(warnings(pager));
     said.textContent = isFiltered
-      ? `${plural(pager.found, "record")} found in ${count(pager.scanned)} scanned${extent(pager, state)}`
+      ? `${rows.length && !pager.found ? "No more records" : plural(pager.found, "record")} found in ${count(pager.scanned)} scanned${extent(pager, state)}`
       : `${plural(rows.length, "record")} of ${plural(pager.offsets, "offset")}`;
     if (!rows.length) blank(...absence(pager, state, isFiltered));
     table.setRows(pager.wanted.start === "end" ? [...rows].reverse() : rows);
@@ -170,16 +171,21 @@ export async function show({ page, main, life, facts }) {
     openRow = row;
     setParameters({ record: idOf(row) });
     const { source } = pager;
-    const wanted = { ...pager.wanted, limit: 1, partition: row.partition, start: "offset", value: row.offset, key: "", text: "", header: "", field: "" };
     const resend = async () => (await import("./originals.js")).sendAgain(source, row, () => isLive() || ask("anew"));
-    const load = async () => {
-      const response = await post("records", wanted, life.signal);
-      return response.topic_id === source.topic_id ? response.records[0] : null;
-    };
+    const load = () => pager.whole(row.partition, row.offset, life.signal);
     detail(aside, row, { load, close, resend: facts.write && !row.unreadable ? resend : null });
     aside.parentElement.classList.add("open");
     table.setNarrow(true);
     if (matchMedia("(max-width: 720px)").matches) aside.focus();
+  }
+
+  // The record of a link may be on another page.
+  async function openLinked(id) {
+    const [, partition, offset] = /^(\d+)-(\d+)$/.exec(id) ?? [];
+    if (!offset || life.signal.aborted || !pager?.last || current().parameters.get("record") !== id) return;
+    const row = pager.rows.find((each) => idOf(each) === id) ?? await pager.whole(Number(partition), integer(offset), life.signal);
+    if (row) openRecord(row);
+    else say("The linked record no longer exists.");
   }
 
   function hideRecord() {
@@ -199,10 +205,7 @@ export async function show({ page, main, life, facts }) {
   live.setAttribute("aria-pressed", String(isLive()));
   await controls.load();
   const wanted = current().parameters.get("record");
-  const first = ask("anew").then(() => {
-    const row = !life.signal.aborted && pager?.rows.find((each) => idOf(each) === wanted);
-    if (row) openRecord(row);
-  });
+  const first = ask("anew").then(() => openLinked(wanted)).catch((error) => notices.failed(error));
   // A search can take long, and the view is usable meanwhile.
   if (!controls.isFiltered()) await first;
   life.every(TAIL_MS, follow);
@@ -220,18 +223,18 @@ function warnings({ last, unsearched, schemaProblem, wasRecreated }) {
 }
 
 // How far a search has come. It claims the end only if every partition was read.
-function extent({ last, isBackward, progress }, state) {
+function extent({ last, hasMore, isBackward, progress }, state) {
   if (state === "running") return `, searching (${Math.floor(100 * progress)} %)`;
   if (state !== "done") return `, stopped at ${Math.floor(100 * progress)} %`;
-  if (last.more) return "";
   if (last.left_out || Object.keys(last.problems).length) return ", not in all partitions";
+  if (hasMore) return "";
   return isBackward ? ", back to the oldest" : ", to the end";
 }
 
-function absence({ last, offsets, isBackward }, state, isFiltered) {
+function absence({ last, hasMore, offsets, isBackward }, state, isFiltered) {
   if (state === "running") return ["Searching …", "Matches appear here as they are found."];
-  if (last.more) return ["Nothing found so far", `${isBackward ? "Older" : "Newer"} continues from here.`];
   if (Object.keys(last.problems).length) return ["Nothing to show", "Not all partitions could be read."];
+  if (hasMore) return ["Nothing found so far", `${isBackward ? "Older" : "Newer"} continues from here.`];
   if (offsets === 0) return ["This topic has no records", "Send one with odradek produce TOPIC or any producer. With Live on, it appears immediately."];
   return isFiltered ? ["No matches", "A record must match all of the filters."] : ["No records here", "Choose another start, or turn on Live to wait for new records."];
 }
