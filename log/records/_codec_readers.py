@@ -41,11 +41,11 @@ ZSTD_SLICE = 32 * 1024
 _GZIP_SLICE = 16 * 1024  # expands to about 16 MB at most
 
 
-def read_gzip(data: Buffer, limit: int) -> Iterator[Buffer]:
+def read_gzip(data: Buffer, limit: int, slice_bytes: int = _GZIP_SLICE) -> Iterator[Buffer]:
     rest = memoryview(data)
     member = zlib.decompressobj(31)
     while rest:
-        taken = rest[:_GZIP_SLICE]
+        taken = rest[:slice_bytes]
         try:
             # Output below the maximum length means that the slice was consumed, up to the end of the member.
             piece = member.decompress(taken, limit + 1)

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator
+from functools import partial
 from typing import NamedTuple
 
 from odradek.broker.console.records._budget import HELD_BYTES, MIB, RECORD_BYTES, RECORD_HEADERS, give_way
 from odradek.log.errors import InvalidRecordError, RecordTooLargeError
-from odradek.log.records._codec_readers import READERS, XERIAL_MAGIC, OverLimit
+from odradek.log.records._codec_readers import READERS, XERIAL_MAGIC, OverLimit, read_gzip
 from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_APPEND_TIME, LOG_OVERHEAD, Buffer, RecordBatch
 from odradek.log.records.compression import DECOMPRESSION_LIMIT, Codec, codec_for
 from odradek.log.records.old_formats import LegacyBatch
@@ -21,6 +22,8 @@ LEGACY_BYTES = 4 * MIB
 """The limit for a compressed message of the old formats, which can only be expanded whole."""
 UNSTREAMED_BYTES = 32 * MIB
 """The limit for a batch whose decompressor keeps all of its output."""
+_READERS = READERS | {Codec.GZIP: partial(read_gzip, slice_bytes=1024)}
+"""A slice of gzip can expand a thousandfold."""
 _VARINT_BYTES = 5
 _ZSTD_SINGLE_SEGMENT = 0x20
 _ZSTD_WINDOW_16_MIB = 14 << 3
@@ -91,7 +94,7 @@ class _Stream:
         self._chunks: Iterator[Buffer] = iter(())
         self._rest = batch.payload
         if codec is not Codec.NONE and self._rest:
-            self._chunks, self._rest = READERS[codec](batch.payload, self._limit), memoryview(b"")
+            self._chunks, self._rest = _READERS[codec](batch.payload, self._limit), memoryview(b"")
 
     def peek(self, size: int) -> bytes:
         """The next bytes; fewer only at the end."""

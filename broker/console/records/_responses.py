@@ -41,6 +41,8 @@ class Response:
     outcomes: Outcomes = field(default_factory=Outcomes)
     """By the last offset of a batch."""
     problem: str | None = None
+    first_batch_end: int | None = None
+    """The last offset of the first batch of any kind."""
 
 
 def responses(
@@ -93,6 +95,8 @@ def _read(data: Any, position: int, isolation: int) -> Response:
                 response.outcomes.decide(batch, is_visible)
             if is_visible:
                 response.batches.append(batch)
+            if response.first_batch_end is None:
+                response.first_batch_end = batch.last_offset
             response.next_offset = batch.last_offset + 1
     except LogError as error:
         response.problem = unreadable(response.next_offset, error)

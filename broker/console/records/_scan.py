@@ -49,6 +49,8 @@ class Cursor:
     is_visited: bool = False
     width: int = 1
     """How many offsets before the position the next backward fetch starts."""
+    is_in_gap: bool = False
+    """Whether the last backward fetch found only offsets that compaction has removed."""
 
     @property
     def has_more(self) -> bool:
@@ -105,7 +107,8 @@ class Scan(Generic[T]):
         self._deadline_ms = None
         while wanted := sorted(filter(self._is_wanted, self._cursors), key=lambda each: each.rank):
             self._round(wanted)
-            if self._is_late():
+            # A gap takes a few fetches of growing width, and the next scan would start with a narrow one.
+            if self._is_late() and not any(each.is_in_gap and self._is_wanted(each) for each in wanted):
                 if self._has_advanced(starts):
                     break
                 self._deadline_ms = None
@@ -181,7 +184,12 @@ class Scan(Generic[T]):
         cursor.width = max(1, min(4 * width, width * size // (2 * used + 1)))
         if batches and isinstance(batches[0], RecordBatch):
             start = max(cursor.bound, min(start, batches[0].base_offset))
+        is_first_beyond = response.first_batch_end is None or response.first_batch_end >= cursor.position
+        rank = cursor.rank
         self._read(cursor, response, start)
+        cursor.is_in_gap = is_first_beyond and cursor.position == start and cursor.rank == rank
+        if cursor.is_in_gap:
+            cursor.width = 4 * width
 
     def _read(self, cursor: Cursor, response: Response, reached: int) -> None:
         """Move a cursor towards the offset that a response reaches."""

@@ -69,10 +69,12 @@ export class Table {
   }
 
   setWidths() {
-    const widths = this.columns.map((column, place) => {
-      const needed = Math.ceil((this.lengths.get(column) ?? 0) * DIGIT_PX);
-      return needed > Number(/(\d+)px/.exec(this.widths[place])?.[1] ?? 0) ? `${needed}px` : this.widths[place];
+    const needed = this.columns.map((column, place) => {
+      const pixels = Math.ceil((this.lengths.get(column) ?? 0) * DIGIT_PX);
+      return pixels > Number(/(\d+)px/.exec(this.widths[place])?.[1] ?? 0) ? `${pixels}px` : null;
     });
+    // The other columns of fixed width give up the space.
+    const widths = this.widths.map((width, place) => needed[place] ?? (needed.some(Boolean) ? width.replace(/^\d+px$/, "minmax(0, $&)") : width));
     this.element.style.setProperty("--columns", widths.join(" "));
   }
 

@@ -2,6 +2,7 @@
 
 import random
 import tracemalloc
+from itertools import islice
 
 import pytest
 
@@ -68,6 +69,16 @@ def test_a_search_stops_inside_a_fetch_that_is_slow_to_decode(monkeypatch):
     assert (page["scanned"], page["cursors"], page["more"], page["full"]) == (22, {"0": 22}, True, False)
 
 
+def test_a_wide_gap_before_a_large_batch_is_crossed_in_few_fetches(monkeypatch):
+    log = log_of([b"old"])
+    log.end = 2**40
+    log.append([(1, bytes(900_000))])
+    topic = Topic(monkeypatch, [log], tick_ms=browse.SCAN_MS // 2)
+    page = topic.page()
+    assert places([page, *islice(topic.walk(page, "older"), 20)]) == [(0, 2**40), (0, 0)]
+    assert topic.fetches < 100
+
+
 def test_cursors_survive_a_silent_leader_and_new_partitions_start_at_their_first_record(monkeypatch):
     topic = Topic(monkeypatch, [log_of([b"a"] * 3), log_of([b"b"] * 3)])
     first = topic.page(start="first", limit=2)
@@ -127,7 +138,7 @@ def test_a_batch_that_expands_to_63_mb_is_read_in_pieces(monkeypatch, codec):
     for start, offsets in (("first", range(12)), ("end", range(58, 70))):
         page, peak = peak_of(lambda start=start: topic.page(start=start, limit=12, value_format="text"))
         assert places([page]) == [(0, offset) for offset in offsets]
-        assert peak < (63_000_000 if codec is Codec.GZIP else 30_000_000)
+        assert peak < 30_000_000
 
 
 @pytest.mark.parametrize("codec", [Codec.GZIP, Codec.ZSTD])
