@@ -29,6 +29,21 @@ def test_every_record_comes_back_once_and_in_order(spark: Any, cluster: Cluster,
     assert {r.headers[0].key for r in rows} == {"n"}
 
 
+def test_create_table_names_the_temporary_view_which_works(spark: Any, cluster: Cluster) -> None:
+    topic = make_topic(cluster)
+    fill(cluster, topic, 5)
+    source = f"USING odradek OPTIONS (`kafka.bootstrap.servers` '{cluster.bootstrap}', subscribe '{topic}')"
+    for name, using in {"odradek": source, "`odradek-segments`": "USING `odradek-segments` OPTIONS (path 'p')"}.items():
+        with pytest.raises(Exception, match=f"use CREATE TEMPORARY VIEW name USING {name} OPTIONS"):
+            spark.sql(f"CREATE TABLE refused {using}")
+    spark.sql(f"CREATE TABLE with_columns (key binary) {source}")
+    with pytest.raises(Exception, match=r"the read has no options\. CREATE TABLE is not supported"):
+        spark.table("with_columns").collect()
+    spark.sql("DROP TABLE with_columns")
+    spark.sql(f"CREATE TEMPORARY VIEW as_view {source}")
+    assert spark.table("as_view").count() == 5
+
+
 def test_offsets_and_splits(spark: Any, cluster: Cluster) -> None:
     topic = make_topic(cluster)
     fill(cluster, topic, 300)
