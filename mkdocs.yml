@@ -127,6 +127,7 @@ nav:
       - Schemas: spark/schemas.md
       - Built-in jobs: spark/jobs.md
       - Delta and Iceberg tables: spark/tables.md
+      - Keys and change data: spark/change-data.md
       - Archives: spark/archive.md
       - Mirroring: spark/mirror.md
       - Deployment: spark/cluster.md

@@ -15,6 +15,7 @@ import click
 
 from odradek.network.text_files import read_text
 from odradek.spark_jobs.connection import connection_options
+from odradek.spark_jobs.jobs._key_options import KeyOptions, key_options
 from odradek.spark_jobs.jobs.archive import STATE, TABLE_STATE
 from odradek.spark_jobs.jobs.batches import reported_errors, run_batches, with_defaults
 from odradek.spark_jobs.jobs.checkpoint import Checkpoint
@@ -63,11 +64,13 @@ def run(
     partition_by: Sequence[str] = (),
     properties: Mapping[str, str] | None = None,
     retention: str | None = None,
+    keys: KeyOptions | None = None,
 ) -> dict[str, Any]:
     """Write new records to the table until caught up, or forever with ``every``. Raises click.ClickException."""
     from odradek.spark_jobs.tables.writer import BatchWriter
 
     settings = _settings(kind, partition_by, properties or {}, retention)
+    keyed = (keys or KeyOptions()).keyed(values, upsert)
     dead_letters = _check_options(source_options, dead_letter_topic)
     files = Files(spark, path.rstrip("/"))
     checkpoint = Checkpoint(files, checkpoint_name(kind))
@@ -81,6 +84,9 @@ def run(
         ensure_topics(connection_options(source_options), {dead_letter_topic: BROKER_DEFAULT}, {})
     write = BatchWriter(opener, files.uri, checkpoint.name, values, upsert, dead_letters, compact, bool(retention))
     write.resume(spark, ReadOptions.parse(with_defaults(source_options), streaming=True))
+    if keyed is not None:
+        keyed.prepare(table)
+        write.keyed = keyed if keyed.options else None
     totals = run_batches(spark, checkpoint, source_options, every, write)
     compacted = write.maintain(table, has_grown=totals["records"] > 0)
     return {**{name: totals[name] for name in ("batches", "records", "dead_letters")}, "files_compacted": compacted}
@@ -208,6 +214,7 @@ def _values(
 @click.option("--registry-context", metavar="NAME", help="Registry context in which schema ids are looked up.")
 @click.option("--message", metavar="NAME", help="Protobuf message type. Default: the first in each schema.")
 @click.option("--upsert", is_flag=True, help="Keep the latest row of each key; a tombstone deletes it.")
+@key_options
 @click.option(
     "--dead-letter-topic",
     metavar="TOPIC",
@@ -235,6 +242,7 @@ def main(
     kind: str,
     identifier: str | None,
     upsert: bool,
+    keys: KeyOptions,
     dead_letter_topic: str | None,
     every: str | None,
     compact: bool,
@@ -251,6 +259,7 @@ def main(
     source, properties = {**chosen, **kafka}, pairs(table_property, "--table-property")
     with reported_errors():
         values = _values(**decoding)
+        keys.keyed(values, upsert)
         _check_options(source, dead_letter_topic)
         _settings(kind, partition_by, properties, retention)
         spark = open_for_topics(with_jars(launch, path, kind), "table", source, endless=every is not None)
@@ -268,6 +277,7 @@ def main(
             partition_by=partition_by,
             properties=properties,
             retention=retention,
+            keys=keys,
         )
     launch.show(result)
 

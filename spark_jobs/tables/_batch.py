@@ -15,6 +15,8 @@ from odradek.schemas.registry import RegistryError
 from odradek.spark_jobs.schemas.apply import ERROR
 from odradek.spark_jobs.schemas.decoders import MissingPackageError
 from odradek.spark_jobs.tables import columns as c
+from odradek.spark_jobs.tables._identities import Keyed
+from odradek.spark_jobs.tables._keys import NO_KEY
 from odradek.spark_jobs.tables._letters import REASON_CHARACTERS, record_bytes
 from odradek.spark_jobs.tables._partitioning import refusal
 from odradek.spark_jobs.tables.decoding import DECODED, Group, Values, undecoded
@@ -49,14 +51,23 @@ def caching() -> Iterator[Callable[[Any], Any]]:
 
 
 def decode_batch(
-    records: Any, values: Values, table: Table, schema: Any, keep: Callable[[Any], Any], *, upsert: bool = False
+    records: Any,
+    values: Values,
+    table: Table,
+    schema: Any,
+    keep: Callable[[Any], Any],
+    *,
+    upsert: bool = False,
+    keyed: Keyed | None = None,
 ) -> Batch:
     """Decode records for a table with this schema. ``keep`` caches a DataFrame. Raises click.ClickException.
 
     Schemas add their columns in the order of their first decoded records, so batch boundaries do not change the result
     within a partition.
     """
-    groups = [each._replace(records=keep(_checked(table, each))) for each in _groups(records, values, upsert)]
+    decode = functools.partial(_groups, values=values, upsert=upsert and keyed is None)
+    decoded = decode(records) if keyed is None else keyed.groups(records, table, keep, decode)
+    groups = [each._replace(records=keep(_checked(table, each))) for each in decoded]
     usable: list[Group] = []
     accepted = failed = largest = 0
     for found in sorted(_summaries(groups), key=lambda each: tuple(each["first"] or ())):
@@ -83,7 +94,7 @@ def _groups(records: Any, values: Values, upsert: bool) -> list[Group]:
     """Every record in exactly one group."""
     is_keyless = f.isnull("key") & f.lit(upsert)
     is_decoded = f.isnotnull("value") & ~is_keyless
-    others = undecoded(records.where(~is_decoded), f.when(is_keyless, "the record has no key, which --upsert needs"))
+    others = undecoded(records.where(~is_decoded), f.when(is_keyless, NO_KEY))
     try:
         return [others, *values.groups(records.where(is_decoded))]
     except (RegistryError, MissingPackageError) as error:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from pyspark.sql import Window
 from pyspark.sql import functions as f
@@ -11,25 +11,63 @@ from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables.sql import execute
 
 
-def merge(spark: Any, table: str, rows: Any, query: str) -> None:
+class Matching(NamedTuple):
+    """How rows are matched and ordered. In the SQL expressions, ``{row}`` stands for a table's alias and a dot."""
+
+    identity: str = c.KEY
+    """The column that identifies a row within its topic."""
+    order: tuple[str, ...] = (f"{{row}}{c.TIMESTAMP}",)
+    """What orders records of different partitions. None of them is null."""
+    is_delete: str = f"{{row}}{c.TOMBSTONE}"
+    is_truncated: str | None = None
+    """True for the table's rows that are deleted whether or not the batch has their key."""
+
+
+BY_KEY = Matching()
+
+
+def merge(spark: Any, table: str, rows: Any, query: str, matching: Matching) -> None:
     """Apply the last record of each key to the table with that identifier in SQL."""
-    in_partition = Window.partitionBy(c.TOPIC, c.KEY, c.PARTITION).orderBy(f.desc(c.OFFSET))
-    across = Window.partitionBy(c.TOPIC, c.KEY).orderBy(f.desc(c.TIMESTAMP), f.desc(c.PARTITION))
-    rows = rows.repartition(c.TOPIC, c.KEY)
+    is_newer = f"s.{c.PARTITION} = t.{c.PARTITION} OR {_rank(matching, 's.')} > {_rank(matching, 't.')}"
+    truncate = ""
+    if matching.is_truncated is not None:
+        is_truncated = matching.is_truncated.format(row="t.")
+        is_newer += f" OR {is_truncated}"
+        truncate = f" WHEN NOT MATCHED BY SOURCE AND {is_truncated} THEN DELETE"
+    is_delete = matching.is_delete.format(row="s.")
+    merge_view(
+        spark,
+        table,
+        latest(rows, matching),
+        query,
+        f"t.{c.TOPIC} = s.{c.TOPIC} AND t.{matching.identity} = s.{matching.identity} "
+        f"WHEN MATCHED AND ({is_newer}) AND {is_delete} THEN DELETE "
+        f"WHEN MATCHED AND ({is_newer}) THEN UPDATE SET * "
+        f"WHEN NOT MATCHED AND NOT {is_delete} THEN INSERT *{truncate}",
+    )
+
+
+def latest(rows: Any, matching: Matching) -> Any:
+    """The last row of each identity. Offsets order the rows of one partition, and `Matching.order` the rest."""
+    in_partition = Window.partitionBy(c.TOPIC, matching.identity, c.PARTITION).orderBy(f.desc(c.OFFSET))
+    across = Window.partitionBy(c.TOPIC, matching.identity).orderBy(f.expr(_rank(matching, "")).desc())
+    rows = rows.repartition(c.TOPIC, matching.identity)
     rank = "_" * max(map(len, rows.columns)) + "rank"
     for window in (in_partition, across):
         rows = rows.withColumn(rank, f.row_number().over(window)).where(f.col(rank) == 1).drop(rank)
-    view = f"odradek_{query.replace('-', '_')}"
-    is_newer = (
-        f"(s.{c.PARTITION} = t.{c.PARTITION} OR s.{c.TIMESTAMP} > t.{c.TIMESTAMP} "
-        f"OR (s.{c.TIMESTAMP} = t.{c.TIMESTAMP} AND s.{c.PARTITION} > t.{c.PARTITION}))"
-    )
+    return rows
+
+
+def merge_view(spark: Any, table: str, rows: Any, name: str, clauses: str) -> None:
+    """Run a MERGE of the rows, as ``s``, into the table, as ``t``. `clauses` is all that follows ON."""
+    view = f"odradek_{name.replace('-', '_')}"
     rows.createOrReplaceTempView(view)
-    execute(
-        spark,
-        f"MERGE INTO {table} t USING {view} s ON t.{c.TOPIC} = s.{c.TOPIC} AND t.{c.KEY} = s.{c.KEY} "
-        f"WHEN MATCHED AND {is_newer} AND s.{c.TOMBSTONE} THEN DELETE "
-        f"WHEN MATCHED AND {is_newer} THEN UPDATE SET * "
-        f"WHEN NOT MATCHED AND NOT s.{c.TOMBSTONE} THEN INSERT *",
-    )
-    spark.catalog.dropTempView(view)
+    try:
+        execute(spark, f"MERGE INTO {table} t USING {view} s ON {clauses}")
+    finally:
+        spark.catalog.dropTempView(view)
+
+
+def _rank(matching: Matching, row: str) -> str:
+    parts = [*(each.format(row=row) for each in matching.order), f"{row}{c.PARTITION}"]
+    return "named_struct(" + ", ".join(f"'_{at}', {each}" for at, each in enumerate(parts)) + ")"

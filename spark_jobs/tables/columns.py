@@ -26,6 +26,7 @@ RECORD = t.StructType(
     ]
 )
 """The columns that every table starts with."""
+RESERVED = frozenset({*RECORD.names, f"{PREFIX}id", f"{PREFIX}key_json", f"{PREFIX}change"})
 
 
 class SchemaConflictError(Exception):
@@ -36,7 +37,7 @@ def value_columns(decoded: Any) -> Any:
     """The columns for values of a type: a struct's fields, else one named ``value``. Raises SchemaConflictError."""
     columns = _stored(decoded if _has_fields(decoded) else t.StructType([t.StructField("value", decoded)]))
     for name in columns.names:
-        if name.lower() in map(str.lower, RECORD.names):
+        if name.lower() in RESERVED:
             raise SchemaConflictError(f"the field name {name!r} is reserved")
     return columns
 
@@ -126,6 +127,7 @@ def table_rows(records: Any, decoded: str, schema: Any) -> Any:
     if not _has_fields(kind):
         value, kind = f.struct(value.alias("value")), t.StructType([t.StructField("value", kind)])
     own = {name: f.col(name.removeprefix(PREFIX)) for name in RECORD.names} | {TOMBSTONE: f.isnull("value")}
+    own |= {name: f.col(name) for name in records.columns if name in RESERVED}
     return records.select(
         *((own[each.name] if each.name in own else _field(value, kind, each)).alias(each.name) for each in schema)
     )

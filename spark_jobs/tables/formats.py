@@ -21,7 +21,7 @@ from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._head import Head, delta_head, iceberg_head, marker
 from odradek.spark_jobs.tables._partitioning import Part, parse_levels, source_field
 from odradek.spark_jobs.tables._sql import assignments, configured, literal
-from odradek.spark_jobs.tables._upsert import merge
+from odradek.spark_jobs.tables._upsert import BY_KEY, Matching, merge
 from odradek.spark_jobs.tables.jars import ICEBERG, format_jars
 from odradek.spark_jobs.tables.sql import SUBSTITUTION, execute, quoted
 
@@ -153,12 +153,12 @@ class Table(ABC):
         columns = ", ".join(f"{'.'.join(map(quoted, path))} {c.sql_type(kind)}" for path, kind in added)
         execute(self._spark, f"ALTER TABLE {self.name} ADD COLUMNS ({columns})")
 
-    def upsert(self, rows: Any, query: str) -> None:
+    def upsert(self, rows: Any, query: str, matching: Matching = BY_KEY) -> None:
         """Apply the last record of each key in one commit. Applying a micro-batch again changes no row.
 
         Offsets order the records of one partition; timestamps decide if a key occurs in several.
         """
-        merge(self._spark, self.name, rows, query)
+        merge(self._spark, self.name, rows, query, matching)
 
     def _derived(self, parts: Sequence[Part]) -> dict[str, Part]:
         return {} if self.has_hidden_partitioning else {each.derived: each for each in parts if each.derived}

@@ -17,9 +17,11 @@ from odradek.spark_jobs.schemas.apply import ERROR
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._batch import RECORD, Batch, caching, decode_batch
 from odradek.spark_jobs.tables._head import Head
+from odradek.spark_jobs.tables._identities import Keyed
 from odradek.spark_jobs.tables._letters import DeadLetterTopic
 from odradek.spark_jobs.tables._partitioning import check_levels
 from odradek.spark_jobs.tables._progress import Letters, Note, furthest, locate
+from odradek.spark_jobs.tables._upsert import BY_KEY
 from odradek.spark_jobs.tables.decoding import Values
 from odradek.spark_jobs.tables.formats import Table
 
@@ -39,6 +41,8 @@ class BatchWriter:
     """The options of the sink for rejected records. Without them, such a record fails the batch."""
     compact: bool
     expire: bool = False
+    keyed: Keyed | None = None
+    """What identifies the rows of an upsert, unless the bytes of their keys do."""
 
     def resume(self, spark: Any, options: ReadOptions) -> None:
         """Before the query starts: move the checkpoint to the table's position."""
@@ -63,15 +67,21 @@ class BatchWriter:
             if head.position == end:
                 return {"records": 0, "dead_letters": 0}
             note = _note_before(table, head, checkpoint.position(batch_id - 1) if batch_id else None, end)
-            batch = decode_batch(records, self.values, table, table.read().schema, cached, upsert=self.upsert)
+            batch = decode_batch(
+                records, self.values, table, table.read().schema, cached, upsert=self.upsert, keyed=self.keyed
+            )
             if batch.failed and self.dead_letters is None:
                 raise _rejection(batch)
             # Before the letters, so that a repeated batch meets the same columns and rejects the same records.
             rows = _make_columns(table, batch, note)
             note = self._write_letters(table, batch, note, end)
             if self.upsert and batch.accepted:
+                matching = BY_KEY
+                if self.keyed is not None:
+                    rows, matching, state = self.keyed.resolve(table, rows, note.state, cached)
+                    note = replace(note, state=state)
                 with table.marked(end, note.state):
-                    table.upsert(rows, checkpoint.query_id())
+                    table.upsert(rows, checkpoint.query_id(), matching)
                 if (head := table.head()).position != end:  # a MERGE that changes no row need not commit
                     _commit_offsets(table, head, end, note.state)
             else:

@@ -1,0 +1,236 @@
+"""Decodes keys, and gives each record an identity that does not depend on how it is encoded. Spark is not involved."""
+
+from __future__ import annotations
+
+import base64
+import decimal
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from odradek.network.json_text import parse_json
+from odradek.schemas._identity import Headers, framed, head, schema_header, split
+from odradek.schemas.avro import parse_avro
+from odradek.schemas.avro_scalars import scalar_from_json, scalar_to_json
+from odradek.schemas.avro_tree import NO_DEFAULT, SCALARS, AvroType, avro_type
+from odradek.schemas.cache import remembered
+from odradek.schemas.errors import MissingPackageError, RecordError, UnsupportedSchemaError
+from odradek.schemas.framing import message_path
+from odradek.schemas.protobuf import compile_schema, message_paths
+from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema
+from odradek.schemas.values import ValueDecoder
+
+AUTO, BYTES, STRING, JSON, REGISTRY = KEY_FORMATS = ("auto", "bytes", "string", "json", "registry")
+NO_KEY = "the record has no key, which --upsert needs"
+_INTEGER = re.compile(r"0|-?[1-9][0-9]{0,19}")
+
+
+@dataclass(frozen=True)
+class KeyRule:
+    """What identifies a row. `has_json_values` says that values are plain JSON."""
+
+    key_format: str = AUTO
+    id_columns: tuple[str, ...] = ()
+    registry: Registry | None = None
+    has_json_values: bool = False
+
+    @property
+    def is_bytes(self) -> bool:
+        """Whether the key's bytes are the identity, so that nothing is decoded."""
+        return not self.id_columns and (self.key_format == BYTES or (self.key_format == AUTO and not self.registry))
+
+
+class Key(NamedTuple):
+    """A record's identity, and its key as JSON if that was decoded."""
+
+    identity: str
+    json: str | None
+
+
+class KeyReader:
+    """`defaults` has, for each field of an Avro key, the default that it had when the table first saw it.
+
+    A field with that value is left out of the identity, so a key equals its form from before the field was added.
+    Fields that `defaults` lacks are collected in `unseen`; the identities are valid only if there are none.
+    """
+
+    def __init__(self, rule: KeyRule, defaults: Mapping[str, Any]) -> None:
+        self._rule = rule
+        self._defaults = defaults
+        self._decoder = None if rule.registry is None else ValueDecoder(rule.registry)
+        self._compiled: dict[int, Any] = {}
+        self.unseen: dict[str, Any] = {}
+
+    def read(self, key: bytes | None, value: bytes | None, headers: Headers = ()) -> Key:
+        """Raises RecordError, and RegistryError or MissingPackageError if the record is not at fault."""
+        try:
+            decoded = self._key(key, headers)
+            text = None if decoded is None else _json(decoded.value)
+            if self._rule.id_columns:
+                return Key(self._of_columns(decoded, value, headers), text)
+            if key is None:
+                raise RecordError(NO_KEY)
+            return Key(f"0x{key.hex()}" if decoded is None else identity_text(self._essence(decoded)), text)
+        except RecursionError:
+            raise RecordError("the key is nested too deeply") from None
+
+    def _key(self, key: bytes | None, headers: Headers) -> _Decoded | None:
+        form = self._rule.key_format
+        if key is None or form == BYTES or (form == AUTO and self._decoder is None):
+            return None
+        is_guess = form == AUTO and schema_header(headers, "key") is None
+        try:
+            if form in (STRING, JSON):
+                return _Decoded(key.decode() if form == STRING else parse_json(key))
+            return None if is_guess and not head(key) else self._registered(framed(key, headers, "key"))
+        except MissingPackageError:
+            raise
+        except (ValueError, UnsupportedSchemaError) as error:
+            if is_guess:
+                return None
+            raise RecordError(f"the key cannot be decoded: {error}") from None
+
+    def _registered(self, data: bytes) -> _Decoded:
+        assert self._decoder is not None
+        assert self._rule.registry is not None
+        value = self._decoder.decode(data).value
+        number, payload = split(data)
+        schema = self._rule.registry.by_id(number)
+        return _Decoded(value, schema, payload)
+
+    def _of_columns(self, key: _Decoded | None, value: bytes | None, headers: Headers) -> str:
+        """Each id column comes from the key if that has it, so that a tombstone finds its row."""
+        names = self._rule.id_columns
+        fields = {} if key is None else key.fields()
+        if not fields.keys() >= set(names) and value is not None:
+            fields = self._value(value, headers).fields() | fields
+        for name in names:
+            if name not in fields:
+                where = "the decoded key" if value is None else "the decoded key or in the value"
+                raise RecordError(f"the id column {name} has no value in {where}")
+        return identity_text({name: fields[name] for name in names})
+
+    def _value(self, value: bytes, headers: Headers) -> _Decoded:
+        try:
+            if self._decoder is not None:
+                return self._registered(framed(value, headers, "value"))
+            return _Decoded(parse_json(value) if self._rule.has_json_values else None)
+        except MissingPackageError:
+            raise
+        except (ValueError, UnsupportedSchemaError) as error:
+            raise RecordError(str(error)) from None
+
+    def _essence(self, key: _Decoded) -> Any:
+        """The key without what a compatible schema may add. A record keeps its name: a topic may have several."""
+        if key.schema is None or key.schema.kind not in (AVRO, PROTOBUF):
+            return key.value
+        compiled = remembered(self._compiled, key.schema, _compile)
+        if key.schema.kind == AVRO:
+            root = _optional(compiled)
+            name = root.name.rpartition(".")[2]
+            return {name: self._without_defaults(root, key.value, name)} if root.fields else key.value
+        message = compiled[message_path(key.payload)[0]]
+        return {message.name: _integers(_without_zeros(message, key.value))}
+
+    def _without_defaults(self, avro: AvroType, value: Any, path: str) -> Any:
+        if not avro.fields or not isinstance(value, dict):
+            return value
+        kept = {}
+        for field in avro.fields:
+            inner, kind = f"{path}.{field.name}", _optional(field.type)
+            if inner not in self._defaults and inner not in self.unseen:
+                self.unseen[inner] = _default(kind, field.default)
+            each, default = self._without_defaults(kind, value[field.name], inner), self._defaults.get(inner)
+            if each != default:
+                kept[field.name] = [] if each is None else each  # a null that is not the default must not vanish
+        return kept
+
+
+class _Decoded(NamedTuple):
+    value: Any
+    schema: Schema | None = None
+    payload: bytes = b""
+
+    def fields(self) -> dict[str, Any]:
+        """Those that are not null."""
+        value = _integers(self.value) if self.schema and self.schema.kind == PROTOBUF else self.value
+        return {name: each for name, each in value.items() if each is not None} if isinstance(value, dict) else {}
+
+
+def identity_text(value: Any) -> str:
+    """JSON in which the order of fields, null fields and the form of a number make no difference."""
+    return _json(_normal(value), sort_keys=True)
+
+
+def _json(value: Any, sort_keys: bool = False) -> str:
+    text = json.dumps(value, ensure_ascii=False, separators=(",", ":"), sort_keys=sort_keys, default=str)
+    return text.encode(errors="backslashreplace").decode()
+
+
+def _normal(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _normal(each) for name, each in value.items() if each is not None}
+    if isinstance(value, list | tuple):
+        return list(map(_normal, value))
+    if isinstance(value, decimal.Decimal):
+        text = format(value, "f")
+        text = text.rstrip("0").rstrip(".") if "." in text else text
+        return int(text) if _INTEGER.fullmatch(text) else text
+    if isinstance(value, bytes):
+        return base64.b64encode(value).decode()
+    return int(value) if isinstance(value, float) and value.is_integer() else value
+
+
+def _compile(schema: Schema) -> Any:
+    """An Avro schema's tree, or a Protobuf schema's messages by their paths."""
+    if schema.kind == AVRO:
+        return avro_type(*parse_avro(schema))
+    file = compile_schema(schema)
+    return {path: file.pool.FindMessageTypeByName(name) for name, path in message_paths(schema, file).items()}
+
+
+def _optional(avro: AvroType) -> AvroType:
+    return avro.members[0] if avro.kind == "union" and len(avro.members) == 1 else avro
+
+
+def _default(avro: AvroType, default: Any) -> Any:
+    """A scalar field's default in the form of its decoded values; None if it has no valid one."""
+    if default is NO_DEFAULT or avro.kind not in SCALARS:
+        return None
+    try:
+        value = scalar_from_json(avro, default, is_default=True)
+        return value if avro.kind == "enum" else scalar_to_json(avro, value)
+    except ValueError:
+        return None
+
+
+def _without_zeros(message: Any, value: Any) -> Any:
+    """A message without the fields that its encoding leaves out, which the decoded form has with zero values."""
+    if message is None or not isinstance(value, dict) or message.full_name.startswith("google.protobuf."):
+        return value
+    kept = dict(value)
+    for field in message.fields:
+        if field.name not in value:
+            continue
+        if field.has_presence:
+            kept[field.name] = _without_zeros(field.message_type, value[field.name])
+        elif not value[field.name] or value[field.name] == _zero_text(field):
+            del kept[field.name]
+    return kept
+
+
+def _zero_text(field: Any) -> str | None:
+    if field.enum_type is not None:
+        return str(field.enum_type.values[0].name)
+    return "0" if field.cpp_type in (field.CPPTYPE_INT64, field.CPPTYPE_UINT64) else None
+
+
+def _integers(value: Any) -> Any:
+    """Protobuf's JSON has 64-bit integers as text, and 32-bit ones as numbers."""
+    if isinstance(value, dict):
+        return {name: _integers(each) for name, each in value.items()}
+    if isinstance(value, list):
+        return list(map(_integers, value))
+    return int(value) if isinstance(value, str) and _INTEGER.fullmatch(value) else value

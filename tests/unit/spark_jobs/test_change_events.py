@@ -1,0 +1,267 @@
+"""Debezium's events as columns. `debezium_events.json` has events of Debezium 3.7 for one PostgreSQL table."""
+
+import base64
+import copy
+import io
+import json
+import random
+from datetime import UTC, date, datetime
+from decimal import Decimal
+from pathlib import Path
+
+import fastavro
+import pyarrow as pa
+import pytest
+
+from odradek.schemas.errors import RecordError
+from odradek.schemas.registry import open_registry
+from odradek.spark_jobs.tables._change_events import PLACEHOLDER, EventReader
+from odradek.spark_jobs.tables._connect_columns import arrow_type
+from odradek.spark_jobs.tables._unavailable import Version, origins
+from tests.support.schema_registries import folder, framed
+
+CAPTURED = json.loads(Path(__file__).with_name("debezium_events.json").read_text())
+SOURCE = {"table": "t", "lsn": 9, "ts_ms": 1}
+TIME, DECIMAL = "io.debezium.time.", "org.apache.kafka.connect.data.Decimal"
+KEY = b'{"id": 7}'
+
+
+def encoded(value):
+    return json.dumps(value, separators=(",", ":")).encode()
+
+
+def with_schema(payload, row=CAPTURED["row schema"]):
+    fields = [{**row, "field": "before"}, {**row, "field": "after"}]
+    return encoded({"schema": {"type": "struct", "fields": fields}, "payload": payload})
+
+
+def stored(event):
+    """The row as Arrow has it, which fails if a value does not have its column's type."""
+    return pa.array([event.row], arrow_type(("struct", *event.types)))[0].as_py()
+
+
+def test_each_type_of_a_captured_row():
+    reader = EventReader(None)
+    first, second = (reader.read(encoded(CAPTURED["key"]), with_schema(CAPTURED["snapshot"])) for _ in range(2))
+    assert first == second
+    assert (first.op, first.identity, first.table) == ("r", '{"id":700}', "postgres.public.items")
+    assert stored(first) == {
+        "id": 700,
+        "tiny": -3,
+        "big": 2**53 + 1,
+        "flag": True,
+        "single": 0.10000000149011612,
+        "wide": float("inf"),
+        "price": Decimal("-12.30"),
+        "huge": "123456789012345678901234567890123456789012345.50000",
+        "free": "0.00012",
+        "label": None,
+        "mood": "glad",
+        "day": date(1, 1, 1),
+        "clock": "24:00:00",
+        "zoned_clock": "08:00:00Z",
+        "local": datetime.max,
+        "millis": datetime(1969, 12, 31, 23, 59, 59, 500_000),
+        "instant": datetime(2026, 3, 1, 6, 30, 0, 250_000, UTC),
+        "span": 90_000_000,
+        "token": "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11",
+        "prices": [Decimal("1.50"), None],
+        "days": [date(2026, 1, 2)],
+        "body": "text",
+        "document": '{"a": [1]}',
+        "blob": b"\0\xff",
+        "words": ["a", None],
+        "counts": [1, 2],
+        "totals": [],
+        "tokens": None,
+    }
+
+
+@pytest.mark.parametrize("write", [with_schema, encoded])
+def test_captured_placeholders_deletes_and_truncates(write):
+    reader = EventReader(None)
+    update = reader.read(KEY, write({"op": "u", "source": SOURCE, "after": {"id": 7, **CAPTURED["placeholders"]}}))
+    assert update.unavailable == ("body", "document", "blob", "words", "counts", "totals", "tokens")
+    assert {name: value for name, value in update.row.items() if value is not None} == {"id": 7}
+    assert reader.read(KEY, write(CAPTURED["delete"]))[:2] == reader.read(KEY, None)[:2] == ("d", '{"id":7}')
+    truncate = reader.read(None, write(CAPTURED["truncate"]))
+    assert (truncate.op, int(truncate.position)) == ("t", CAPTURED["truncate"]["source"]["lsn"])
+
+
+def test_values_without_a_schema():
+    row = b'{"n": 1, "x": 1.0, "none": null, "list": [1.50, {"a": "\\u00e9"}], "text": "NaN", "own": "?"}'
+    value = b'{"op": "c", "source": %b, "after": %b}' % (encoded(SOURCE), row)
+    event = EventReader(None, placeholder="hex:3f").read(KEY, value)
+    assert (event.row, event.unavailable) == ({"n": 1, "x": 1.0, "list": '[1.50,{"a":"é"}]', "text": "NaN"}, ("own",))
+    with pytest.raises(RecordError, match="column x: a double cannot hold all digits"):
+        EventReader(None).read(KEY, value.replace(b"1.0", b"1.000000000000000001"))
+
+
+def one_value(schema, value):
+    row = {"type": "struct", "fields": [{"type": "int64", **schema, "field": "a"}]}
+    return stored(EventReader(None).read(KEY, with_schema({"op": "c", "source": SOURCE, "after": {"a": value}}, row)))[
+        "a"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("schema", "value", "expected"),
+    [
+        ({"name": DECIMAL, "parameters": {"scale": "2"}}, 12.5, Decimal("12.50")),
+        ({"name": DECIMAL, "parameters": {"scale": "-2", "connect.decimal.precision": "5"}}, "Bw==", Decimal(700)),
+        ({"name": "org.apache.kafka.connect.data.Timestamp"}, -1, datetime(1969, 12, 31, 23, 59, 59, 999_000)),
+        ({"name": "org.apache.kafka.connect.data.Time"}, 1500, "00:00:01.5"),
+        ({"name": "org.apache.kafka.connect.data.Date"}, 1, date(1970, 1, 2)),
+        ({"name": f"{TIME}MicroTime"}, -(100 * 3600 * 10**6 + 1), "-100:00:00.000001"),
+        ({"name": f"{TIME}NanoTimestamp"}, 1000, datetime(1970, 1, 1, 0, 0, 0, 1)),
+        ({"name": f"{TIME}IsoDate"}, "2026-01-02Z", date(2026, 1, 2)),
+        ({"name": f"{TIME}IsoTimestamp"}, "2026-01-02T03:00:00Z", datetime(2026, 1, 2, 3)),
+        ({"type": "map", "keys": {"type": "int8"}, "values": {"type": "bytes"}}, [[1, "AA=="]], [(1, b"\0")]),
+        ({"type": "struct", "fields": [{"type": "int32", "field": "srid"}]}, {"srid": 1}, {"srid": 1}),
+    ],
+)
+def test_other_types(schema, value, expected):
+    assert one_value(schema, value) == expected
+
+
+@pytest.mark.parametrize(
+    ("schema", "value", "reason"),
+    [
+        ({"name": f"{TIME}MicroTimestamp"}, 2**63 - 1, "not a time in the years 1 to 9999"),
+        ({"name": f"{TIME}ZonedTimestamp"}, "-infinity", "not a time in the years 1 to 9999"),
+        ({"name": f"{TIME}ZonedTimestamp"}, "2026-01-01T00:00:00.0000001Z", "in whole microseconds"),
+        ({"name": f"{TIME}NanoTimestamp"}, 1, "in whole microseconds"),
+        ({"name": f"{TIME}Date"}, 2146033979, "not a time in the years 1 to 9999"),
+        ({"name": f"{TIME}Future"}, 1, "the type io.debezium.time.Future is not supported"),
+        ({"name": DECIMAL, "parameters": {"scale": "1"}}, 0.25, r"does not fit decimal\(38,1\)"),
+        ({}, 2**63, "more than 64 bits"),
+        ({}, True, "expected int, got bool"),
+        ({"type": "string"}, "\ud800", "surrogates not allowed"),
+    ],
+)
+def test_what_a_column_cannot_hold_is_rejected(schema, value, reason):
+    with pytest.raises(RecordError, match=f"^column a: .*{reason}"):
+        one_value(schema, value)
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "reason"),
+    [
+        (KEY, {"id": 7}, "not a Debezium change event"),
+        (KEY, {"op": "m", "source": SOURCE}, "'m' is not a change of a table"),
+        (KEY, {"op": "c", "source": SOURCE, "after": "{}"}, "only relational databases"),
+        (None, {"op": "c", "source": SOURCE, "after": {"id": 7}}, "primary key, or use --id-columns"),
+        (None, {"op": "t", "source": {"ts_ms": 1}}, "no known position"),
+        (framed(1, b""), None, "add --registry"),
+    ],
+)
+def test_what_is_no_change_of_a_row_is_rejected(key, value, reason):
+    with pytest.raises(RecordError, match=reason):
+        EventReader(None).read(key, value and encoded(value))
+
+
+def test_id_columns_of_a_table_without_a_key():
+    def read(key, before):
+        event = {"op": "u", "source": SOURCE, "before": before, "after": {"code": "a", "n": 2}}
+        return EventReader(None, ("code",)).read(key, encoded(event)).identity
+
+    assert read(None, {"code": "a", "n": 1}) == read(b'{"code": "a", "table": "t"}', None) == '{"code":"a"}'
+    for key, before, reason in [
+        (None, {"code": "b"}, "changes an id"),
+        (None, None, "FULL"),
+        (KEY, None, "key has no"),
+    ]:
+        with pytest.raises(RecordError, match=reason):
+            read(key, before)
+
+
+def test_positions_sort_as_the_log_does():
+    sources = [{"file": f"bin.{file}", "pos": pos, "row": 0, "ts_ms": 1} for file, pos in [(99, 9), (99, 10), (100, 4)]]
+    positions = [EventReader(None).read(None, encoded({"op": "t", "source": each})).position for each in sources]
+    assert positions == sorted(set(positions))
+
+
+def test_registry_formats_give_the_same_row_and_identity(tmp_path):
+    def record(name, **fields):
+        return {"type": "record", "name": name, "fields": [{"name": n, "type": each} for n, each in fields.items()]}
+
+    def avro(number, value):
+        out = io.BytesIO()
+        fastavro.schemaless_writer(out, schemas[f"{number}.avsc"], value)
+        return out.getvalue()
+
+    cents = {"connect.parameters": {"scale": "2", "connect.decimal.precision": "6"}}
+    avro_row = record(
+        "Value",
+        price=["null", {"type": "bytes", "logicalType": "decimal", "precision": 6, "scale": 2, **cents}],
+        at={"type": "long", "connect.name": f"{TIME}MicroTimestamp"},
+        day={"type": "int", "logicalType": "date"},
+        blob="bytes",
+    )
+    json_row = {
+        "at": {"type": "integer", "title": f"{TIME}MicroTimestamp", "connect.type": "int64", "connect.index": 1},
+        "blob": {"type": "string", "connect.type": "bytes", "connect.index": 3},
+        "day": {"type": "integer", "title": f"{TIME}Date", "connect.type": "int32", "connect.index": 2},
+        "price": {"oneOf": [{"type": "null"}, {"type": "number", "title": DECIMAL, "connect.type": "bytes", **cents}]},
+    }
+    source = record("Source", table="string", lsn=["null", "long"], ts_ms="long")
+    schemas = {
+        "1.avsc": record("Key", id="int"),
+        "2.avsc": record("Envelope", before=["null", avro_row], after=["null", "Value"], source=source, op="string"),
+        "3.json": {
+            "type": "object",
+            "properties": {"after": {"oneOf": [{"type": "null"}, {"$ref": "#/definitions/Value"}]}},
+            "definitions": {"Value": {"type": "object", "properties": json_row}},
+        },
+        "4.proto": 'syntax = "proto3"; message Envelope {}',
+    }
+    reader = EventReader(open_registry(folder(tmp_path, schemas)))
+    row = {"price": Decimal("1.5"), "at": 1, "day": 1, "blob": PLACEHOLDER.encode()}
+    event = {"op": "u", "source": SOURCE, "before": None, "after": row}
+    from_avro = reader.read(avro(1, {"id": 7}), framed(2, avro(2, event)), [("__key_schema_id", framed(1, b""))])
+    event["after"] = row | {"price": 1.5, "blob": base64.b64encode(row["blob"]).decode()}
+    assert from_avro == reader.read(KEY, framed(3, encoded(event)))
+    expected = {"price": Decimal("1.50"), "at": datetime(1970, 1, 1, 0, 0, 0, 1), "day": date(1970, 1, 2), "blob": None}
+    assert (stored(from_avro), from_avro.unavailable) == (expected, ("blob",))
+    for number, reason in {4: "does not keep Debezium's types", 5: "no schema 5"}.items():
+        with pytest.raises(RecordError, match=reason):
+            reader.read(KEY, framed(number, b"\0"))
+
+
+def test_a_damaged_event_is_rejected_or_fits_its_columns():
+    rng, whole, rejected = random.Random(1), json.loads(with_schema(CAPTURED["snapshot"])), 0
+    for _ in range(300):
+        node = damaged = copy.deepcopy(whole)
+        while isinstance(node, dict | list) and node and (node is damaged or rng.random() < 0.9):
+            parent, name = node, rng.choice(list(node) if isinstance(node, dict) else range(len(node)))
+            node = parent[name]
+        parent[name] = rng.choice([None, 10**400, -1, 1e308, "", "\ud800", "array", [], [[]], {}, True])
+        try:
+            event = EventReader(None).read(KEY, encoded(damaged))
+        except RecordError:
+            rejected += 1
+        else:
+            assert not event.types or stored(event).keys() == event.row.keys()
+    assert 0 < rejected < 300
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_unavailable_values_through_key_changes_and_a_restart_of_the_connector(seed):
+    rng, database, log = random.Random(seed), {}, []
+    for position in (f"{number:03}" for number in range(40)):
+        key, other = rng.sample("abcde", 2)
+        if key not in database or rng.random() < 0.2:
+            log.append([(key, "u" if key in database else "c", position, position)])
+            database[key] = position
+        elif other not in database:
+            log.append([(key, "d", position, None), (other, "c", position, PLACEHOLDER)])
+            database[other] = database.pop(key)
+        elif rng.random() < 0.3:
+            log.append([(key, "d", position, None)])
+            del database[key]
+        else:
+            log.append([(key, "u", position, PLACEHOLDER)])
+    events = sorted((each for change in log + log[rng.randrange(30, 41) :] for each in change), key=lambda e: e[0])
+    found = origins([Version(*each[:3], ["body"] if each[3] == PLACEHOLDER else []) for each in events])["body"]
+    last = {each[0]: (each[1], at) for each, at in zip(events, found, strict=True)}
+    assert {key: at is not None and events[at][3] for key, (op, at) in last.items() if op != "d"} == database

@@ -1,0 +1,141 @@
+"""The identity of a key, whichever schema and framing it has."""
+
+import io
+import json
+
+import fastavro
+import pytest
+from click.testing import CliRunner
+
+from odradek.schemas.errors import RecordError, RegistryError
+from odradek.schemas.registry import open_registry
+from odradek.schemas.values import ValueEncoder
+from odradek.spark_jobs.jobs import table
+from odradek.spark_jobs.tables._keys import KeyReader, KeyRule
+from tests.support.schema_registries import folder, framed, mock_registry
+
+GUID, GUID_HEAD = "00000000-0000-0000-0000-000000000001", b"\1" + (1).to_bytes(16)
+ID = {"name": "id", "type": "int"}
+
+
+def key_schema(*fields, name="Key"):
+    return {"type": "record", "name": name, "fields": list(fields)}
+
+
+def proto(fields, more=""):
+    return f'syntax = "proto3"; message Key {{ {fields} }} {more}'
+
+
+SCHEMAS = {
+    "1.avsc": key_schema(ID),
+    f"{GUID}.avsc": key_schema(ID),
+    "2.avsc": key_schema({"name": "shard", "type": ["null", "int"], "default": None}, ID | {"type": "long"}),
+    "3.avsc": key_schema(ID, {"name": "region", "type": ["string", "null"], "default": "eu"}, name="moved.Key"),
+    "4.avsc": key_schema(ID | {"default": 7}, {"name": "region", "type": "string", "default": "us"}),
+    "5.avsc": key_schema(ID, name="Customer"),
+    "6.proto": proto("int32 id = 1; Part part = 2;", "message Part { string a = 1; }"),
+    "7.proto": proto(
+        "int64 id = 1; Part part = 2; Kind kind = 3; optional int32 shard = 4; repeated string tags = 5;",
+        "message Part { string a = 1; int64 b = 2; } enum Kind { PLAIN = 0; SPECIAL = 1; }",
+    ),
+    "8.json": {"type": "object"},
+    "9.json": {"type": "object", "title": "Key"},
+}
+
+
+@pytest.fixture(scope="module")
+def registry(tmp_path_factory):
+    return open_registry(folder(tmp_path_factory.mktemp("schemas"), SCHEMAS))
+
+
+def avro(number, **value):
+    out = io.BytesIO()
+    fastavro.schemaless_writer(out, SCHEMAS[f"{number}.avsc"], value)
+    return framed(number, out.getvalue())
+
+
+def identities(rule, keys):
+    """As the job does it: the defaults of a new field are stored before they are used."""
+    defaults, found = {}, []
+    for key in keys:
+        first = KeyReader(rule, defaults)
+        first.read(key, None)
+        defaults |= first.unseen
+        found.append(KeyReader(rule, defaults).read(key, None).identity)
+    return found
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_an_avro_key_keeps_its_identity_in_every_version(registry, order):
+    keys = [avro(1, id=7), avro(2, id=7, shard=None), avro(3, id=7, region="eu")][::order]
+    found = identities(KeyRule(registry=registry), [*keys, avro(4, id=7, region="eu"), GUID_HEAD + b"\x0e"])
+    assert set(found) == {'{"Key":{"id":7}}'}
+
+
+def test_different_keys_stay_different(registry):
+    keys = [avro(1, id=7), avro(1, id=8), avro(2, id=7, shard=0), avro(3, id=7, region=""), avro(3, id=7, region=None)]
+    keys += [avro(4, id=7, region="us"), avro(5, id=7), b"7", framed(99, b"\x0e"), framed(1, b"\x0e\0"), b""]
+    assert len(set(identities(KeyRule(registry=registry), keys))) == len(keys)
+
+
+def test_a_header_gives_the_same_identity_as_a_prefix(registry):
+    reader = KeyReader(KeyRule(registry=registry), {})
+    for header in (GUID_HEAD, framed(1, b"")):
+        assert reader.read(b"\x0e", None, [("__key_schema_id", header)]) == ('{"Key":{"id":7}}', '{"id":7}')
+    with pytest.raises(RecordError, match="the key cannot be decoded: the registry has no schema 99"):
+        reader.read(b"\x0e", None, [("__key_schema_id", framed(99, b""))])
+
+
+def test_protobuf_and_json_keys(registry):
+    def of(number, **value):
+        return identities(KeyRule(registry=registry), [ValueEncoder(registry, number).encode(value)])[0]
+
+    assert of(6, id=7, part={"a": "x"}) == of(7, id=7, part={"a": "x"}) == '{"Key":{"id":7,"part":{"a":"x"}}}'
+    assert of(6) == of(7, id=0)
+    assert len({of(7), of(7, shard=0), of(7, kind="SPECIAL"), of(7, part={}), of(7, tags=[""])}) == 5
+    assert of(8, a=1, b="x") == of(9, b="x", a=1.0, c=None) != of(9, a="1", b="x")
+
+
+def test_formats_without_a_registry():
+    assert KeyReader(KeyRule("json"), {}).read(b'{ "b": 1, "a": "\\u00e9" }', None).identity == '{"a":"é","b":1}'
+    assert KeyReader(KeyRule("string"), {}).read("é".encode(), None) == ('"é"', '"é"')
+    for form in ("json", "string"):
+        with pytest.raises(RecordError, match="the key cannot be decoded"):
+            KeyReader(KeyRule(form), {}).read(b"\xff", None)
+
+
+def test_id_columns_come_from_the_key_or_else_the_value(registry):
+    reader = KeyReader(KeyRule(id_columns=("id",), registry=registry), {})
+    records = [(avro(5, id=7), None), (avro(2, id=7, shard=1), avro(1, id=8)), (None, avro(1, id=7))]
+    records += [(b"any", ValueEncoder(registry, 7).encode({"id": 7}))]
+    assert {reader.read(*each).identity for each in records} == {'{"id":7}'}
+    with pytest.raises(RecordError, match=r"the id column id has no value in the decoded key$"):
+        reader.read(b"any", None)
+    plain = KeyReader(KeyRule(id_columns=("a", "b"), has_json_values=True), {})
+    assert plain.read(None, json.dumps({"b": 2, "a": "x", "c": 3}).encode()).identity == '{"a":"x","b":2}'
+    with pytest.raises(RecordError, match="the id column b has no value in the decoded key or in the value"):
+        plain.read(None, b'{"a": "x", "b": null}')
+
+
+def test_a_failing_registry_does_not_turn_a_key_into_bytes():
+    with mock_registry(login="required") as (_, url), pytest.raises(RegistryError, match="HTTP 401"):
+        KeyReader(KeyRule(registry=open_registry(url)), {}).read(avro(1, id=7), None)
+
+
+@pytest.mark.parametrize(
+    ("options", "error"),
+    [
+        ("--id-columns id", "need --upsert"),
+        ("--upsert --id-columns id", "--id-columns needs fields"),
+        ("--upsert --id-columns id,", "has an empty name"),
+        ("--upsert --key-format registry", "needs --registry"),
+        ("--upsert --unavailable-value x", "needs --debezium"),
+        ("--debezium --key-format json", "detects the formats"),
+        ("--debezium --unavailable-value hex:x", "--unavailable-value: non-hexadecimal"),
+    ],
+)
+def test_options_that_cannot_work_are_refused_before_spark_starts(options, error, monkeypatch):
+    monkeypatch.setattr(table, "with_jars", lambda *_: pytest.fail("the options were accepted"))
+    done = CliRunner().invoke(table.main, f"t --format delta --topics a -b 127.0.0.1:1 {options}".split())
+    assert done.exit_code == 2
+    assert error in done.output
