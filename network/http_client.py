@@ -82,6 +82,22 @@ def get(
     raise OSError(f"more than {MAX_REDIRECTS} redirects")
 
 
+def send(
+    method: str,
+    url: str,
+    headers: Mapping[str, str],
+    body: bytes | None,
+    tls: ssl.SSLContext | None,
+    timeout_ms: int,
+    clock: Clock,
+    max_bytes: int,
+) -> Answer:
+    """A request that changes something. Uses the proxy of the environment and follows no redirect. Raises as `post`."""
+    parts = urlsplit(url)
+    exchange = _Exchange(parts, _proxy(parts), tls, clock, clock.monotonic_ms() + timeout_ms)
+    return exchange.run(method, headers, body, Timeouts(timeout_ms, timeout_ms), max_bytes)[0]
+
+
 def basic_credentials(user: str, password: str) -> str:
     """The value of an Authorization header."""
     return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()

@@ -9,16 +9,17 @@ import ssl
 import urllib.parse
 import uuid
 from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 from odradek.network import http_client
 from odradek.network._input_limits import load_json
 from odradek.network.json_text import parse_json
 from odradek.network.text_files import MAX_BYTES, read_text
 from odradek.schemas._identity import MAX_REGISTRY_ID, Guid
+from odradek.schemas._subjects import context_of, qualified
 from odradek.schemas.errors import RegistryError as RegistryError
 from odradek.schemas.errors import UnknownSchemaError as UnknownSchemaError
 from odradek.schemas.errors import UnsupportedSchemaError
@@ -37,8 +38,9 @@ _BACKOFF_MS = 200
 _TRIES = 4
 # The registry's error codes for an unknown subject, version and schema. A 404 without one says nothing about a schema.
 _NOT_FOUND = (40401, 40402, 40403)
-_CONTEXT = re.compile(r":\.[^:]*:")
 _GUIDS = "schemas/guids/"
+_MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"
+_T = TypeVar("_T")
 _GUID = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 
 
@@ -116,7 +118,7 @@ class HttpRegistry:
 
     def by_subject(self, subject: str, version: str) -> Schema:
         """A version of a subject, asked anew each time."""
-        subject = _qualified(subject, self.subject or "")
+        subject = qualified(subject, self.subject or "")
         answer = self._version(subject, version)
         if not isinstance(answer.get("id"), int):
             raise RegistryError(f"the registry's response for version {version} of {subject} has no schema id")
@@ -137,9 +139,9 @@ class HttpRegistry:
         try:
             return under(subject)
         except UnknownSchemaError:
-            if subject == _context_of(subject):
+            if subject == context_of(subject):
                 raise
-        return under(_context_of(subject))
+        return under(context_of(subject))
 
     def _guid(self, guid: Guid) -> dict[str, Any]:
         """GUIDs are unique across contexts. Older registries lack the route, and that is no outage."""
@@ -160,14 +162,14 @@ class HttpRegistry:
 
     def _follow(self, answer: Mapping[str, Any], subject: str, found: dict[str, str], within: tuple[str, ...]) -> None:
         # The registry may have found an unqualified subject in another context; the response then names it.
-        parent = _qualified(str(answer.get("subject") or ""), subject)
+        parent = qualified(str(answer.get("subject") or ""), subject)
         for each in answer.get("references") or ():
             name = each["name"]
             if name in found or name in within:
                 continue
             if len(found) + len(within) >= MAX_REFERENCES:
                 raise RegistryError(f"the schema has more than {MAX_REFERENCES} references")
-            target = _qualified(each["subject"], parent)
+            target = qualified(each["subject"], parent)
             try:
                 referred = self._version(target, str(each["version"]), "?deleted=true")
             except UnknownSchemaError as error:
@@ -177,26 +179,36 @@ class HttpRegistry:
             found[name] = referred["schema"]
 
     def _get(self, path: str) -> dict[str, Any]:
+        return self._retried(path, self._ask)
+
+    def _retried(self, path: str, ask: Callable[[str, str], _T]) -> _T:
         failure: Exception | None = None
         for attempt in range(_TRIES):
             for base in self.url.split(","):
                 try:
-                    return self._ask(base.strip().rstrip("/"), path)
+                    return ask(base.strip().rstrip("/"), path)
                 except (OSError, ValueError) as error:
                     failure = error
             if attempt + 1 < _TRIES:
                 pause(SystemClock(), _BACKOFF_MS << attempt)
         raise RegistryError(f"the request for {path} to the schema registry at {self.url} failed: {failure}")
 
-    def _ask(self, base: str, path: str) -> dict[str, Any]:
+    def _send(self, method: str, base: str, path: str, body: bytes | None = None) -> http_client.Answer:
         """Raises OSError and ValueError for what is worth another try."""
         if not base.startswith(("http://", "https://")):
             raise ValueError(f"{base} is not an http: or https: URL")
-        headers = {"Accept": "application/vnd.schemaregistry.v1+json"}
+        headers = {"Accept": _MEDIA_TYPE}
         if self.user is not None:
             headers["Authorization"] = http_client.basic_credentials(self.user, self.password or "")
         tls = ssl.create_default_context(cadata=self.ca_pem) if self.ca_pem else None
-        status, body = http_client.get(f"{base}/{path}", headers, tls, self.timeout_ms, SystemClock(), MAX_ANSWER)
+        url, limits = f"{base}/{path}", (self.timeout_ms, SystemClock(), MAX_ANSWER)
+        if method == "GET":
+            return http_client.get(url, headers, tls, *limits)
+        return http_client.send(method, url, headers | {"Content-Type": _MEDIA_TYPE}, body, tls, *limits)
+
+    def _ask(self, base: str, path: str) -> dict[str, Any]:
+        """Raises as `_send`."""
+        status, body = self._send("GET", base, path)
         if status >= 500 or status == 429:
             raise OSError(f"HTTP Error {status}")
         if status >= 300:
@@ -237,17 +249,6 @@ def _check_schema_response(response: Mapping[str, Any]) -> None:
         raise ValueError("the response has a reference without a name, subject or version")
 
 
-def _context_of(subject: str) -> str:
-    """The ``:.context:`` prefix of a subject; empty if it has none."""
-    match = _CONTEXT.match(subject)
-    return match[0] if match else ""
-
-
-def _qualified(subject: str, parent: str) -> str:
-    """The subject in the context of `parent`, unless it names a context itself."""
-    return subject if _context_of(subject) else _context_of(parent) + subject
-
-
 def _in_context(subject: str | None, context: str | None) -> str | None:
     if context is None:
         return subject
@@ -255,9 +256,9 @@ def _in_context(subject: str | None, context: str | None) -> str | None:
     if ":" in name:
         raise RegistryError(f"context {context!r} is not a context name, such as '.staging'")
     prefix = f":.{name}:"
-    if _context_of(subject or "") not in ("", prefix):
+    if context_of(subject or "") not in ("", prefix):
         raise RegistryError(f"subject {subject!r} is not in context {context!r}")
-    return _qualified(subject or "", prefix)
+    return qualified(subject or "", prefix)
 
 
 @functools.lru_cache(maxsize=16)

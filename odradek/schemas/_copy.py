@@ -1,0 +1,141 @@
+"""Copies the schemas of one registry to another, with the same ids and version numbers.
+
+Each run derives its work from what the two registries hold, so it completes a run that was interrupted.
+"""
+
+from __future__ import annotations
+
+import graphlib
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from odradek.schemas._admin import Json, RegistryAdmin, Version
+from odradek.schemas._subjects import context_of, qualified
+from odradek.schemas.errors import RegistryError
+
+_IMPORT = "IMPORT"
+_SHOWN_CONFLICTS = 10
+
+_Key = tuple[str, int]
+
+
+@dataclass(frozen=True)
+class _Inventory:
+    versions: dict[_Key, Version]
+    deleted: set[_Key]
+
+    @classmethod
+    def read(cls, registry: RegistryAdmin) -> _Inventory:
+        found = cls({}, set())
+        for subject in registry.subjects(deleted=True):
+            numbers = registry.versions(subject, deleted=True)
+            live = set(registry.versions(subject))  # afterwards, so that a new version is not taken for a deleted one
+            for number in numbers:
+                found.versions[subject, number] = registry.version(subject, number, deleted=True)
+            found.deleted.update((subject, number) for number in numbers if number not in live)
+        return found
+
+
+@dataclass(frozen=True)
+class CopyPlan:
+    """The changes to the target, in the order in which they are made."""
+
+    imports: list[Version]
+    """Each after the versions that it refers to, and after the earlier versions of its subject."""
+    modes: dict[str, str]
+    """The mode that a subject has afterwards, if it is or will be in IMPORT mode; empty for none."""
+    deletions: list[Version]
+    configs: dict[str, Json]
+    present: int
+    """The number of versions that the target already has."""
+
+
+def plan_copy(source: RegistryAdmin, target: RegistryAdmin) -> CopyPlan:
+    """Only reads. Raises RegistryError, also if the target uses an id or a version for another schema."""
+    wanted, held = _Inventory.read(source), _Inventory.read(target)
+    ordered = _in_order(wanted.versions)
+    if conflicts := list(dict.fromkeys(_conflicts(ordered, held, target))):
+        more = f"; and {len(conflicts) - _SHOWN_CONFLICTS} more" if len(conflicts) > _SHOWN_CONFLICTS else ""
+        raise RegistryError(f"in the target, {'; '.join(conflicts[:_SHOWN_CONFLICTS])}{more}")
+    imports = [each for each in ordered if _key(each) not in held.versions]
+    subjects = sorted({each.subject for each in ordered})
+    importing = {each.subject for each in imports}
+    modes = {}
+    for subject in subjects:
+        own = target.mode(subject)
+        if subject in importing and target.mode(subject, inherited=True).startswith("READONLY"):
+            raise RegistryError(f"the subject {subject} is read-only in the target")
+        if subject in importing or own == _IMPORT:
+            modes[subject] = "" if own == _IMPORT else own
+    to_delete = wanted.deleted - held.deleted
+    deletions = [each for each in reversed(ordered) if _key(each) in to_delete]
+    deleting = {each.subject for each in deletions}  # deleting the last version also deletes the subject's config
+    configs = {}
+    for scope in ("", *source.contexts(), *subjects):
+        config = source.config(scope)
+        if config and (scope in deleting or not config.items() <= target.config(scope).items()):
+            configs[scope] = config
+    return CopyPlan(imports, modes, deletions, configs, len(ordered) - len(imports))
+
+
+def carry_out(plan: CopyPlan, target: RegistryAdmin, on_import: Callable[[Version], None]) -> None:
+    """Raises RegistryError. Subjects then stay in IMPORT mode, so that no producer takes their version numbers."""
+    for subject in dict.fromkeys(each.subject for each in plan.imports):
+        target.set_mode(subject, _IMPORT)
+    for each in plan.imports:
+        name = f"version {each.version} of {each.subject}"
+        try:
+            schema_id = target.register(each.subject, each.content | {"id": each.id, "version": each.version})
+            stored = target.version(each.subject, each.version, deleted=True)
+        except RegistryError as error:
+            raise RegistryError(f"cannot import {name}: {error}") from None
+        if {schema_id, stored.id} != {each.id}:
+            raise RegistryError(f"the target did not keep the id {each.id} of {name}")
+        on_import(each)
+    for subject, mode in plan.modes.items():
+        target.set_mode(subject, mode)
+    for each in plan.deletions:
+        target.delete(each.subject, each.version)
+    for scope, config in plan.configs.items():
+        target.set_config(scope, config)
+
+
+def _key(version: Version) -> _Key:
+    return version.subject, version.version
+
+
+def _in_order(versions: dict[_Key, Version]) -> list[Version]:
+    sorter: graphlib.TopologicalSorter[_Key] = graphlib.TopologicalSorter()
+    previous: dict[str, _Key] = {}
+    for key in sorted(versions):
+        subject, references = key[0], versions[key].content.get("references", ())
+        # ":.:" names the default context, whose subjects are listed without it.
+        needed = [(qualified(each["subject"], subject).removeprefix(":.:"), each["version"]) for each in references]
+        sorter.add(key, *needed, *filter(None, [previous.get(subject)]))
+        previous[subject] = key
+    try:
+        return [versions[key] for key in sorter.static_order() if key in versions]
+    except graphlib.CycleError as error:
+        subject, number = error.args[1][0]
+        raise RegistryError(f"in the source, version {number} of {subject} is part of a cycle of references") from None
+
+
+def _conflicts(wanted: list[Version], held: _Inventory, target: RegistryAdmin) -> Iterator[str]:
+    by_id = {(context_of(each.subject), each.id): each for each in held.versions.values()}
+    for each in wanted:
+        same_version = held.versions.get(_key(each))
+        same_id = by_id.get((context_of(each.subject), each.id))
+        if same_version is not None and same_version.id != each.id:
+            yield f"version {each.version} of {each.subject} has the id {same_version.id} instead of {each.id}"
+        elif same_id is not None and not _holds(target, same_id, each.content):
+            yield f"the id {each.id} belongs to another schema, version {same_id.version} of {same_id.subject}"
+
+
+def _holds(target: RegistryAdmin, version: Version, content: Json) -> bool:
+    """Registries print a schema differently, so the target decides when the texts differ."""
+    if version.content == content:
+        return True
+    if {**version.content, "schema": ""} != {**content, "schema": ""}:
+        return False
+    found = target.look_up(version.subject, content, deleted=True)
+    return found is not None and found.id == version.id
