@@ -57,7 +57,7 @@ VALID: dict[str, dict[str, str | None]] = {
 # These install signal handlers.
 OWN_PROCESS = {"server", "zookeeper"}
 # Without one of their valid values, these run on or prompt.
-NEEDS_ALL = {"bench consume", "bench produce", "consume", "dev", "users set", *OWN_PROCESS}
+NEEDS_ALL = {"bench consume", "bench produce", "consume", "dev", "registry", "users set", *OWN_PROCESS}
 
 
 @pytest.fixture(scope="module")
@@ -164,7 +164,7 @@ def test_bad_values(broker: Cluster, monkeypatch: pytest.MonkeyPatch, name: str)
     monkeypatch.setattr(session, "open_session", no_spark)
     valid = valid_values(name, broker.bootstrap_servers)
     with socket.create_server((HOST, 0)) as taken:
-        if name == "zookeeper":  # it ends when it cannot listen
+        if name in ("registry", "zookeeper"):  # they end when they cannot listen
             valid["--port"] = str(taken.getsockname()[1])
         lines = dict.fromkeys(map(tuple, command_lines(name, valid)))
         problems = [f"{words!a}: {found!a}" for words in lines if (found := problem(list(words)))]

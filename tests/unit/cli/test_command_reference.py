@@ -51,8 +51,8 @@ def test_every_command_and_option_says_what_it_is(name: str) -> None:
     assert len(options) == len(set(options))
     if "--bootstrap-server" in options and not name.startswith(("spark ", "profile ")):
         assert "--profile" in options
-        # Its --output names a file, as README says, and what it prints is JSON.
-        assert name == "reassign generate" or "--json" in options
+        # Its --output names a file, as README says, and what it prints is JSON. A registry has no result to print.
+        assert name in ("reassign generate", "registry") or "--json" in options
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
