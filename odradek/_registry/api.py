@@ -76,7 +76,8 @@ class Api:
         return [{"subject": subject, "version": version} for subject, version in call.page(found)]
 
     async def schema_by_guid(self, call: Call) -> Json:
-        version = (await self._with_guid(call))[-1]
+        """A GUID does not cover the schema type, so a later schema may share it. It must not replace the first."""
+        version = (await self._with_guid(call))[0]
         return await self._formatted(call, version, version.schema.fields() | {"guid": call.path["guid"].lower()})
 
     async def ids_by_guid(self, call: Call) -> list[Json]:
@@ -126,7 +127,8 @@ class Api:
     async def compatibility(self, call: Call) -> Json:
         subject = await self._subject(call, Operation.DESCRIBE)
         number = call.version() if "version" in call.path else None
-        reasons = await self._comparisons.check(subject, (await self._given(call, subject))[0], number)
+        schema, _ = await self._given(call, subject)
+        reasons = await self._comparisons.check(call.caller, subject, schema, number)
         return {"is_compatible": not reasons} | ({"messages": reasons} if call.flag("verbose") else {})
 
     async def register(self, call: Call) -> Any:
@@ -136,7 +138,8 @@ class Api:
         async def prepare() -> Callable[[], settings.Change]:
             subject = await self._subject(call, Operation.WRITE)  # the alias is current only after catching up
             schema, wanted = await self._given(call, subject)
-            return await self._comparisons.prepare(subject, schema, wanted, normalize=self._normalizes(call, subject))
+            normalize = self._normalizes(call, subject)
+            return await self._comparisons.prepare(call.caller, subject, schema, wanted, normalize=normalize)
 
         return await self._writes.run(call, call.subject(), prepare)
 
@@ -185,7 +188,12 @@ class Api:
         subject = settings.behind_alias(self._state, call.subject())
         if not split(subject)[1]:
             raise settings.subject_not_found(subject)
-        await call.caller.require(operation, subject)
+        try:
+            await call.caller.require(operation, subject)
+        except RestError:  # the error names the target, which is part of the alias's config
+            if subject != call.subject():
+                await call.caller.require(Operation.DESCRIBE, call.subject())
+            raise
         return subject
 
     async def _subjects(self, call: Call) -> list[str]:
@@ -215,13 +223,13 @@ class Api:
         return await _readable(call, self._state.with_guid(guid), guid)
 
     async def _given(self, call: Call, subject: str) -> tuple[Schema, rules.Wanted]:
-        """The schema in the body, if the caller may read its references."""
+        """The schema in the body, pinned, if the caller may read its references."""
         schema, wanted = call.schema()
         context = context_of(subject)
-        references = rules.referenced(self._state, context, rules.pinned(self._state, context, schema))
-        names = {each.subject for _, each in references}
-        for denied in sorted(names - await call.caller.allowed(Operation.DESCRIBE, names)):
-            await call.caller.require(Operation.DESCRIBE, denied)
+        schema = rules.pinned(self._state, context, schema)
+        # The direct ones first, because resolving them would reveal which versions exist and what those refer to.
+        await _require_describe(call, {qualified(context, each.subject) for each in schema.references})
+        await _require_describe(call, rules.referenced_subjects(self._state, context, schema))
         return schema, wanted
 
     def _normalizes(self, call: Call, subject: str) -> bool:
@@ -234,6 +242,11 @@ class Api:
         if version.schema.kind == "PROTOBUF" and call.query.get("format") == "serialized":
             fields["schema"] = await self._comparisons.serialized(version)
         return fields
+
+
+async def _require_describe(call: Call, subjects: set[str]) -> None:
+    for denied in sorted(subjects - await call.caller.allowed(Operation.DESCRIBE, subjects)):
+        await call.caller.require(Operation.DESCRIBE, denied)
 
 
 async def _visible(call: Call, versions: list[Version]) -> list[Version]:

@@ -10,8 +10,9 @@ from typing import Any, TypeVar
 from multidict import MultiMapping
 
 from odradek._registry.access import Caller
+from odradek._registry.contracts import with_typed_contracts
 from odradek._registry.errors import Code, RestError
-from odradek._registry.names import ANY_CONTEXT, DEFAULT_CONTEXT, MAX_SUBJECT_LENGTH, qualified
+from odradek._registry.names import ANY_CONTEXT, DEFAULT_CONTEXT, MAX_SUBJECT_LENGTH, is_well_formed, qualified
 from odradek._registry.records import MAX_INT, Json, Schema, field
 from odradek._registry.rules import LATEST, Wanted
 from odradek.network.json_text import parse_json
@@ -97,9 +98,12 @@ class Call:
     def schema(self) -> tuple[Schema, Wanted]:
         body = self.body()
         try:
+            body = with_typed_contracts(body)
             schema, schema_id, version = Schema.of(body), field(body, "id", int, -1), field(body, "version", int, 0)
         except ValueError as error:
             raise RestError(Code.INVALID_SCHEMA, f"Invalid schema: {error}") from None
+        if not all(is_well_formed(each.subject) for each in schema.references):
+            raise RestError(Code.INVALID_SCHEMA, "Invalid schema: a reference has an invalid subject")
         return schema, Wanted(schema_id if schema_id >= 0 else None, version if version > 0 else None)
 
 

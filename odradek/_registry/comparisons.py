@@ -5,8 +5,10 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable
 from typing import NamedTuple
+from weakref import WeakKeyDictionary
 
 from odradek._registry import rules, settings
+from odradek._registry.access import Caller, Operation
 from odradek._registry.errors import Code, RestError
 from odradek._registry.formats.pool import Pool
 from odradek._registry.formats.values import InvalidSchemaError, Parsed, Source, TooExpensiveError
@@ -15,8 +17,7 @@ from odradek._registry.records import Json, Schema, Version
 from odradek._registry.settings import Change
 from odradek._registry.state import State
 
-MAX_REMEMBERED = 50_000
-"""Stored schemas whose printed forms are remembered. At the limit, all are forgotten."""
+_WITHHELD = "The reasons are withheld, because they need Describe on every subject that the two schemas refer to"
 
 
 class StaleError(Exception):
@@ -35,12 +36,12 @@ class _Prints(NamedTuple):
 
 
 class Comparisons:
-    """The methods raise RestError and the errors of `formats.values`."""
+    """The methods take schemas that are `rules.pinned`, and raise RestError and the errors of `formats.values`."""
 
     def __init__(self, state: State, pool: Pool) -> None:
         self._state = state
         self._pool = pool
-        self._prints: dict[Version, _Prints | None] = {}
+        self._prints: WeakKeyDictionary[Version, _Prints | None] = WeakKeyDictionary()
 
     async def serialized(self, version: Version) -> str:
         return await self._pool.serialized(self._source(version))
@@ -49,7 +50,6 @@ class Comparisons:
         """The newest version with this schema. If none has the same canonical text, normalized forms are compared."""
         state, context = self._state, context_of(subject)
         versions = rules.existing_versions(state, subject, deleted=deleted)
-        schema = rules.pinned(state, context, schema)
         config = settings.config_of(state, subject)
         found = [] if normalize else [each for each in versions if each.schema == schema]
         if not found:
@@ -60,23 +60,22 @@ class Comparisons:
             raise RestError(Code.SCHEMA_NOT_FOUND, "Schema not found")
         return max(found, key=lambda each: (not each.deleted, each.version))
 
-    async def check(self, subject: str, schema: Schema, number: int | None) -> list[str]:
+    async def check(self, caller: Caller, subject: str, schema: Schema, number: int | None) -> list[str]:
         """The reasons against a schema: by one version, or without `number` by those that registering would compare."""
         state, context = self._state, context_of(subject)
         versions, config = state.versions(subject), settings.config_of(state, subject)
-        schema = settings.completed(rules.pinned(state, context, schema), _latest(versions), config)
+        schema = settings.completed(schema, _latest(versions), config)
         if number is None:
             versions = rules.to_compare(versions, schema, config)
         elif number == rules.LATEST:
             versions = versions[-1:]
         else:
             versions = [rules.find_version(state, subject, number)]
-        source = rules.source(state, context, schema)
-        await self._pool.parse(source)
-        return await self._reasons(source, versions, config)
+        await self._pool.parse(rules.source(state, context, schema))
+        return await self._reasons(caller, schema, versions, config)
 
     async def prepare(
-        self, subject: str, schema: Schema, wanted: rules.Wanted, *, normalize: bool
+        self, caller: Caller, subject: str, schema: Schema, wanted: rules.Wanted, *, normalize: bool
     ) -> Callable[[], Change]:
         """Parse and compare a schema for registration, without holding up other writes.
 
@@ -87,7 +86,6 @@ class Comparisons:
         is_import = settings.mode_of(state, subject) == settings.IMPORT
         if not schema.text and versions and (schema.metadata or schema.rule_set):
             schema = versions[-1].schema._replace(metadata=schema.metadata, rule_set=schema.rule_set)
-        schema = rules.pinned(state, context, schema)
 
         def basis() -> object:
             current = settings.config_of(state, subject), settings.mode_of(state, subject)
@@ -106,7 +104,7 @@ class Comparisons:
             rules.check_registration(state, subject, wanted)
         if known is None and not is_import:
             new = settings.completed(new, _latest(versions), config)
-            if reasons := await self._reasons(source, rules.to_compare(versions, new, config), config):
+            if reasons := await self._reasons(caller, schema, rules.to_compare(versions, new, config), config):
                 text = f"The schema is incompatible with an earlier schema for subject '{subject}': "
                 raise RestError(Code.INCOMPATIBLE, text + "; ".join(reasons))
         elif known is None and wanted.id is not None:
@@ -153,26 +151,30 @@ class Comparisons:
                 raise  # it may have been the machine's load, and a miss would register the schema a second time
             except (InvalidSchemaError, RestError):
                 prints = None
-            if len(self._prints) >= MAX_REMEMBERED:
-                self._prints.clear()
             self._prints[version] = prints
         return self._prints[version]
 
-    async def _reasons(self, new: Source, versions: list[Version], config: Json) -> list[str]:
+    async def _reasons(self, caller: Caller, schema: Schema, versions: list[Version], config: Json) -> list[str]:
         """The reasons of the first version that conflicts."""
         lenient = config.get("compatibilityPolicy") == "LENIENT"
         for version in versions:
             found = []
             for is_reader in rules.directions(config):
-                old = self._source(version)
+                new, old = rules.source(self._state, version.context, schema), self._source(version)
                 reader, writer = (new, old) if is_reader else (old, new)
                 if reasons := await self._pool.reasons(reader, writer, lenient=lenient):
+                    if not await self._may_read_references(caller, version.context, schema, version.schema):
+                        reasons = [_WITHHELD]
                     names = ("the new schema", f"version {version.version}")[:: 1 if is_reader else -1]
                     roles = f"the reader is {names[0]} and the writer is {names[1]}"
                     found += [*reasons, f"Under {config[settings.LEVEL]} compatibility, {roles}"]
             if found:
                 return found
         return []
+
+    async def _may_read_references(self, caller: Caller, context: str, *schemas: Schema) -> bool:
+        subjects = {name for each in schemas for name in rules.referenced_subjects(self._state, context, each)}
+        return await caller.allowed(Operation.DESCRIBE, subjects) == subjects
 
     def _source(self, version: Version) -> Source:
         return rules.source(self._state, version.context, version.schema)

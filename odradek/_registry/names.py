@@ -38,6 +38,11 @@ def matches_prefix(subject: str, prefix: str) -> bool:
     return context == wanted and name.startswith(start)
 
 
+def is_well_formed(subject: str) -> bool:
+    """Whether it names a subject, not a context, in characters that can be sent to the brokers."""
+    return bool(split(subject)[1]) and len(subject) <= MAX_SUBJECT_LENGTH and subject.isprintable()
+
+
 def check_subject(subject: str, *, may_be_context: bool = False) -> None:
     """Raises RestError for a subject under which nothing may be stored."""
     name = split(subject)[1]

@@ -79,7 +79,7 @@ class Schema(NamedTuple):
         return f"{text[:8]}-{text[8:12]}-{text[12:16]}-{text[16:20]}-{text[20:]}"
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True, weakref_slot=True, eq=False)
 class Version:
     """A schema under a subject."""
 
@@ -164,9 +164,14 @@ def field(fields: Any, name: str, kind: type, default: Any = None) -> Any:
     value = fields.get(name)
     if value is None and default is not None:
         return default
+    check_type(value, kind, name)
+    return value
+
+
+def check_type(value: Any, kind: type, name: str) -> None:
+    """Raises ValueError."""
     if type(value) is not kind:
         raise ValueError(f"the field {name} must be {_KINDS[kind]}")
-    return value
 
 
 _KINDS = {str: "a string", int: "an integer", bool: "true or false", list: "an array", dict: "an object"}

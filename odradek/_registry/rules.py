@@ -88,6 +88,10 @@ def referenced(state: State, context: str, schema: Schema) -> list[tuple[str, Ve
     return found
 
 
+def referenced_subjects(state: State, context: str, schema: Schema) -> set[str]:
+    return {each.subject for _, each in referenced(state, context, schema)}
+
+
 def source(state: State, context: str, schema: Schema) -> Source:
     references = referenced(state, context, schema)
     return Source(schema.kind, schema.text, tuple((name, each.schema.text) for name, each in references))

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from typing import Any, NamedTuple
 
+from odradek._registry.contracts import with_typed_contracts
 from odradek._registry.errors import Code, RestError
 from odradek._registry.names import check_subject, context_of, qualified, split
 from odradek._registry.records import CONFIG, MODE, Json, Key, Record, Schema, field, frozen, record
@@ -83,6 +84,7 @@ def set_config(state: State, scope: str, request: Json) -> Change:
     """Fields that the request leaves out keep their values."""
     check_subject(scope, may_be_context=True)
     try:
+        request = with_typed_contracts(request)
         given = {name: field(request, name, kind) for name, kind in _FIELDS.items() if request.get(name) is not None}
     except ValueError as error:
         raise RestError(Code.INVALID_LEVEL, f"Invalid config: {error}") from None
@@ -91,7 +93,12 @@ def set_config(state: State, scope: str, request: Json) -> Change:
     for name, choices in (("compatibility", LEVELS), ("compatibilityPolicy", ("STRICT", "LENIENT"))):
         if name in given:
             given[name] = _choice(given[name], choices, Code.INVALID_LEVEL, name)
+    for name in ("validateFields", "validateRules"):
+        if given.get(name):
+            raise RestError(Code.INVALID_LEVEL, f"This registry does not support {name}, so it can only be false")
     if given.get("alias"):
+        if not split(scope)[1]:
+            raise RestError(Code.INVALID_LEVEL, "Only a subject can have an alias")
         check_subject(qualified(context_of(scope), given["alias"]))
     check_writable(state, scope)
     stored = state.configs.get(scope, {}) | {LEVEL if name == "compatibility" else name: v for name, v in given.items()}
@@ -109,7 +116,7 @@ def set_mode(state: State, scope: str, request: Json, *, force: bool) -> Change:
     check_subject(scope, may_be_context=True)
     mode = _choice(request.get("mode"), MODES, Code.INVALID_MODE, "mode")
     if mode == IMPORT and mode_of(state, scope) != IMPORT and not force:
-        covered = (each for each in state.subjects if scope in _scopes(each))
+        covered = state.within(scope) if scope else state.subjects
         if any(state.versions(each) for each in covered):
             raise RestError(Code.NOT_PERMITTED, f"{_named(scope)} already has schemas, so IMPORT needs force=true")
     return Change([record(Key(MODE, scope), _with_subject(scope, {"mode": mode}))], {"mode": mode})

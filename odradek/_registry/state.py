@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import Any, TypeVar
 
 from odradek._registry import records
-from odradek._registry.names import context_of, qualified
+from odradek._registry.names import context_of, qualified, split
 from odradek._registry.records import Json, Key, Record, Schema, Version, Writer, field
 from odradek.network.json_text import parse_json
 
@@ -59,6 +59,11 @@ class State:
 
     def with_schema(self, context: str, schema: Schema) -> list[Version]:
         return [each for each in self.with_guid(schema.guid()) if each.schema == schema and each.context == context]
+
+    def within(self, scope: str) -> list[str]:
+        """The subjects of a context, or the one subject that `scope` is."""
+        context, name = split(scope)
+        return [scope] if name else [each for each in self.subjects if context_of(each) == context]
 
     def referrers(self, version: Version) -> list[Version]:
         return self._referrers.get((version.subject, version.version), [])
@@ -112,7 +117,7 @@ class State:
             for each in self.versions(subject):
                 each.deleted = each.version <= highest
         elif key.kind == records.CLEAR_SUBJECT:
-            for name in self._within(subject):
+            for name in self.within(subject):
                 for each in self.versions(name, deleted=True):
                     if each.deleted:
                         self._drop(name, each.version)
@@ -132,10 +137,6 @@ class State:
             self.configs.pop(key.subject, None)
         elif key.kind == records.MODE:
             self.modes.pop(key.subject, None)
-
-    def _within(self, scope: str) -> list[str]:
-        """The subjects of a context, or the one subject that `scope` is."""
-        return [each for each in self.subjects if scope in (each, qualified(context_of(each), ""))]
 
     def _reserve(self, context: str, schema_id: int) -> None:
         self.highest_ids[context] = max(schema_id, self.highest_ids.get(context, 0))

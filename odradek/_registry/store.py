@@ -13,7 +13,7 @@ from odradek._registry.fence import FAILURES, Epoch, UncertainCommitError
 from odradek._registry.records import Record, Writer, writer_record
 from odradek._registry.settings import Change
 from odradek._registry.state import State
-from odradek._registry.topic import SchemasTopic, TopicLostError
+from odradek._registry.topic import SchemasTopic, TopicLostError, UnsafePolicyError
 from odradek.client._producer import ProduceError
 from odradek.client._routing import is_retriable
 from odradek.client.transaction import TransactionFencedError
@@ -24,6 +24,8 @@ logger = logging.getLogger("registry")
 T = TypeVar("T")
 
 CATCH_UP_MS = 10_000
+POLICY_INTERVAL_S = 30
+_POLICY_TIMEOUT_MS = 2_000
 _READ_BACKOFF_S = 1
 _TOO_LARGE = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 _FENCED = (
@@ -51,7 +53,10 @@ class Store:
         self.me = me
         self.lost: str | None = None
         """Why the state can no longer be compared with the topic. It is then served read-only."""
+        self._unsafe: str | None = None
+        """Why a write would not last, at the latest check of the topic's cleanup.policy."""
         self._topic = topic
+        self._watching = threads("policy", 1)
         self._reading, self._writing, self._asking = (threads(name, 1) for name in ("reader", "writer", "offsets"))
         self._position = 0
         self._advanced = asyncio.Event()
@@ -74,14 +79,18 @@ class Store:
 
     async def follow(self) -> None:
         """Apply new records until the topic is lost."""
-        while self.lost is None:
-            try:
-                await self._read()
-            except TopicLostError as error:
-                self._lose(error)
-            except FAILURES as error:
-                logger.warning("cannot read %s; retrying: %s", self._topic.partition.topic, error)
-                await asyncio.sleep(_READ_BACKOFF_S)
+        watching = asyncio.create_task(self._watch_policy())
+        try:
+            while self.lost is None:
+                try:
+                    await self._read()
+                except TopicLostError as error:
+                    self._lose(error)
+                except FAILURES as error:
+                    logger.warning("cannot read %s; retrying: %s", self._topic.partition.topic, error)
+                    await asyncio.sleep(_READ_BACKOFF_S)
+        finally:
+            watching.cancel()
 
     async def catch_up(self) -> None:
         """Return when every write that was acknowledged before this call has been applied. Raises RestError.
@@ -141,6 +150,8 @@ class Store:
 
     async def _write(self, call: Callable[..., T], *arguments: Any) -> T:
         self._check_topic()
+        if self._unsafe is not None:
+            raise RestError(Code.STORE, self._unsafe)
         try:
             return await _on(self._writing, call, *arguments)
         except FAILURES as error:
@@ -156,6 +167,18 @@ class Store:
             if is_fenced or (isinstance(cause, OSError) and is_retriable(cause)):
                 raise NotWriterError(may_be_written=isinstance(error, UncertainCommitError)) from None
             raise RestError(Code.STORE, f"Cannot write to {self._topic.partition.topic}: {error}") from None
+
+    async def _watch_policy(self) -> None:
+        while True:
+            await asyncio.sleep(POLICY_INTERVAL_S)
+            try:
+                await _on(self._watching, self._topic.check_policy, _POLICY_TIMEOUT_MS)
+                self._unsafe = None
+            except UnsafePolicyError as error:
+                self._unsafe = f"{error}. Writes are refused until then"
+                logger.error("%s", self._unsafe)
+            except FAILURES as error:
+                logger.debug("cannot check the cleanup.policy of %s: %s", self._topic.partition.topic, error)
 
     async def _read(self) -> None:
         records, position = await _on(self._reading, self._topic.poll)

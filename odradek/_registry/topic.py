@@ -30,6 +30,10 @@ class TopicLostError(CommandError):
     """The topic no longer holds the records that were read from it."""
 
 
+class UnsafePolicyError(CommandError):
+    """The topic's cleanup.policy would delete schemas."""
+
+
 class SchemasTopic:
     """`open`, then `poll` on one thread. The other methods are thread-safe."""
 
@@ -57,11 +61,7 @@ class SchemasTopic:
         if len(found.partitions) != 1:
             raise CommandError(f"{name} has {len(found.partitions)} partitions, and a registry's topic must have one")
         self._topic_id = found.topic_id
-        policy = self._once_known(self._cleanup_policy)
-        if {each.strip() for each in policy.split(",")} != {"compact"}:
-            raise CommandError(
-                f"{name} has cleanup.policy={policy}, so retention would delete schemas; set cleanup.policy=compact"
-            )
+        self._once_known(self.check_policy)
         self._position = self._offset(EARLIEST, _UNCOMMITTED, client.failover_timeout_ms)
         self._fetcher.route({}, {name: self._topic_id})
         return self._position
@@ -82,6 +82,18 @@ class SchemasTopic:
             raise ApiError(ErrorCode.of(found.error_code), name)
         if found.topic_id != self._topic_id:
             raise self._lost("was deleted and created again")
+
+    def check_policy(self, timeout_ms: int | None = None) -> None:
+        """Raises UnsafePolicyError, ApiError and OSError."""
+        name = self.partition.topic
+        (result,) = describe_configs(self.client, TOPIC_RESOURCE, [name], ["cleanup.policy"], timeout_ms)
+        if result.error_code:
+            raise ApiError(ErrorCode.of(result.error_code), f"the configs of {name}")
+        policy = str(next(each.value for each in result.configs if each.name == "cleanup.policy"))
+        if {each.strip() for each in policy.split(",")} != {"compact"}:
+            raise UnsafePolicyError(
+                f"{name} has cleanup.policy={policy}, so retention would delete schemas; set cleanup.policy=compact"
+            )
 
     def committed_end(self, timeout_ms: int) -> int:
         """The last stable offset. Every acknowledged write lies before it. Raises ApiError and OSError."""
@@ -110,12 +122,6 @@ class SchemasTopic:
         found = [record for part in parts for batch in part.batches for record in part.records(batch)]
         self._position = parts[-1].end if parts else self._position
         return found, self._position
-
-    def _cleanup_policy(self) -> str:
-        (result,) = describe_configs(self.client, TOPIC_RESOURCE, [self.partition.topic], ["cleanup.policy"])
-        if result.error_code:
-            raise ApiError(ErrorCode.of(result.error_code), f"the configs of {self.partition.topic}")
-        return str(next(each.value for each in result.configs if each.name == "cleanup.policy"))
 
     def _once_known(self, ask: Callable[[], T]) -> T:
         """Brokers hear of a new topic one after the other."""

@@ -26,6 +26,7 @@ ACLS = [
     ("producer", WRITE, TOPIC, "shop.", PREFIXED, ALLOW),
     ("producer", WRITE, TOPIC, "shop.audit", LITERAL, DENY),
     ("consumer", READ, TOPIC, "shop.orders", LITERAL, ALLOW),
+    ("producer", WRITE, TOPIC, ":.us:", PREFIXED, ALLOW),
     *(("owner", each, TOPIC, "shop.owned", LITERAL, ALLOW) for each in (WRITE, DELETE, ALTER_CONFIGS)),
 ]
 
@@ -110,6 +111,14 @@ def test_a_shared_id_shows_only_the_callers_subjects(world):
     assert world.user("consumer").get(f"/schemas/ids/{shared}/subjects") == ["shop.orders-value"]
 
 
+def test_a_subject_that_is_no_valid_topic_name_has_permissions_too(world):
+    producer, path = world.user("producer"), "/schemas/ids/1/schema?subject=:.us:"
+    assert producer.register(":.us:google/type/é.proto", '"int"') == 1
+    assert producer.get(path) == "int"
+    assert world.user("consumer").call("GET", path).code == 40301
+    assert [world.user(each).get("/contexts") for each in ("producer", "consumer")] == [[".", ".us"], ["."]]
+
+
 def test_forwarded_writes_need_their_permissions(world):
     producer, owner = world.user("producer"), world.user("owner")
     producer.register("shop.new-key", '"int"')
@@ -140,7 +149,9 @@ def test_a_reference_or_an_alias_gives_no_access(world):
     producer = world.user("producer")
     references = [{"name": "pay", "subject": "bank.pay-value", "version": 1}]
     schema = avro("Spy", {"name": "pay", "type": "pay"})
-    assert producer.try_register("shop.spy-value", schema, references=references).code == 40301
+    for version in (1, 99):
+        references[0]["version"] = version
+        assert producer.try_register("shop.spy-value", schema, references=references).code == 40301
     world.other.ok("PUT", "/config/shop.alias-value", {"alias": "bank.pay-value"})
     assert producer.call("GET", "/subjects/shop.alias-value/versions/1").code == 40301
     assert (

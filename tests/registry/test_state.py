@@ -93,6 +93,19 @@ def test_clearing_a_subject_drops_only_its_soft_deleted_versions():
     assert contents(log.state) == {("a", 1): (1, False), ("a", 2): (2, False)}
 
 
+def test_a_step_for_one_subject_does_not_walk_the_others():
+    class Unwalkable(dict):
+        def __iter__(self):
+            raise AssertionError("a topic with such a step for each subject would take quadratic time")
+
+    log = Log(encoded(CONFLUENT))
+    log.state.subjects = Unwalkable(log.state.subjects)
+    log.append(Key("CLEAR_SUBJECT", "b").encoded(), b'{"subject":"b"}')
+    assert log.commit(settings.set_mode(log.state, "b", {"mode": "IMPORT"}, force=False)) == {"mode": "IMPORT"}
+    with pytest.raises(RestError, match="already has schemas"):
+        settings.set_mode(log.state, "a", {"mode": "IMPORT"}, force=False)
+
+
 SCHEMA_KEY = Key("SCHEMA", "a", 1).encoded()
 
 

@@ -1,14 +1,21 @@
 """The topic and the instances that share it."""
 
+import asyncio
+import contextlib
 import socket
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from odradek._registry.errors import RestError
 from odradek._registry.fence import FAILURES, Epoch
-from odradek._registry.records import Record
+from odradek._registry.records import Record, Writer
+from odradek._registry.settings import Change
+from odradek._registry.store import Store
 from odradek._registry.topic import SchemasTopic
+from odradek.client._configs import TOPIC_RESOURCE, alter_configs
 from odradek.dev.processes import free_ports
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from tests.registry.topics import REDPANDA, fill
@@ -36,6 +43,29 @@ def test_an_unsafe_topic_is_refused(cluster, topic, make_registry, policy, parti
     fill(cluster, topic, configs=[("cleanup.policy", policy)], partitions=partitions)
     (line,) = make_registry().fail_to_start().splitlines()
     assert message in line
+
+
+def test_writes_are_refused_while_the_cleanup_policy_is_unsafe(cluster, topic, monkeypatch):
+    monkeypatch.setattr("odradek._registry.store.POLICY_INTERVAL_S", 0.05)
+
+    async def write(store):
+        try:
+            await store.claim(store.state.writer)
+            return await store.commit(lambda: Change([Record(b'{"keytype":"NOOP"}', None)], "written"))
+        except RestError as error:
+            return str(error)
+
+    with cluster.client() as client, contextlib.ExitStack() as stack, asyncio.Runner() as runner:
+        me = Writer("me", "http://127.0.0.1")
+        store = Store(SchemasTopic(client, topic), me, lambda _, size: stack.enter_context(ThreadPoolExecutor(size)))
+        runner.run(store.load(None))
+        following = runner.get_loop().create_task(store.follow())
+        for policy, outcome in (("compact,delete", "cleanup.policy=compact,delete"), ("compact", "written")):
+            assert alter_configs(client, TOPIC_RESOURCE, topic, [("cleanup.policy", policy)])[0] == 0
+            eventually(
+                lambda outcome=outcome: outcome in runner.run(asyncio.sleep(0.05, "")) + runner.run(write(store))
+            )
+        assert not following.done()
 
 
 def test_a_recreated_topic_ends_writes_but_not_reads(cluster, topic, make_registry):
