@@ -58,5 +58,10 @@ def framed(data: bytes, headers: Headers, part: str) -> bytes:
     if header is None:
         return data
     if not head(header):
-        raise FrameError(f"the header {HEADER_NAMES[part]} holds neither a schema GUID nor a schema id")
+        raise FrameError(invalid_header(part))
     return bytes(header) + data
+
+
+def invalid_header(part: str) -> str:
+    """The error message for a schema header that is no prefix."""
+    return f"the header {HEADER_NAMES[part]} holds neither a schema GUID nor a schema id"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from odradek.schemas._protobuf_values import message_to_json
 from odradek.schemas.errors import RecordError, UnsupportedSchemaError
 from odradek.schemas.framing import message_path, path_bytes
 from odradek.schemas.protobuf import chosen_message, compile_schema, message_paths
@@ -53,19 +54,12 @@ class ProtobufCodec:
 
     def decode(self, payload: bytes) -> Any:
         """The payload starts with the message path. Raises RecordError."""
-        from google.protobuf import json_format
-
         try:
             path, at = message_path(payload)
             if path not in self._names:
                 raise ValueError(f"there is no message with the indexes {list(path)} in the Protobuf schema")
             message = self._class(self._names[path]).FromString(payload[at:])
-            return json_format.MessageToDict(
-                message,
-                always_print_fields_with_no_presence=True,
-                preserving_proto_field_name=True,
-                descriptor_pool=self._file.pool,
-            )
+            return message_to_json(message)
         except Exception as error:  # DecodeError, and several types for well-known messages without a JSON form
             raise RecordError(f"schema {self._schema.id}: {error}") from None
 

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from pyspark.sql import DataFrame, Observation
 
 METRICS = "from_schema_registry"
+_MAX_METRICS_NAME = 1000
 
 
 def from_schema_registry(
@@ -45,7 +46,8 @@ def from_schema_registry(
     topic (``"dead-letter"``), which ``dead_letter`` names in the sink's options, with the headers error, topic,
     partition and offset, and is left out. What was decoded and what was not is counted under ``metrics``: in the
     progress of a stream as ``observedMetrics``, of a batch in the Observation that is given. A registry that does not
-    answer fails the query in every mode.
+    answer fails the query in every mode. If the frame already has the default metrics, as after decoding its key,
+    the name of the result's column is appended: ``from_schema_registry_value``.
 
     Raises RegistryError, UnsupportedSchemaError, OptionError and ValueError before anything is read.
     """
@@ -53,6 +55,7 @@ def from_schema_registry(
     from pyspark.sql.types import StringType, StructField, StructType
 
     from odradek.schemas.registry import open_registry
+    from odradek.spark_jobs.schemas._originals import ORIGINALS, with_originals
     from odradek.spark_jobs.schemas.apply import DEAD_LETTER, ERROR, MODES, Decode, make_decoder, spark_type
     from odradek.spark_jobs.write_options import WriteOptions
 
@@ -71,19 +74,59 @@ def from_schema_registry(
     found = open_registry(registry, user=user, password=password, subject=subject, context=context, **client)
     reader = found.by_id(schema_id) if schema_id is not None else found.by_subject(str(subject), str(version))
     target = into or column
+    names = [name for name in frame.columns if name != target]
+    names.insert(frame.columns.index(target) if target in frame.columns else len(names), target)
+    frame = with_originals.get(frame, frame)
+    # A key is cheap to carry along. A value is carried only for a caller who uses dead letters.
+    is_replaced = target in frame.columns and (target == "key" or (target == "value" and mode == DEAD_LETTER))
+    if is_replaced and ORIGINALS[target] not in frame.columns:
+        frame = frame.withColumn(ORIGINALS[target], f.col(target))
     kept = [field for field in frame.schema.fields if field.name != target]
     if len({field.name for field in kept}) != len(kept) or column not in frame.columns:
         raise ValueError(f"the DataFrame needs a column {column!r} and unique column names; it has {frame.columns}")
+    if mode == DEAD_LETTER:
+        _check_originals(frame, column)
     decoded = spark_type(make_decoder(found.place, reader, message).arrow_type)
     schema = StructType([*kept, StructField(target, decoded), StructField(ERROR, StringType())])
-    work = Decode(found, reader, message, column, target, mode, options)
+    work = Decode(found, reader, message, column, target, mode, options, column if column in ORIGINALS else None)
     result = frame.mapInArrow(work, _nullable(schema))
-    result = result.observe(metrics, f.count(f.lit(1)).alias("records"), f.count(ERROR).alias("failed"))
+    result = _observed(result, metrics, target, f.count(f.lit(1)).alias("records"), f.count(ERROR).alias("failed"))
     if mode == DEAD_LETTER:
         result = result.where(f.isnull(ERROR))
-    names = [name for name in frame.columns if name != target]
-    names.insert(frame.columns.index(target) if target in frame.columns else len(names), target)
-    return result.select(*(f.col(f"`{name}`") for name in names))
+    visible = result.select(*(f.col(f"`{name}`") for name in names))
+    if hidden := [name for name in ORIGINALS.values() if name in frame.columns and name not in names]:
+        with_originals[visible] = result.select(*(f.col(f"`{name}`") for name in (*names, *hidden)))
+    return visible
+
+
+def _check_originals(frame: DataFrame, column: str) -> None:
+    from odradek.spark_jobs.schemas._originals import letter_columns
+
+    key, value = letter_columns(frame.columns, column)
+    for name in filter(None, (key, value if column == "key" else None)):
+        if (kind := frame.schema[name].dataType).typeName() not in ("binary", "string", "void"):
+            raise ValueError(
+                f"a dead letter is the original record, but the column {name!r} is {kind.simpleString()}; keep its "
+                "bytes in that column, for example by decoding it with into="
+            )
+
+
+def _observed(frame: DataFrame, metrics: str | Observation, target: str, *counts: Any) -> DataFrame:
+    """Spark allows a name for metrics only once in a query, and only its analysis reveals which are taken."""
+    from pyspark.errors import AnalysisException
+
+    if metrics != METRICS:
+        return frame.observe(metrics, *counts)
+    name = METRICS
+    while True:
+        try:
+            observed = frame.observe(name, *counts)
+            _ = observed.schema  # Spark Connect analyzes only now
+            return observed
+        except AnalysisException as error:
+            if error.getCondition() != "DUPLICATED_METRICS_NAME" or len(name) > _MAX_METRICS_NAME:
+                raise
+        name = f"{name}_{target}"
 
 
 def _nullable(schema: Any) -> Any:

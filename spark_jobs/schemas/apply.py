@@ -8,11 +8,15 @@ from dataclasses import dataclass
 from typing import Any
 
 import pyarrow as pa
+import pyarrow.compute as pc
 
+from odradek.schemas._identity import HEADER_NAMES, framed
 from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema, UnknownSchemaError
+from odradek.spark_jobs.schemas._originals import letter_columns
+from odradek.spark_jobs.schemas._shapes import FieldError, arrow_failure
 from odradek.spark_jobs.schemas.avro import AvroDecoder
 from odradek.spark_jobs.schemas.decoders import Decoder, MissingPackageError, RecordError, UnsupportedSchemaError
-from odradek.spark_jobs.schemas.framing import take_apart
+from odradek.spark_jobs.schemas.framing import FrameError, take_apart
 from odradek.spark_jobs.schemas.json_schema import JsonDecoder
 from odradek.spark_jobs.schemas.protobuf import ProtobufDecoder
 from odradek.spark_jobs.sink import write_batches
@@ -24,6 +28,7 @@ MODES = (FAIL, NULL, DEAD_LETTER)
 # Records that wait to be written to the dead-letter topic: as many bytes of Arrow.
 WAITING_BYTES = 4 * 1024 * 1024
 _HEADERS = pa.list_(pa.struct([("key", pa.string()), ("value", pa.binary())]))
+_RAW = (pa.binary(), pa.large_binary(), pa.string(), pa.large_string())
 # The headers that a dead letter has beside its own.
 _WHERE = ("topic", "partition", "offset")
 
@@ -53,14 +58,20 @@ class Decode:
     into: str
     mode: str
     dead_letters: WriteOptions | None
+    part: str | None = None
+    """The part of a record that the column is, "key" or "value", if a header may name its schema."""
 
     def __call__(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        decoder = make_decoder(self.registry.place, self.reader, self.message)
+        decoder = self._decoder()
         waiting: list[pa.RecordBatch] = []
         size = 0
         try:
             for batch in batches:
-                decoded, errors = self.decode(decoder, batch.column(self.column))
+                column, refused = _with_headers(batch, self.column, self.part)
+                decoded, errors = self.decode(decoder, column)
+                errors |= refused
+                if self.part == "key":
+                    errors = {row: f"cannot decode the key: {text}" for row, text in errors.items()}
                 if errors and self.mode == FAIL:
                     row, text = min(errors.items())
                     raise DecodingError(f"{_place(batch, row)}{text}")
@@ -75,12 +86,15 @@ class Decode:
         finally:
             self._bury(waiting)
 
+    def _decoder(self) -> Decoder:
+        return make_decoder(self.registry.place, self.reader, self.message)
+
     def decode(self, decoder: Decoder, column: pa.Array) -> tuple[pa.Array, dict[int, str]]:
         """The decoded column, null where there is an error, and the errors by row."""
-        framed = take_apart(column)
-        errors = dict(framed.errors)
+        frames = take_apart(column)
+        errors = dict(frames.errors)
         values: list[Any] = [None] * len(column)
-        for number, rows in framed.groups.items():
+        for number, rows in frames.groups.items():
             try:
                 writer = self._writer(number)
             except (UnknownSchemaError, UnsupportedSchemaError) as error:
@@ -88,7 +102,7 @@ class Decode:
                 continue
             for row in rows.tolist():
                 try:
-                    values[row] = decoder.read(writer, framed.payloads[row])
+                    values[row] = decoder.read(writer, frames.payloads[row])
                 except MissingPackageError:
                     raise
                 except (RecordError, UnsupportedSchemaError) as error:
@@ -118,6 +132,29 @@ class Decode:
             waiting.clear()
 
 
+def _with_headers(batch: pa.RecordBatch, name: str, part: str | None) -> tuple[pa.Array, dict[int, str]]:
+    """The column with schema headers as prefixes, null where such a header is invalid, and those errors by row."""
+    column, errors = batch.column(name), {}
+    if part is None or "headers" not in batch.schema.names or not _is_headers(batch.schema.field("headers").type):
+        return column, {}
+    headers = batch.column("headers")
+    if not pc.any(pc.equal(pc.struct_field(headers.flatten(), "key"), HEADER_NAMES[part])).as_py():
+        return column, {}
+    found = column.cast(pa.large_binary()).to_pylist()
+    for row, own in enumerate(headers.to_pylist()):
+        try:
+            if found[row] is not None and own:
+                found[row] = framed(found[row], [(each["key"], each["value"]) for each in own], part)
+        except FrameError as error:
+            found[row], errors[row] = None, str(error)
+    return pa.array(found, pa.large_binary()), errors
+
+
+def _is_headers(kind: pa.DataType) -> bool:
+    is_structs = pa.types.is_list(kind) and pa.types.is_struct(kind.value_type)
+    return is_structs and [each.name for each in kind.value_type] == ["key", "value"]
+
+
 def _one_by_one(decoder: Decoder, values: list[Any], errors: dict[int, str]) -> pa.Array:
     """Where one value does not fit, the others still do."""
     arrays = []
@@ -125,7 +162,8 @@ def _one_by_one(decoder: Decoder, values: list[Any], errors: dict[int, str]) -> 
         try:
             arrays.append(decoder.to_arrow([value]))
         except (RecordError, pa.ArrowException, TypeError, ValueError, OverflowError) as error:
-            errors[row] = f"the value does not fit the type {decoder.arrow_type}: {error}"
+            reason = error if isinstance(error, FieldError) else arrow_failure(value, decoder.arrow_type)
+            errors[row] = str(RecordError(reason or error))
             arrays.append(pa.nulls(1, decoder.arrow_type))
     return pa.concat_arrays(arrays) if arrays else pa.nulls(0, decoder.arrow_type)
 
@@ -155,10 +193,11 @@ def _letters(batch: pa.RecordBatch, column: str, errors: dict[int, str]) -> pa.R
         mine.append(("error", errors[row].encode()))
         mine += [(name, str(v[at]).encode()) for name, v in zip(_WHERE, where, strict=True) if v[at] is not None]
         headers.append([{"key": key, "value": value} for key, value in mine])
-    keys = chosen.column("key") if "key" in names else pa.nulls(len(rows), pa.binary())
-    return pa.RecordBatch.from_arrays(
-        [keys, chosen.column(column), pa.array(headers, _HEADERS)], ["key", "value", "headers"]
+    key, value = (
+        pa.nulls(len(rows), pa.binary()) if name is None else chosen.column(name)
+        for name in letter_columns([each.name for each in chosen.schema if each.type in _RAW], column)
     )
+    return pa.RecordBatch.from_arrays([key, value, pa.array(headers, _HEADERS)], ["key", "value", "headers"])
 
 
 @functools.cache

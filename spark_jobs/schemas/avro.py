@@ -3,60 +3,101 @@
 Types are those of Spark's own ``from_avro``: a union with null is its other branch, int with long is bigint, float
 with double is double, and every other union a struct of ``member0``, ``member1`` and so on, all but one of them null.
 Logical types without a type in Spark (times, durations, uuids) come as what they are stored as.
+A record that contains itself is JSON text where it recurs.
 """
 
 from __future__ import annotations
 
+import io
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import pyarrow as pa
 
+from odradek.schemas._avro_values import with_length
 from odradek.schemas.avro import MAX_VALUES_WITHOUT_BYTES as MAX_VALUES_WITHOUT_BYTES
 from odradek.schemas.avro import parse_avro, read_payload
-from odradek.schemas.avro_hazards import endless, expanded_size
+from odradek.schemas.avro_codec import AvroCodec
+from odradek.schemas.avro_hazards import endless
 from odradek.schemas.registry import Schema
+from odradek.spark_jobs.schemas._avro_shapes import avro_shape, expanded_types, without_recursion
+from odradek.spark_jobs.schemas._shapes import FieldError, Shape
 from odradek.spark_jobs.schemas.avro_resolution import Plan, resolve
-from odradek.spark_jobs.schemas.avro_types import avro_type, column_type
-from odradek.spark_jobs.schemas.decoders import UnsupportedSchemaError, remembered
+from odradek.spark_jobs.schemas.avro_types import AvroType, avro_type, column_type
+from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 
 MAX_READER_TYPES = 200_000
 """Types in a reader schema once its named types are expanded, as a Spark schema needs them."""
+
+
+class _Writer(NamedTuple):
+    root: AvroType
+    plan: Plan
+    depth_check: AvroCodec | None
+    """For a recursive schema, with which fastavro must not read a value of unknown depth."""
 
 
 class AvroDecoder:
     """For one reader schema. Writers' schemas are parsed once each."""
 
     def __init__(self, reader: Schema) -> None:
-        parsed, named = _parse(reader)
-        if expanded_size(parsed, named) > MAX_READER_TYPES:
-            raise UnsupportedSchemaError(f"schema {reader.id} expands to more than {MAX_READER_TYPES} types")
+        parsed, named = parse_avro(reader)
         self._reader = avro_type(parsed, named)
+        if endless(parsed, named) is not None:
+            self._reader = without_recursion(self._reader)
+        if expanded_types(self._reader) > MAX_READER_TYPES:
+            raise UnsupportedSchemaError(f"schema {reader.id} expands to more than {MAX_READER_TYPES} types")
         self.arrow_type = column_type(self._reader)
-        self._writers: dict[int, Plan] = {}
+        self._writers: dict[int, _Writer] = {}
 
     def read(self, writer: Schema, payload: bytes) -> Any:
         """The value as Python objects."""
-        schema, convert = remembered(self._writers, writer, self._plan)
-        return read_payload(writer.id, schema, payload, convert)
+        root, (schema, convert), depth_check = remembered(self._writers, writer, self._plan)
+        if depth_check is not None:
+            depth_check.decode(payload)
+        payload = with_length(root, payload)
+        try:
+            return read_payload(writer.id, schema, payload, convert)
+        except RecordError as error:
+            cause = error.__context__
+            if isinstance(cause, FieldError):
+                raise RecordError(f"schema {writer.id}: {cause}") from None
+            if cause is None or root.kind != "record":
+                raise
+            found = _unreadable(schema, schema, root, io.BytesIO(payload))
+            raise (error if found is None else RecordError(f"schema {writer.id}: {found}")) from None
+
+    read_plain = read
 
     def to_arrow(self, values: Sequence[Any]) -> pa.Array:
         """One array of the reader's type."""
         return pa.array(values, self.arrow_type)
 
-    def _plan(self, writer: Schema) -> Plan:
+    def shape(self) -> Shape:
+        """The shape of the values that `read_plain` returns."""
+        return avro_shape(self._reader)
+
+    def _plan(self, writer: Schema) -> _Writer:
         from fastavro import parse_schema
 
-        schema, convert = resolve(avro_type(*_parse(writer)), self._reader)
-        return Plan(parse_schema(schema), convert)
+        parsed, named = parse_avro(writer)
+        depth_check = None if endless(parsed, named) is None else AvroCodec(writer)
+        root = avro_type(parsed, named)
+        schema, convert = resolve(root, self._reader)
+        return _Writer(root, Plan(parse_schema(schema), convert), depth_check)
 
 
-def _parse(schema: Schema) -> tuple[Any, dict[str, Any]]:
-    """As `parse_avro`, but refuses a recursive schema."""
-    parsed, named = parse_avro(schema)
-    name = endless(parsed, named)
-    if name is not None:
-        raise UnsupportedSchemaError(
-            f"schema {schema.id}: {name} contains itself; Spark does not support recursive types"
-        )
-    return parsed, named
+def _unreadable(top: Any, wire: Any, writer: AvroType, stream: io.BytesIO) -> FieldError | None:
+    """The first field of a record that its bytes do not fit. `wire` is its part of the parsed wire schema `top`."""
+    from fastavro import schemaless_reader
+
+    for part, field in zip(wire["fields"], writer.fields, strict=False):
+        start = stream.tell()
+        try:
+            schemaless_reader(stream, {**top, "fields": [part]}, None)
+        except Exception as error:  # whatever garbage leads to
+            stream.seek(start)
+            is_nested = field.type.kind == "record" and isinstance(part["type"], dict)
+            inner = _unreadable(top, part["type"], field.type, stream) if is_nested else None
+            return FieldError(field.name, inner or f"{type(error).__name__} {error}".rstrip())
+    return None

@@ -14,6 +14,10 @@ from collections.abc import Callable, Sequence
 from operator import itemgetter
 from typing import Any, NamedTuple, NoReturn
 
+from odradek.schemas._avro_values import to_json
+from odradek.schemas.avro_wire import is_tagged
+from odradek.spark_jobs.schemas._json_shapes import as_text
+from odradek.spark_jobs.schemas._shapes import AS_TEXT, FieldError
 from odradek.spark_jobs.schemas.avro_types import NO_DEFAULT, AvroType, Field, single_type
 from odradek.spark_jobs.schemas.avro_values import Convert, ResolutionError, default_value, scalar_converter
 
@@ -27,7 +31,7 @@ _PROMOTIONS = {
 
 
 class Plan(NamedTuple):
-    """A wire schema, and the function to apply to its values, if any. The function raises ResolutionError."""
+    """A wire schema, and the function to apply to its values, if any. The function raises ValueError."""
 
     schema: Any
     convert: Convert | None = None
@@ -50,7 +54,7 @@ class _Resolver:
     def __init__(self) -> None:
         self._numbers = itertools.count()
         self._plans: dict[tuple[AvroType, AvroType], Plan] = {}
-        self._unread: dict[AvroType, Any] = {}
+        self._unread: dict[tuple[AvroType, bool], Any] = {}
 
     def plan(self, writer: AvroType, reader: AvroType, siblings: Sequence[AvroType] = ()) -> Plan:
         """`siblings` are the branches of the writer's union, if `writer` is one of them."""
@@ -92,6 +96,8 @@ class _Resolver:
         return Plan([self.record([pair]) for pair in zip(converters, schemas, strict=True)], by_branch)
 
     def _matched(self, writer: AvroType, reader: AvroType) -> Plan:
+        if AS_TEXT in reader.attributes:
+            return Plan(self._unconverted(writer, for_json=True), lambda value: as_text(to_json(writer, value)))
         if writer.kind == "record":
             return self._fields(writer, reader)
         if writer.kind in ("array", "map"):
@@ -124,30 +130,34 @@ class _Resolver:
                 continue
             try:
                 if each.default is NO_DEFAULT:
-                    raise ResolutionError("the writer schema lacks it and it has no default")
+                    raise ResolutionError(f"the writer's {reader.name} lacks it and it has no default")
                 defaults[each.name] = default_value(each.type, each.default)
             except ValueError as error:
                 defaults[each.name] = None
-                converters.append((each.name, _failing(f"field {each.name} of {reader.name}: {error}")))
+                converters.append((each.name, _failing(str(error))))
         return Plan(self.record(fields), _in_fields(converters, defaults))
 
-    def _unconverted(self, writer: AvroType) -> Any:
-        """A wire schema that consumes the writer's bytes and interprets as little as possible."""
-        if writer not in self._unread:
-            children = [self._unconverted(each) for each in writer.children]
-            schema: Any = "bytes" if writer.kind == "string" else writer.kind
-            if writer.kind == "union":
-                schema = children
-            elif writer.kind in ("array", "map"):
-                schema = _collection(writer.kind, children[0])
-            elif writer.kind == "record":
-                schema = self.record([(each.name, self._unconverted(each.type)) for each in writer.fields])
-            elif writer.kind == "enum":
-                schema = self._named("enum", symbols=writer.attributes["symbols"])
-            elif writer.kind == "fixed":
-                schema = self._named("fixed", size=writer.attributes["size"])
-            self._unread[writer] = schema
-        return self._unread[writer]
+    def _unconverted(self, writer: AvroType, for_json: bool = False) -> Any:
+        """A wire schema that consumes the writer's bytes and interprets nothing, or only what `to_json` needs."""
+        key = writer, for_json
+        if key in self._unread:
+            return self._unread[key]
+        children = [self._unconverted(each, for_json) for each in writer.children]
+        schema: Any = "bytes" if writer.kind == "string" and not for_json else writer.kind
+        if writer.kind == "union":
+            is_named = for_json and is_tagged(writer)
+            schema = [self.record([(f"b{n}", each)]) for n, each in enumerate(children)] if is_named else children
+        elif writer.kind in ("array", "map"):
+            schema = _collection(writer.kind, children[0])
+        elif writer.kind == "record":
+            schema = self._unread[key] = self.record([])  # its fields may refer to it
+            schema["fields"] = [{"name": f.name, "type": self._unconverted(f.type, for_json)} for f in writer.fields]
+        elif writer.kind == "enum":
+            schema = "int" if for_json else self._named("enum", symbols=writer.attributes["symbols"])
+        elif writer.kind == "fixed":
+            schema = self._named("fixed", size=writer.attributes["size"])
+        self._unread[key] = schema
+        return schema
 
 
 def _best_match(writer: AvroType, candidates: Sequence[AvroType], siblings: Sequence[AvroType]) -> AvroType | None:
@@ -206,7 +216,10 @@ def _in_fields(converters: Sequence[tuple[str, Convert | None]], defaults: dict[
     def in_place(record: dict[str, Any]) -> dict[str, Any]:
         record.update(defaults)
         for name, convert in needed:
-            record[name] = convert(record[name])
+            try:
+                record[name] = convert(record[name])
+            except ValueError as error:
+                raise FieldError(name, error) from None
         return record
 
     return in_place

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pyarrow as pa
 
 from odradek.schemas.avro_tree import NO_DEFAULT, AvroType, Field, avro_type
+from odradek.spark_jobs.schemas._shapes import AS_TEXT
 
 __all__ = ["NO_DEFAULT", "SCALARS", "TIMESTAMPS", "AvroType", "Field", "avro_type", "column_type", "single_type"]
 
@@ -47,6 +48,8 @@ def column_type(avro: AvroType) -> pa.DataType:
         if single is not None:
             return column_type(single)
         return pa.struct([pa.field(f"member{n}", column_type(each)) for n, each in enumerate(avro.members)])
+    if AS_TEXT in avro.attributes:
+        return pa.string()
     if avro.kind == "record":
         return pa.struct([pa.field(each.name, column_type(each.type)) for each in avro.fields])
     if avro.kind == "array":

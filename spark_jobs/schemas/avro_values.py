@@ -6,6 +6,8 @@ from collections.abc import Callable
 from typing import Any
 
 from odradek.schemas.decimals import unscaled_decimal
+from odradek.spark_jobs.schemas._json_shapes import as_text
+from odradek.spark_jobs.schemas._shapes import AS_TEXT
 from odradek.spark_jobs.schemas.avro_types import NO_DEFAULT, TIMESTAMPS, AvroType, single_type
 
 Convert = Callable[[Any], Any]
@@ -77,10 +79,14 @@ def _symbols(writer: AvroType, reader: AvroType) -> Convert | None:
 
 def default_value(avro: AvroType, default: Any) -> Any:
     """The value of a field's default, which the schema gives as JSON. Raises ValueError."""
+    if default is None:  # many schemas have this default for a type without null, and every column can hold it
+        return None
     if avro.kind == "union":
         return _union_default(avro, default)
     if type(default) not in _JSON_TYPES.get(avro.kind, (str,)):
         raise ResolutionError(f"the default {default!r} is not of type {avro.name}")
+    if AS_TEXT in avro.attributes:
+        return as_text(default)
     if avro.kind == "record":
         given = [(each, default.get(each.name, each.default)) for each in avro.fields]
         if absent := [each.name for each, value in given if value is NO_DEFAULT]:
@@ -106,7 +112,7 @@ def _union_default(union: AvroType, default: Any) -> Any:
             value = default_value(branch, default)
         except ValueError:
             continue
-        if branch.kind == "null" or single_type(union) is not None:
+        if single_type(union) is not None:
             return value
         return {f"member{union.members.index(branch)}": value}
     raise ResolutionError(f"the default {default!r} fits no branch of its union")

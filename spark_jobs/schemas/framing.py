@@ -8,6 +8,7 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
+from odradek.schemas._identity import HEAD_SIZES, split
 from odradek.schemas.framing import HEAD, MAX_DEPTH, FrameError, message_path
 from odradek.timer.plurals import counted
 
@@ -18,7 +19,7 @@ class Framed(NamedTuple):
     """A column taken apart. What is null is neither in `groups` nor in `errors`."""
 
     groups: dict[int, npt.NDArray[np.int64]]
-    """Rows by schema id."""
+    """Rows by schema id or GUID."""
     errors: dict[int, str]
     """What is wrong, by row."""
     payloads: list[Any]
@@ -52,12 +53,17 @@ def take_apart(column: pa.Array) -> Framed:
     errors = {}
     wrong = valid.copy()
     wrong[framed] = False
+    by_guid: dict[int, list[int]] = {}
     for row in np.flatnonzero(wrong).tolist():
-        if sizes[row] < HEAD:
+        if sizes[row] >= HEAD_SIZES[1] and data[edges[row]] == 1:
+            guid, payloads[row] = split(view[edges[row] : edges[row + 1]].tobytes())
+            by_guid.setdefault(guid, []).append(row)
+        elif sizes[row] < HEAD:
             size = counted(int(sizes[row]), "byte")
             errors[row] = f"the value has {size}; the schema registry wire format needs at least {HEAD}"
         else:
             errors[row] = (
                 f"the value begins with byte {data[edges[row]]}; the schema registry wire format begins with 0"
             )
-    return Framed({int(each): framed[ids == each] for each in np.unique(ids)}, errors, payloads)
+    groups = {int(each): framed[ids == each] for each in np.unique(ids)}
+    return Framed(groups | {guid: np.array(rows) for guid, rows in by_guid.items()}, errors, payloads)

@@ -10,17 +10,17 @@ import functools
 import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
-from urllib.parse import unquote
 
 import pyarrow as pa
 
-from odradek.schemas.json_schema import ONLY_LOCAL, parse_json_schema, validator
+from odradek.schemas.json_schema import parse_json_schema, validator
 from odradek.schemas.registry import Schema
+from odradek.spark_jobs.schemas._json_shapes import MAX_DEPTH, Limits, as_text, json_shape, limits_of, referred
+from odradek.spark_jobs.schemas._shapes import ARRAY, RECORD, FieldError, Shape
 from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 
 Reader = Callable[[Any], Any]
 _PRIMITIVES = {"string": pa.string(), "integer": pa.int64(), "number": pa.float64(), "boolean": pa.bool_()}
-_MAX_DEPTH = 64
 _KINDS = {
     type(None): "null",
     bool: "boolean",
@@ -46,16 +46,32 @@ class JsonDecoder:
     def __init__(self, reader: Schema) -> None:
         self._root = parse_json_schema(reader)
         validator(reader)  # what is wrong with it, or not installed, is told now
-        self.arrow_type, self._convert = self._type(self._root, ())
+        self._limits = limits_of(self._root)
+        try:
+            self.arrow_type, self._convert = self._type(self._root, (), self._limits)
+        except _RecursiveSchemaError:
+            self.arrow_type, self._convert = _shaped(self.shape())
         self._validators: dict[int, Callable[[Any], Any]] = {}
 
     def read(self, writer: Schema, payload: bytes) -> Any:
         """The value as Python objects of the reader's form."""
+        value = self.read_plain(writer, payload)
+        try:
+            return self._convert(value)
+        except (ValueError, OverflowError, RecursionError) as error:
+            raise RecordError(f"schema {writer.id}: {error}") from None
+
+    def shape(self) -> Shape:
+        """The shape of the values that `read_plain` returns for the reader schema as the writer's."""
+        return json_shape(self._limits)
+
+    def read_plain(self, writer: Schema, payload: bytes) -> Any:
+        """The parsed and validated JSON."""
         validate = remembered(self._validators, writer, validator)
         try:
             value = json.loads(payload)
             validate(value)
-            return self._convert(value)
+            return value
         except (json.JSONDecodeError, UnicodeDecodeError) as error:
             raise RecordError(f"schema {writer.id}: the value is not valid JSON: {error}") from None
         except (ValueError, OverflowError, RecursionError) as error:  # also what fastjsonschema says
@@ -65,37 +81,40 @@ class JsonDecoder:
         """One array of the reader's type."""
         return pa.array(values, self.arrow_type)
 
-    def _type(self, schema: Any, within: tuple[int, ...]) -> tuple[pa.DataType, Reader]:
-        """The Arrow type, and how to read a value as it. `within` are the identities of the enclosing schemas."""
+    def _type(self, schema: Any, within: tuple[int, ...], limits: Limits) -> tuple[pa.DataType, Reader]:
+        """The Arrow type, and how to read a value as it. `within` are the identities of the enclosing schemas.
+
+        `limits` is all that the document says about this value, also outside `schema`.
+        """
         if not isinstance(schema, Mapping):
-            return pa.string(), _as_text
-        if id(schema) in within or len(within) > _MAX_DEPTH:
+            return pa.string(), as_text
+        if id(schema) in within or len(within) > MAX_DEPTH:
             raise _RecursiveSchemaError("the schema contains itself; Spark does not support recursive types")
         within = (*within, id(schema))
         if "$ref" in schema:
-            return self._type(self._referred(schema["$ref"]), within)
+            return self._type(referred(self._root, schema["$ref"]), within, limits)
         kind = _single(_declared(schema))
         if kind is None:
             branch = self._only_branch(schema)
             if branch is not None:
                 try:
-                    return self._type(branch, within)
+                    return self._type(branch, within, limits)
                 except _RecursiveSchemaError:  # such as the optional `next` of a linked list
-                    return pa.string(), _as_text
+                    return pa.string(), as_text
             kind = _single(self._kinds(schema, ()))
             if kind not in _PRIMITIVES:
-                return pa.string(), _as_text
+                return pa.string(), as_text
         if kind in _PRIMITIVES:
             return _PRIMITIVES[kind], _of_kind(kind)
         if kind == "array" and "items" in schema:
-            inner, read = self._type(schema["items"], within)
+            inner, read = self._type(schema["items"], within, limits.items or Limits())
             return pa.list_(inner), _array(read)
         if kind == "object" and schema.get("properties"):
-            return self._struct(schema["properties"], within)
+            return self._struct(schema["properties"], within, limits)
         if kind == "object":
-            inner, read = self._type(schema.get("additionalProperties", True), within)
+            inner, read = self._type(schema.get("additionalProperties", True), within, limits.others or Limits())
             return pa.map_(pa.string(), inner), _map(read)
-        return pa.string(), _as_text
+        return pa.string(), as_text
 
     def _only_branch(self, schema: Mapping[str, Any]) -> Any:
         """The one subschema that describes every value but null, or None."""
@@ -116,7 +135,7 @@ class JsonDecoder:
         within = (*within, id(schema))
         if "$ref" in schema:
             try:
-                return self._kinds(self._referred(schema["$ref"]), within)
+                return self._kinds(referred(self._root, schema["$ref"]), within)
             except UnsupportedSchemaError:  # the validator may resolve more, such as anchors
                 return None
         limits = [_declared(schema), *(self._kinds(each, within) for each in schema.get("allOf") or ())]
@@ -131,35 +150,48 @@ class JsonDecoder:
         known = [each for each in limits if each is not None]
         return functools.reduce(_common, known) if known else None
 
-    def _struct(self, properties: Mapping[str, Any], within: tuple[int, ...]) -> tuple[pa.DataType, Reader]:
+    def _struct(self, own: Mapping[str, Any], within: tuple[int, ...], limits: Limits) -> tuple[pa.DataType, Reader]:
+        """The schema's own properties come first, then those that it inherits."""
         fields = []
-        readers: list[tuple[str, Reader, Any]] = []
-        for name, schema in properties.items():
-            inner, read = self._type(schema, within)
-            fields.append(pa.field(name, inner))
-            readers.append((name, read, schema.get("default") if isinstance(schema, Mapping) else None))
+        for name in {**own, **limits.properties}:
+            inner = limits.properties.get(name, Limits())
+            shape = json_shape(inner)
+            typed = self._type(own[name], within, inner) if name in own else _shaped(shape)
+            fields.append((name, *typed, shape.default))
+        return _record(fields)
 
-        def convert(value: Any) -> Any:
-            if value is None:
-                return None
-            if not isinstance(value, dict):
-                raise ValueError(f"{_as_text(value)} is not an object")
-            return {name: read(value.get(name, default)) for name, read, default in readers}
 
-        return pa.struct(fields), convert
+def _shaped(shape: Shape) -> tuple[pa.DataType, Reader]:
+    """The Arrow type of a shape, and how to read a value as it."""
+    if shape.is_untyped:
+        return pa.string(), as_text
+    (branch,) = shape.branches
+    if branch.kind == RECORD:
+        return _record([(name, *_shaped(each), each.default) for name, each in branch.fields.items()])
+    if branch.item is None:
+        kind = next((name for name, each in _PRIMITIVES.items() if each == branch.type), "string")
+        return _PRIMITIVES[kind], _of_kind(kind)
+    inner, read = _shaped(branch.item)
+    return (pa.list_(inner), _array(read)) if branch.kind == ARRAY else (pa.map_(pa.string(), inner), _map(read))
 
-    def _referred(self, reference: str) -> Any:
-        if not reference.startswith("#"):
-            raise UnsupportedSchemaError(f"the schema refers to {reference}: {ONLY_LOCAL}")
-        if reference[1:2] not in ("", "/"):
-            raise UnsupportedSchemaError(f"the schema refers to the anchor {reference}: use a JSON pointer")
-        found = self._root
-        for part in unquote(reference[1:]).split("/")[1:]:
+
+def _record(fields: list[tuple[str, pa.DataType, Reader, Any]]) -> tuple[pa.DataType, Reader]:
+    """Each field has a name, a type, a reader and a default."""
+
+    def convert(value: Any) -> Any:
+        if value is None:
+            return None
+        if not isinstance(value, dict):
+            raise ValueError(f"{as_text(value)} is not an object")
+        found = {}
+        for name, _, read, default in fields:
             try:
-                found = found[int(part) if isinstance(found, list) else part.replace("~1", "/").replace("~0", "~")]
-            except (LookupError, TypeError, ValueError):
-                raise UnsupportedSchemaError(f"the schema has no {reference}, which a $ref refers to") from None
+                found[name] = read(value.get(name, default))
+            except (ValueError, OverflowError) as error:
+                raise FieldError(name, error) from None
         return found
+
+    return pa.struct([pa.field(name, kind) for name, kind, _, _ in fields]), convert
 
 
 def _is_annotation(schema: Any) -> bool:
@@ -185,10 +217,6 @@ def _common(one: set[str], other: set[str]) -> set[str]:
     return (one & other) | ({"integer"} if is_mixed else set())
 
 
-def _as_text(value: Any) -> Any:
-    return None if value is None else json.dumps(value, ensure_ascii=False)
-
-
 def _of_kind(kind: str) -> Reader:
     wanted: tuple[type, ...] = {"string": (str,), "integer": (int, float), "number": (int, float), "boolean": (bool,)}[
         kind
@@ -198,7 +226,7 @@ def _of_kind(kind: str) -> Reader:
         if value is None:
             return None
         if type(value) not in wanted:
-            raise ValueError(f"{_as_text(value)} is not of type {kind}")
+            raise ValueError(f"{as_text(value)} is not of type {kind}")
         if kind == "integer":
             if value != int(value):
                 raise ValueError(f"{value} is not an integer")
@@ -213,7 +241,7 @@ def _array(read: Reader) -> Reader:
         if value is None:
             return None
         if not isinstance(value, list):
-            raise ValueError(f"{_as_text(value)} is not an array")
+            raise ValueError(f"{as_text(value)} is not an array")
         return [read(each) for each in value]
 
     return convert
@@ -224,7 +252,7 @@ def _map(read: Reader) -> Reader:
         if value is None:
             return None
         if not isinstance(value, dict):
-            raise ValueError(f"{_as_text(value)} is not an object")
+            raise ValueError(f"{as_text(value)} is not an object")
         return [(key, read(each)) for key, each in value.items()]
 
     return convert

@@ -3,21 +3,25 @@ turned into columns field by field.
 
 The text of a schema is compiled by protoc as grpcio-tools brings it, or is a compiled file in base64. Enums come as
 names (as numbers where the reader does not know them), google.protobuf.Timestamp as a timestamp, wrappers as what they
-wrap; uint64 as decimal(20,0).
+wrap; uint64 as decimal(20,0). Struct, Value, ListValue and a field that leads back to its own message are JSON text.
 """
 
 from __future__ import annotations
 
 import datetime
+import functools
+import json
 from collections.abc import Callable, Sequence
 from typing import Any
 
 import pyarrow as pa
 
+from odradek.schemas._protobuf_values import message_to_json
 from odradek.schemas.protobuf import chosen_message, message_paths
 from odradek.schemas.protobuf import compile_schema as _compile
 from odradek.schemas.registry import Schema
-from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
+from odradek.spark_jobs.schemas._shapes import ARRAY, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape
+from odradek.spark_jobs.schemas.decoders import RecordError, remembered
 from odradek.spark_jobs.schemas.framing import FrameError, message_path
 from odradek.spark_jobs.schemas.protobuf_decimal import decimal_converter, decimal_type, is_decimal
 
@@ -26,6 +30,7 @@ _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 _WRAPPED = "BoolValue BytesValue DoubleValue FloatValue Int32Value Int64Value StringValue UInt32Value UInt64Value"
 _WRAPPERS = {f"google.protobuf.{name}" for name in _WRAPPED.split()}
 _TIMESTAMP = "google.protobuf.Timestamp"
+_JSON_VALUES = {f"google.protobuf.{name}" for name in ("Struct", "Value", "ListValue")}
 
 
 class ProtobufDecoder:
@@ -38,7 +43,8 @@ class ProtobufDecoder:
 
         self._name = message
         self._class = message_factory.GetMessageClass(found.pool.FindMessageTypeByName(message))
-        self.arrow_type = _message_type(self._class.DESCRIPTOR, ())
+        self.arrow_type = _message_type(self._class.DESCRIPTOR)
+        self._as_dict = _message_converter(self._class.DESCRIPTOR)
         self._writers: dict[int, dict[tuple[int, ...], str]] = {}
 
     def read(self, writer: Schema, payload: bytes) -> Any:
@@ -60,23 +66,62 @@ class ProtobufDecoder:
         """One array of the reader's type."""
         return _messages(self._class.DESCRIPTOR, list(values), self.arrow_type)
 
+    def read_plain(self, writer: Schema, payload: bytes) -> Any:
+        """The message as Python objects."""
+        message = self.read(writer, payload)
+        try:
+            return self._as_dict(message)
+        except FieldError as error:
+            raise RecordError(f"schema {writer.id}: {error}") from None
+
+    def shape(self) -> Shape:
+        """The shape of the values that `read_plain` returns."""
+        return _message_shape(self._class.DESCRIPTOR)
+
 
 def _paths(schema: Schema) -> dict[tuple[int, ...], str]:
     return {path: name for name, path in message_paths(schema, _compile(schema)).items()}
 
 
-def _message_type(message: Any, within: tuple[str, ...]) -> pa.DataType:
-    if message.full_name in within:
-        raise UnsupportedSchemaError(f"{message.full_name} contains itself; Spark does not support recursive types")
-    inner = (*within, message.full_name)
-    return pa.struct([pa.field(each.name, _field_type(each, inner)) for each in message.fields])
+@functools.lru_cache(maxsize=4096)
+def _is_json(field: Any) -> bool:
+    """Whether the messages of a field are JSON text."""
+    if field.message_type is None:
+        return False
+    found, left = set(), [field.message_type]
+    while left:
+        message = left.pop()
+        if message is not None and message.full_name not in found:
+            found.add(message.full_name)
+            left += [each.message_type for each in message.fields]
+    return field.message_type.full_name in _JSON_VALUES or field.containing_type.full_name in found
 
 
-def _field_type(field: Any, within: tuple[str, ...]) -> pa.DataType:
+def _message_shape(message: Any) -> Shape:
+    return Shape((Branch(RECORD, fields={each.name: _field_shape(each) for each in message.fields}),))
+
+
+def _field_shape(field: Any) -> Shape:
     if _is_map(field):
         key, value = field.message_type.fields
-        return pa.map_(_single_type(key, within), _single_type(value, within))
-    single = _single_type(field, within)
+        return Shape((Branch(MAP, _single_type(key), item=_field_shape(value)),))
+    kind = _single_type(field)
+    if pa.types.is_struct(kind):
+        single = _message_shape(field.message_type)
+    else:
+        single = Shape((Branch(JSON_TEXT) if _is_json(field) else Branch(SCALAR, kind),))
+    return Shape((Branch(ARRAY, item=single),)) if field.is_repeated else single
+
+
+def _message_type(message: Any) -> pa.DataType:
+    return pa.struct([pa.field(each.name, _field_type(each)) for each in message.fields])
+
+
+def _field_type(field: Any) -> pa.DataType:
+    if _is_map(field):
+        key, value = field.message_type.fields
+        return pa.map_(_single_type(key), _single_type(value))
+    single = _single_type(field)
     return pa.list_(single) if field.is_repeated else single
 
 
@@ -84,7 +129,7 @@ def _is_map(field: Any) -> bool:
     return field.message_type is not None and field.message_type.GetOptions().map_entry
 
 
-def _single_type(field: Any, within: tuple[str, ...]) -> pa.DataType:
+def _single_type(field: Any) -> pa.DataType:
     kinds = {
         field.CPPTYPE_INT32: pa.int32(),
         field.CPPTYPE_INT64: pa.int64(),
@@ -98,21 +143,26 @@ def _single_type(field: Any, within: tuple[str, ...]) -> pa.DataType:
     }
     if field.cpp_type in kinds:
         return kinds[field.cpp_type]
+    if _is_json(field):
+        return pa.string()
     if is_decimal(field):
         return decimal_type(field)
     name = field.message_type.full_name
     if name == _TIMESTAMP:
         return pa.timestamp("us", tz="UTC")
     if name in _WRAPPERS:
-        return _single_type(field.message_type.fields[0], within)
-    return _message_type(field.message_type, within)
+        return _single_type(field.message_type.fields[0])
+    return _message_type(field.message_type)
 
 
 def _messages(message: Any, values: list[Any], type_: pa.DataType) -> pa.Array:
     """Messages, None among them, as an array of structs."""
     columns = []
     for number, field in enumerate(message.fields):
-        columns.append(_column(field, values, type_.field(number).type))
+        try:
+            columns.append(_column(field, values, type_.field(number).type))
+        except (ValueError, OverflowError) as error:
+            raise FieldError(field.name, error) from None
     nulls = pa.array([each is None for each in values], pa.bool_())
     if not columns:
         return pa.array([None if each is None else {} for each in values], type_)
@@ -146,14 +196,39 @@ def _converter(field: Any) -> Callable[[Any], Any]:
         return lambda value: names.get(value, str(value))
     if field.message_type is None:
         return lambda value: value
+    if _is_json(field):
+        return _as_json
     if is_decimal(field):
         return decimal_converter(field)
     if field.message_type.full_name == _TIMESTAMP:
         return lambda value: _EPOCH + datetime.timedelta(seconds=value.seconds, microseconds=value.nanos // 1000)
     if field.message_type.full_name in _WRAPPERS:
         return lambda value: value.value
-    fields = [(each, _plain(each)) for each in field.message_type.fields]
-    return lambda message: {each.name: read(message) for each, read in fields}
+    return _message_converter(field.message_type)
+
+
+def _message_converter(descriptor: Any) -> Callable[[Any], Any]:
+    """From a message to a dict. The function raises FieldError."""
+    fields = [(each.name, _plain(each)) for each in descriptor.fields]
+
+    def convert(message: Any) -> dict[str, Any]:
+        found = {}
+        for name, read in fields:
+            try:
+                found[name] = read(message)
+            except (ValueError, OverflowError) as error:
+                raise FieldError(name, error) from None
+        return found
+
+    return convert
+
+
+def _as_json(message: Any) -> str:
+    """Keys are sorted, because the order of a Protobuf map differs between processes."""
+    try:
+        return json.dumps(message_to_json(message), ensure_ascii=False, sort_keys=True)
+    except Exception as error:  # several types, for well-known messages without a JSON form
+        raise ValueError(str(error)) from None
 
 
 def _plain(field: Any) -> Callable[[Any], Any]:

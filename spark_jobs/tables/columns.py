@@ -8,6 +8,7 @@ from typing import Any
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.schemas.decimals import MAX_PRECISION
 from odradek.spark_jobs.tables.sql import quoted
 
 PREFIX = "_kafka_"
@@ -26,6 +27,7 @@ RECORD = t.StructType(
     ]
 )
 """The columns that every table starts with."""
+RESERVED = frozenset({*RECORD.names, f"{PREFIX}id", f"{PREFIX}change"})
 
 
 class SchemaConflictError(Exception):
@@ -36,7 +38,7 @@ def value_columns(decoded: Any) -> Any:
     """The columns for values of a type: a struct's fields, else one named ``value``. Raises SchemaConflictError."""
     columns = _stored(decoded if _has_fields(decoded) else t.StructType([t.StructField("value", decoded)]))
     for name in columns.names:
-        if name.lower() in map(str.lower, RECORD.names):
+        if name.lower() in RESERVED:
             raise SchemaConflictError(f"the field name {name!r} is reserved")
     return columns
 
@@ -69,17 +71,29 @@ def merged(table: Any, new: Any, path: str = "") -> Any:
             other = added.pop(each.name.lower(), None)
             kind = each.dataType if other is None else merged(each.dataType, other.dataType, f"{path}.{each.name}")
             fields.append(t.StructField(each.name, kind))
-        return t.StructType([*fields, *added.values()])
+        return t.StructType([*fields, *(t.StructField(each.name, _widest(each.dataType)) for each in added.values())])
     if isinstance(table, t.ArrayType) and isinstance(new, t.ArrayType):
         return t.ArrayType(merged(table.elementType, new.elementType, f"{path}.element"))
     if isinstance(table, t.MapType) and isinstance(new, t.MapType):
         keys = merged(table.keyType, new.keyType, f"{path}.key")
         return t.MapType(keys, merged(table.valueType, new.valueType, f"{path}.value"))
-    if table != new:
+    are_decimals = isinstance(table, t.DecimalType) and isinstance(new, t.DecimalType)
+    if table != new and not (are_decimals and table.scale == new.scale and table.precision > new.precision):
         raise SchemaConflictError(
             f"column {path[1:]} is {table.simpleString()} in the table and {new.simpleString()} in the schema"
         )
     return table
+
+
+def _widest(kind: Any) -> Any:
+    """The type with the largest precision for every decimal, so that a schema can gain precision."""
+    if isinstance(kind, t.StructType):
+        return t.StructType([t.StructField(each.name, _widest(each.dataType)) for each in kind.fields])
+    if isinstance(kind, t.ArrayType):
+        return t.ArrayType(_widest(kind.elementType))
+    if isinstance(kind, t.MapType):
+        return t.MapType(_widest(kind.keyType), _widest(kind.valueType))
+    return t.DecimalType(MAX_PRECISION, kind.scale) if isinstance(kind, t.DecimalType) else kind
 
 
 def additions(table: Any, wanted: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any]]:
@@ -126,6 +140,7 @@ def table_rows(records: Any, decoded: str, schema: Any) -> Any:
     if not _has_fields(kind):
         value, kind = f.struct(value.alias("value")), t.StructType([t.StructField("value", kind)])
     own = {name: f.col(name.removeprefix(PREFIX)) for name in RECORD.names} | {TOMBSTONE: f.isnull("value")}
+    own |= {name: f.col(name) for name in records.columns if name in RESERVED}
     return records.select(
         *((own[each.name] if each.name in own else _field(value, kind, each)).alias(each.name) for each in schema)
     )

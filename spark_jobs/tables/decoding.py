@@ -13,14 +13,24 @@ from typing import Any, NamedTuple, Protocol
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.schemas._identity import HEAD_SIZES, HEADER_NAMES, invalid_header, split
+from odradek.schemas.framing import frame_head
 from odradek.schemas.registry import JSON, PROTOBUF, FolderRegistry, Registry, Schema, UnknownSchemaError
 from odradek.spark_jobs.schemas.apply import ERROR, NULL, Decode, make_decoder, spark_type
 from odradek.spark_jobs.schemas.decoders import MissingPackageError, UnsupportedSchemaError
-from odradek.spark_jobs.schemas.framing import HEAD
+from odradek.spark_jobs.tables._layout import Column, Layout
+from odradek.spark_jobs.tables._table_decoder import DecodeForTable, grown
+from odradek.spark_jobs.tables.columns import SchemaConflictError, value_columns
 
 DECODED = "_decoded"
 _FILE_SCHEMA_ID = 0
 _SCHEMA_ID = "_schema_id"
+_NO_SCHEMA = {
+    "value": "the value does not start with a zero byte and a schema id",
+    "header": invalid_header("value"),
+}
+_POSITION = ("topic", "partition", "offset")
+_FIRST_RECORDS = 100
 
 
 class Group(NamedTuple):
@@ -34,8 +44,11 @@ class Group(NamedTuple):
 class Values(Protocol):
     """A way to decode values."""
 
-    def groups(self, records: Any) -> Iterator[Group]:
-        """The decoded records, none of which is a tombstone."""
+    def groups(self, records: Any, layout: Layout | None = None) -> Iterator[Group]:
+        """The decoded records, none of which is a tombstone.
+
+        With a table's layout, the values have the form of its columns, and the layout gains those that they need.
+        """
 
 
 def undecoded(records: Any, error: Any = None) -> Group:
@@ -46,7 +59,7 @@ def undecoded(records: Any, error: Any = None) -> Group:
 class RawValues:
     """Values remain bytes."""
 
-    def groups(self, records: Any) -> Iterator[Group]:
+    def groups(self, records: Any, layout: Layout | None = None) -> Iterator[Group]:
         """One group."""
         yield Group(undecoded(records).records.withColumn(DECODED, f.col("value")), "the binary value")
 
@@ -59,12 +72,13 @@ class JsonValues:
         self._registry = FolderRegistry({_FILE_SCHEMA_ID: self._schema}, {}, "--json-schema")
         make_decoder(self._registry.place, self._schema, None)
 
-    def groups(self, records: Any) -> Iterator[Group]:
+    def groups(self, records: Any, layout: Layout | None = None) -> Iterator[Group]:
         """One group."""
-        header = b"\0" + _FILE_SCHEMA_ID.to_bytes(HEAD - 1)
-        decoded = _decode(records, f.concat(f.lit(header), "value"), self._registry, self._schema, None)
-        error = f.regexp_replace(ERROR, f"^schema {_FILE_SCHEMA_ID}: ", "")
-        yield Group(decoded.withColumn(ERROR, error), "the JSON schema")
+        framed = records.withColumn(DECODED, f.concat(f.lit(frame_head(_FILE_SCHEMA_ID)), "value"))
+        work = Decode(self._registry, self._schema, None, DECODED, DECODED, NULL, None)
+        for group in _decoded([_Written(framed, work, "the JSON schema")], layout):
+            error = f.regexp_replace(ERROR, f"^schema {_FILE_SCHEMA_ID}: ", "")
+            yield group._replace(records=group.records.withColumn(ERROR, error))
 
 
 @dataclass
@@ -74,32 +88,102 @@ class RegistryValues:
     registry: Registry
     message: str | None = None
 
-    def groups(self, records: Any) -> Iterator[Group]:
-        """One group for each schema id, in ascending order. Raises RegistryError if the registry fails."""
-        is_framed = (f.length("value") >= HEAD) & (f.substring("value", 1, 1) == f.lit(b"\0"))
-        number = f.when(is_framed, f.conv(f.hex(f.substring("value", 2, HEAD - 1)), 16, 10).cast("long")).otherwise(-1)
-        rejected: dict[int, str] = {}
-        for (each,) in sorted(records.select(number.alias(_SCHEMA_ID)).distinct().collect()):
-            if each < 0:
-                rejected[each] = "the value does not start with a zero byte and a schema id"
+    def groups(self, records: Any, layout: Layout | None = None) -> Iterator[Group]:
+        """One group for each schema id or GUID. Raises RegistryError if the registry fails."""
+        name = _schema_name(records)
+        written: list[_Written] = []
+        rejected: dict[str, str] = {}
+        for (each,) in sorted(records.select(name.alias(_SCHEMA_ID)).distinct().collect()):
+            if each in _NO_SCHEMA:
+                rejected[each] = _NO_SCHEMA[each]
                 continue
             try:
-                schema = self.registry.by_id(each)
+                schema = self.registry.by_id(split(bytes.fromhex(each))[0])
                 message = self.message if schema.kind == PROTOBUF else None
-                decoded = _decode(records.where(number == each), f.col("value"), self.registry, schema, message)
+                make_decoder(self.registry.place, schema, message)
             except MissingPackageError:
                 raise
             except (UnknownSchemaError, UnsupportedSchemaError) as error:
                 rejected[each] = str(error)
             else:
-                yield Group(decoded, f"schema {each}")
+                work = Decode(self.registry, schema, message, DECODED, DECODED, NULL, None, "value")
+                own = records.where(name == each).withColumn(DECODED, f.col("value"))
+                written.append(_Written(own, work, f"schema {schema.id}"))
+        yield from _decoded(written, layout)
         if rejected:
             reasons = f.create_map(*(f.lit(part) for pair in rejected.items() for part in pair))
-            yield undecoded(records.where(number.isin(list(rejected))), reasons[number])
+            yield undecoded(records.where(name.isin(list(rejected))), reasons[name])
 
 
-def _decode(records: Any, framed: Any, registry: Registry, schema: Schema, message: str | None) -> Any:
-    kind = spark_type(make_decoder(registry.place, schema, message).arrow_type)
-    result = t.StructType([*records.schema, t.StructField(DECODED, kind), t.StructField(ERROR, t.StringType())])
-    work = Decode(registry, schema, message, DECODED, DECODED, NULL, None)
-    return records.withColumn(DECODED, framed).mapInArrow(work, result.toNullable())
+def _schema_name(records: Any) -> Any:
+    """For grouping only: in hex, the prefix that `framed` and `split` will find; or else a key of `_NO_SCHEMA`."""
+    header = f.lit(None).cast("binary")
+    if "headers" in records.columns:
+        named = f.filter("headers", lambda each: each["key"] == HEADER_NAMES["value"])
+        header = f.try_element_at(named, f.lit(-1))["value"]
+    data = f.coalesce(header, "value")
+    found = f.when(header.isNull(), "value").otherwise("header")
+    for first, size in HEAD_SIZES.items():
+        is_framed = (f.length(data) >= size) & (f.substring(data, 1, 1) == f.lit(bytes([first])))
+        found = f.when(is_framed, f.hex(f.substring(data, 1, size))).otherwise(found)
+    return found
+
+
+class _Written(NamedTuple):
+    """The records of one schema, with their framed values in the column `DECODED`."""
+
+    records: Any
+    work: Decode
+    name: str
+
+
+def _decoded(schemas: list[_Written], layout: Layout | None) -> Iterator[Group]:
+    """With a layout, schemas change it in the order of their first decodable records. Without one, not at all."""
+    if layout is None:
+        for records, work, name in schemas:
+            kind = make_decoder(work.registry.place, work.reader, work.message).arrow_type
+            yield Group(_decode(records, work, kind), name)
+        return
+    changing = []
+    for each in schemas:
+        group, columns = _for_table(each, layout)
+        if columns == layout.root:
+            yield group
+        elif (first := _first_decodable(each, columns)) is None:
+            yield group._replace(schema=None)
+        else:
+            changing.append((first, each))
+    for _, each in sorted(changing, key=lambda pair: pair[0]):
+        group, layout.root = _for_table(each, layout)
+        yield group
+
+
+def _for_table(written: _Written, layout: Layout) -> tuple[Group, Column]:
+    """The group, and the table's columns with those that it needs."""
+    try:
+        columns = grown(layout, written.work)
+        records = _decode_for(written.records, written.work, columns)
+        value_columns(records.schema[DECODED].dataType)
+    except (SchemaConflictError, UnsupportedSchemaError) as error:
+        return undecoded(written.records, f"{written.name} does not fit the table: {error}"), layout.root
+    return Group(records, written.name), columns
+
+
+def _first_decodable(written: _Written, columns: Column) -> tuple[Any, ...] | None:
+    """The record's position. It is nearly always among the first few, so that the rest need not be decoded twice."""
+    for records in (written.records.orderBy(*_POSITION).limit(_FIRST_RECORDS), written.records):
+        decoded = _decode_for(records, written.work, columns).where(f.isnull(ERROR))
+        if (first := decoded.select(*_POSITION).orderBy(*_POSITION).first()) is not None:
+            return tuple(first)
+    return None
+
+
+def _decode_for(records: Any, work: Decode, columns: Column) -> Any:
+    for_table = DecodeForTable(**vars(work), columns=columns)
+    return _decode(records, for_table, for_table.arrow_type())
+
+
+def _decode(records: Any, work: Decode, kind: Any) -> Any:
+    others = [each for each in records.schema if each.name != DECODED]
+    result = t.StructType([*others, t.StructField(DECODED, spark_type(kind)), t.StructField(ERROR, t.StringType())])
+    return records.mapInArrow(work, result.toNullable())

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Producer
 from confluent_kafka.schema_registry import Schema as RegisteredSchema
-from confluent_kafka.schema_registry import SchemaReference, SchemaRegistryClient
+from confluent_kafka.schema_registry import SchemaReference, SchemaRegistryClient, header_schema_id_serializer
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
@@ -23,6 +23,7 @@ from odradek.spark_jobs.schemas.protobuf import _compile
 from tests.spark.apicurio import apicurio
 from tests.spark.topics import in_order, make_topic, reader
 from tests.support.cluster import Cluster
+from tests.support.schema_registries import mock_registry
 
 FIRST = {
     "type": "record",
@@ -136,6 +137,32 @@ def test_avro_of_two_versions_and_dead_letters(spark: Any, cluster: Cluster, reg
         from_schema_registry(frame, registry, subject=f"{topic}-value").collect()
     first = in_order(old.where("offset = 0").select("offset", "partition", "old.*").collect())[0]
     assert (first.id, first.gone) == (1, "x")
+
+
+@pytest.mark.parametrize("order", [("key", "value"), ("value", "key")], ids="-".join)
+def test_key_and_value_by_their_headers_with_dead_letters(spark: Any, cluster: Cluster, order: tuple[str, str]) -> None:
+    dead = make_topic(cluster, 1)
+    letters = {"kafka.bootstrap.servers": cluster.bootstrap, "topic": dead}
+    with mock_registry() as (client, url):
+        headers: list[tuple[str, bytes]] = []
+        key, value = (
+            AvroSerializer(client, schema, conf={"schema.id.serializer": header_schema_id_serializer})(
+                given, SerializationContext("t", part, headers)
+            )
+            for part, schema, given in (("key", '"long"', 7), ("value", '"bytes"', b"whole"))
+        )
+        bad = [(b"\x80", value, headers), (key, b"\0\x80\0\0\0", headers[:1])]
+        columns = "key binary, value binary, headers array<struct<key: string, value: binary>>"
+        frame = spark.createDataFrame([(key, value, headers), *bad], columns).coalesce(1)
+        settings = {"mode": "dead-letter", "dead_letter": letters}
+        first = from_schema_registry(frame, url, subject=f"t-{order[0]}", column=order[0], **settings)
+        both = from_schema_registry(first, url, subject=f"t-{order[1]}", column=order[1], **settings)
+        assert both.columns == frame.columns
+        assert [(row.key, row.value) for row in both.collect()] == [(7, b"whole")]
+        with pytest.raises(ValueError, match="a dead letter is the original record"):
+            from_schema_registry(first.withColumn("key", first.key.cast("long")), url, subject="t-value", **settings)
+    found = {(bytes(row.key), bytes(row.value)) for row in reader(spark, cluster, dead).collect()}
+    assert found == {each[:2] for each in bad}
 
 
 def test_a_stream_counts_in_its_progress(spark: Any, cluster: Cluster, registry: str, tmp_path: Path) -> None:

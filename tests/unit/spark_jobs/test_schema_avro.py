@@ -167,7 +167,7 @@ def test_resolution(writer: Any, reader: Any, value: Any, expected: Any) -> None
         (["null", "int"], "int", None, "null cannot be read as int"),
         (COLOR, {**COLOR, "symbols": ["RED"]}, "BLUE", "has no symbol BLUE"),
         (PAIR, {**PAIR, "size": 3}, b"ab", "Pair cannot be read as Pair"),
-        (CREATED, {**PAID, "name": "Created"}, {"id": 1}, "field amount of Created"),
+        (CREATED, {**PAID, "name": "Created"}, {"id": 1}, "field f.amount: the writer's Created lacks it"),
         (logical("int", "date"), logical("long", "timestamp-millis"), 1, "date cannot be read as timestamp-millis"),
         (
             logical("long", "timestamp-nanos"),
@@ -198,6 +198,8 @@ def test_a_value_without_a_counterpart_is_an_error(writer: Any, reader: Any, val
         (logical("long", "timestamp-millis"), AT_MS, AT),
         (money(5, 2), "\u00ff", Decimal("-0.01")),
         ("bytes", "\u00ff", b"\xff"),
+        ("string", None, None),
+        (["string", "null"], None, None),
         ({"type": "array", "items": [COLOR, "string"]}, ["RED"], [members(2, 0, "RED")]),
         (record("In", ("x", "double", 1)), {}, {"x": 1.0}),
     ],
@@ -208,6 +210,33 @@ def test_defaults(kind: Any, default: Any, expected: Any) -> None:
         {"id": 1, "f": expected},
         {"id": 2, "f": expected},
     ]
+
+
+@pytest.mark.parametrize("default", [None, "7", 1.5, {}])
+def test_a_default_that_does_not_fit_matters_only_to_records_that_need_it(default: Any) -> None:
+    schemas = {1: Schema(1, AVRO, json.dumps(record("R", ("n", "int", default), ("c", {**COLOR, "default": "X"}))))}
+    schemas[2] = Schema(2, AVRO, json.dumps(record("R", ("c", COLOR))))
+    _, rows, errors = decode(schemas, 1, [framed(1, b"\x0e\0"), framed(2, b"\0")])
+    assert rows[0] == {"n": 7, "c": "RED"}
+    assert rows[1] == {"n": None, "c": "RED"} if default is None else "field n: the default" in errors[1]
+
+
+@pytest.mark.parametrize("value", [b"", b"\2a", b"\xff" * 200])
+def test_top_level_bytes_have_no_length(value: bytes) -> None:
+    assert read("bytes", "bytes", value) == read({"type": "bytes"}, ["null", "bytes"], value) == [value]
+    assert read(["null", "bytes"], "bytes", value) == [value]
+
+
+def test_a_recursive_type_is_json_text_where_it_recurs() -> None:
+    tree = record("Tree", ("c", COLOR), ("of", {"type": "array", "items": ["Tree", "long"]}))
+    value = {"c": "RED", "of": [1, {"c": "BLUE", "of": [2]}]}
+    inner = '{"c": "BLUE", "of": [{"long": 2}]}'
+    assert read(tree, tree, value) == [{"c": "RED", "of": [members(2, 1, 1), members(2, 0, inner)]}]
+
+
+def test_corrupt_bytes_are_reported_with_their_field() -> None:
+    schema = Schema(1, AVRO, json.dumps(record("R", ("a", "int"), ("b", record("In", ("c", "int"), ("d", "string"))))))
+    assert decode({1: schema}, 1, [framed(1, b"\2\2\x08ab")])[2][0].startswith("schema 1: field b.d: EOFError")
 
 
 def test_field_aliases() -> None:

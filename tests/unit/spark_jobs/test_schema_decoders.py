@@ -121,7 +121,7 @@ def test_avro_that_nests_without_end() -> None:
     _, rows, errors = decode(schemas, 2, [framed(1, b"\x0e" + b"\x02\x02" * 100_000 + b"\x02\x00"), framed(2, b"\x0e")])
     assert rows == [None, {"id": 7}]
     assert list(errors) == [0]
-    assert "schema 1: N contains itself" in errors[0]
+    assert "nested more than 100 levels" in errors[0]
 
 
 @pytest.mark.parametrize(
@@ -183,9 +183,7 @@ def test_types_of_avro() -> None:
 @pytest.mark.parametrize(
     ("kind", "text", "said"),
     [
-        (AVRO, record("L", ("next", ["null", "L"])), "L contains itself"),
         (AVRO, {"type": "no"}, "not a valid Avro schema"),
-        (JSON, {"$ref": "#"}, "contains itself"),
         (JSON, {"properties": {"a": {"$ref": "other.json"}}}, "only references within the schema"),
         (JSON, {"type": 7}, "not a valid JSON schema"),
         ("XML", {}, "unknown type"),
@@ -198,8 +196,8 @@ def test_schemas_that_are_refused(kind: str, text: Any, said: str) -> None:
 
 def test_protobuf_of_other_messages_that_contain_themselves_and_that_are_none() -> None:
     text = 'syntax = "proto3"; message Tree { repeated Tree of = 1; }'
-    with pytest.raises(UnsupportedSchemaError, match="Tree contains itself"):
-        make_decoder("tree", Schema(1, PROTOBUF, text), None)
+    rows = decode({1: Schema(1, PROTOBUF, text)}, 1, [framed(1, b"\0\n\2\n\0")])[1]
+    assert rows == [{"of": ['{"of": [{"of": []}]}']}]
     with pytest.raises(UnsupportedSchemaError, match="has no message Bush; it has Tree"):
         make_decoder("tree", Schema(1, PROTOBUF, text), "Bush")
     with pytest.raises(UnsupportedSchemaError, match="not a valid Protobuf file"):

@@ -86,6 +86,17 @@ def test_several_types_and_optional_recursion_are_json_text(field: Any, value: A
     assert read(field, value) == ("string", json.dumps(value))
 
 
+def test_inherited_properties_follow_the_declared_ones() -> None:
+    field = {"properties": {"y": STRING}, "allOf": [{"$ref": "#/definitions/point"}]}
+    field |= {"if": {"required": ["x"]}, "then": {"properties": {"z": {**STRING, "format": "date-time"}}}}
+    value = {"x": 1, "y": "a", "z": "2026-01-02T00:00:00Z"}
+    assert read(field, value) == ("struct<y: string, x: int64, z: string>", value)
+
+
+def test_required_recursion_is_json_text_where_it_recurs() -> None:
+    assert read({"type": "array", "items": {"$ref": "#"}}, [{"f": []}]) == ("list<item: string>", ['{"f": []}'])
+
+
 def test_an_infinite_integer_is_an_error_of_its_record() -> None:
     schemas = {1: Schema(1, JSON, '{"type": "integer"}'), 2: Schema(2, JSON, "{}")}
     _, rows, errors = decode(schemas, 1, [framed(2, b"1e999"), framed(2, b"1")])

@@ -1,0 +1,72 @@
+"""Decodes the records of one schema into the columns of a table."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, Protocol, cast
+
+import pyarrow as pa
+
+from odradek.schemas.registry import Schema
+from odradek.spark_jobs.schemas._shapes import Shape
+from odradek.spark_jobs.schemas.apply import Decode, make_decoder
+from odradek.spark_jobs.schemas.decoders import Decoder, RecordError, UnsupportedSchemaError
+from odradek.spark_jobs.tables._layout import Column, Layout
+from odradek.spark_jobs.tables._placement import place
+from odradek.spark_jobs.tables._stores import Store
+
+
+class _Shaped(Protocol):
+    def shape(self) -> Shape: ...
+
+    def read_plain(self, writer: Schema, payload: bytes) -> Any: ...
+
+
+def grown(layout: Layout, work: Decode) -> Column:
+    """The layout's columns with those that the work's schema adds. Raises SchemaConflictError."""
+    try:
+        return place(layout.root, _source(work).shape(), layout.holds_json)[0].unused()
+    except RecursionError:
+        raise UnsupportedSchemaError(f"schema {work.reader.id} is nested too deeply") from None
+
+
+@dataclass
+class DecodeForTable(Decode):
+    """Its result is a struct with the columns that the schema writes to. `columns` must be `grown` for the schema."""
+
+    columns: Column | None = None
+
+    def _decoder(self) -> Decoder:
+        assert self.columns is not None
+        source = _source(self)
+        # The driver has sampled the table, and `columns` has the results.
+        used, store = place(self.columns, source.shape(), lambda _: False)
+        return _TableDecoder(source, used.arrow_type(), store)
+
+    def arrow_type(self) -> pa.DataType:
+        """The type of the decoded column."""
+        return self._decoder().arrow_type
+
+
+@dataclass
+class _TableDecoder:
+    source: _Shaped
+    arrow_type: pa.DataType
+    store: Store
+
+    def read(self, writer: Schema, payload: bytes) -> Any:
+        value, row = self.source.read_plain(writer, payload), cast("dict[str, Any]", {})
+        try:
+            if value is not None:
+                self.store(value, row)
+        except (ValueError, OverflowError, RecursionError) as error:
+            raise RecordError(f"schema {writer.id}: {error}") from None
+        return row
+
+    def to_arrow(self, values: Sequence[Any]) -> pa.Array:
+        return pa.array(values, self.arrow_type)
+
+
+def _source(work: Decode) -> _Shaped:
+    return cast("_Shaped", make_decoder(work.registry.place, work.reader, work.message))
