@@ -15,6 +15,7 @@ from odradek.schemas.registry import RegistryError
 from odradek.spark_jobs.schemas.apply import ERROR
 from odradek.spark_jobs.schemas.decoders import MissingPackageError
 from odradek.spark_jobs.tables import columns as c
+from odradek.spark_jobs.tables._layout import LAYOUT_PROPERTY, Layout
 from odradek.spark_jobs.tables._letters import REASON_CHARACTERS, record_bytes
 from odradek.spark_jobs.tables._partitioning import refusal
 from odradek.spark_jobs.tables.decoding import DECODED, Group, Values, undecoded
@@ -34,6 +35,8 @@ class Batch:
     failed: int
     largest: int
     """The size of the largest rejected record."""
+    layout: str | None = None
+    """The new value of `LAYOUT_PROPERTY`, if any."""
 
 
 @contextlib.contextmanager
@@ -56,7 +59,11 @@ def decode_batch(
     Schemas add their columns in the order of their first decoded records, so batch boundaries do not change the result
     within a partition.
     """
-    groups = [each._replace(records=keep(_checked(table, each))) for each in _groups(records, values, upsert)]
+    try:
+        layout = Layout(table.read(), table.properties().get(LAYOUT_PROPERTY))
+    except c.SchemaConflictError as error:
+        raise click.ClickException(str(error)) from None
+    groups = [each._replace(records=keep(_checked(table, each))) for each in _groups(records, values, upsert, layout)]
     usable: list[Group] = []
     accepted = failed = largest = 0
     for found in sorted(_summaries(groups), key=lambda each: tuple(each["first"] or ())):
@@ -76,16 +83,16 @@ def decode_batch(
     rows = [c.table_rows(each.records.where(f.isnull(ERROR)), DECODED, schema) for each in usable]
     reason = f.substring(ERROR, 1, REASON_CHARACTERS).alias(ERROR)
     rejected = _union([each.records.where(f.isnotnull(ERROR)).select(*RECORD, reason) for each in groups])
-    return Batch(schema, _union(rows), accepted, rejected, failed, largest)
+    return Batch(schema, _union(rows), accepted, rejected, failed, largest, layout.changed())
 
 
-def _groups(records: Any, values: Values, upsert: bool) -> list[Group]:
+def _groups(records: Any, values: Values, upsert: bool, layout: Layout) -> list[Group]:
     """Every record in exactly one group."""
     is_keyless = f.isnull("key") & f.lit(upsert)
     is_decoded = f.isnotnull("value") & ~is_keyless
     others = undecoded(records.where(~is_decoded), f.when(is_keyless, "the record has no key, which --upsert needs"))
     try:
-        return [others, *values.groups(records.where(is_decoded))]
+        return [others, *values.groups(records.where(is_decoded), layout)]
     except (RegistryError, MissingPackageError) as error:
         raise click.ClickException(str(error)) from None
 

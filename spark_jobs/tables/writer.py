@@ -17,6 +17,7 @@ from odradek.spark_jobs.schemas.apply import ERROR
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._batch import RECORD, Batch, caching, decode_batch
 from odradek.spark_jobs.tables._head import Head
+from odradek.spark_jobs.tables._layout import LAYOUT_PROPERTY
 from odradek.spark_jobs.tables._letters import DeadLetterTopic
 from odradek.spark_jobs.tables._partitioning import check_levels
 from odradek.spark_jobs.tables._progress import Letters, Note, furthest, locate
@@ -124,6 +125,8 @@ def _make_columns(table: Table, batch: Batch, note: Note) -> Any:
     is_due = has_values and table.awaits_columns()
     if is_due:
         check_levels(table.partitioning, batch.schema)
+    if batch.layout is not None:  # first, so that no column exists without its entry
+        table.set_properties({LAYOUT_PROPERTY: batch.layout})
     if added := list(c.additions(table.read().schema, batch.schema)):
         table.add_columns(added)
     if not is_due:

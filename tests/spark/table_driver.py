@@ -56,6 +56,9 @@ class Driver:
         self._log = log
         self._spark_arguments = spark_arguments
 
+    def is_alive(self):
+        return self._process.poll() is None
+
     def _ask(self, request):
         print(json.dumps(request, default=str), file=self._process.stdin, flush=True)
         for line in self._process.stdout:
@@ -80,6 +83,13 @@ class Driver:
         """Run a command that dies in its first batch, right after a step in `STEPS`."""
         outcome = Outcome(*self._ask({"crash": step, "arguments": [*map(str, arguments), *self._spark_arguments]}))
         assert f"Error: crashed after {step}" in outcome.stderr, outcome.stderr[-6000:]
+
+    def kill(self, step, *arguments):
+        """As `crash`, but by SIGKILL to the driver and its JVM, after which this driver is unusable."""
+        request = {"crash": step, "kill": True, "arguments": [*map(str, arguments), *self._spark_arguments]}
+        with contextlib.suppress(AssertionError):
+            raise RuntimeError(f"the driver survived: {self._ask(request)}")
+        assert self._process.wait() == -signal.SIGKILL, self._log.read_text()[-4000:]
 
     def call(self, function, *arguments):
         """The result of `function(spark, *arguments)`, in the session of the last command."""
@@ -109,17 +119,20 @@ def driver(directory, environment, spark_arguments=SPARK_ARGUMENTS):
         try:
             yield Driver(process, log, spark_arguments)
         finally:
-            os.killpg(process.pid, signal.SIGKILL)
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
 
 
 STEPS = ("note", "letters", "commit")
 
 
 @contextlib.contextmanager
-def _crashing(step):
+def _crashing(step, is_kill=False):
     from odradek.spark_jobs.tables import writer
 
     def crash(*_):
+        if is_kill:
+            os.killpg(os.getpid(), signal.SIGKILL)  # the driver leads its own process group
         raise click.ClickException(f"crashed after {step}")
 
     write_letters = writer.BatchWriter._write_letters
@@ -157,7 +170,7 @@ def _serve():
         elif "call" in request:
             response = pkgutil.resolve_name(request["call"])(SparkSession.getActiveSession(), *request["arguments"])
         else:
-            with _crashing(request["crash"]):
+            with _crashing(request["crash"], request.get("kill", False)):
                 response = _invoke(request["arguments"])
         print("RESULT " + json.dumps(response, default=str), flush=True)
 

@@ -1,0 +1,95 @@
+"""Plays a history against a cluster and the job, and compares the table and the dead letters with the model."""
+
+import random
+import shutil
+
+from confluent_kafka import Producer
+
+from tests.spark.histories.generate import PARTITIONS
+from tests.spark.histories.model import Model
+from tests.spark.histories.serialize import serialized
+from tests.spark.tables import committed_records, read_table, table_command
+from tests.spark.topics import make_topic
+from tests.support.schema_registries import mock_registry
+
+
+def play(history, cluster, job, directory):
+    """Returns the numbers of rows and dead letters. `job()` returns a driver that is alive."""
+    topic, dead, path = make_topic(cluster, PARTITIONS), make_topic(cluster, 1), directory / "table"
+    checkpoint, copies = path / "_odradek_table", []
+    model, sent, chance = Model(history), {}, random.Random(history.seed)
+    with mock_registry() as (client, url):
+        command = table_command(cluster, history.table, path, topic, "--registry", url, "--dead-letter-topic", dead)
+        command += ["--upsert"] * history.upsert + ["--no-compact"] * (chance.random() < 0.8)
+        for number, each in enumerate(history.rounds):
+            records = [(m.key, *serialized(client, topic, history, m)) for m in each.messages]
+            places = _produce(cluster, topic, records, [m.partition for m in each.messages])
+            sent |= dict(zip(places, records, strict=True))
+            model.read([(*place, m) for place, m in zip(places, each.messages, strict=True)])
+            if checkpoint.exists():
+                copies.append(shutil.copytree(checkpoint, directory / f"checkpoint-{number}"))
+            if each.checkpoint != "keep":
+                shutil.rmtree(checkpoint)
+            if each.checkpoint == "restore":
+                shutil.copytree(copies[0], checkpoint)
+                if len(copies) == 1:
+                    _forget_last_batch(checkpoint / history.table)
+            if each.crash is None:
+                job().run(*command)
+            else:
+                (job().kill if each.is_kill else job().crash)(each.crash, *command)
+    _compare_rows(read_table(history.table, path), model, sent, topic)
+    _compare_letters(committed_records(cluster, dead), model, sent, topic)
+    return len(model.rows), len(model.rejected)
+
+
+def _forget_last_batch(checkpoint):
+    """Leave the checkpoint as it was before its last batch was committed."""
+    for each in sorted((checkpoint / "commits").glob("[0-9]*"), key=lambda each: int(each.name))[-1:]:
+        each.unlink()
+        each.with_name(f".{each.name}.crc").unlink(missing_ok=True)
+
+
+def _produce(cluster, topic, records, partitions):
+    """The partition and offset of each record."""
+    producer, places = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True}), {}
+    for number, ((key, value, headers), partition) in enumerate(zip(records, partitions, strict=True)):
+
+        def delivered(error, message, number=number):
+            places[number] = error or (message.partition(), message.offset())
+
+        producer.produce(topic, value, key, partition, delivered, headers=headers)
+    assert producer.flush(60) == 0
+    assert all(isinstance(each, tuple) for each in places.values()), places
+    return [places[number] for number in range(len(records))]
+
+
+def _without_nulls(value):
+    if isinstance(value, dict):
+        return {name: _without_nulls(each) for name, each in value.items() if each is not None}
+    return [_without_nulls(each) for each in value] if isinstance(value, list) else value
+
+
+def _compare_rows(table, model, sent, topic):
+    own = {name for name in table.column_names if not name.startswith("_kafka_")}
+    assert {name.partition("__")[0] for name in own} == model.columns.keys(), (own, list(model.columns))
+    rows = table.to_pylist()
+    places = [(row["_kafka_partition"], row["_kafka_offset"]) for row in rows]
+    assert places == sorted(model.rows), f"rows at {places}, expected at {sorted(model.rows)}"
+    for place, row in zip(places, rows, strict=True):
+        key, value, headers = sent[place]
+        found = [row[f"_kafka_{name}"] for name in ("topic", "key", "tombstone")]
+        found += [[(each["key"], each["value"]) for each in row["_kafka_headers"]]]
+        found += [_without_nulls({name: row[name] for name in own})]
+        expected = [topic, key, value is None, headers, model.rows[place]]
+        assert found == expected, f"the row at {place} is\n{found}, expected\n{expected}"
+
+
+def _compare_letters(letters, model, sent, topic):
+    places = []
+    for each in letters:
+        added = dict(each.headers()[-4:])
+        places.append(place := (int(added["partition"]), int(added["offset"])))
+        assert (each.key(), each.value(), each.headers()[:-4]) == sent[place], f"the letter of {place} was changed"
+        assert (added["topic"], bool(added["error"])) == (topic.encode(), True), added
+    assert sorted(places) == sorted(model.rejected), f"letters of {sorted(places)}, expected {sorted(model.rejected)}"
