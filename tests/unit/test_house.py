@@ -90,6 +90,7 @@ CHANCE = {
 SOURCES = {
     # Where processes begin: from here on it is handed in.
     "broker/server.py": 1,
+    "odradek/cli/consuming/_epoch_members.py": 1,  # the member id
     "odradek/cli/sender.py": 1,  # the first partition for records without a key
     "odradek/dev/processes.py": 1,  # free ports
     "controller/zk/embedded/service.py": 1,
