@@ -27,7 +27,7 @@ RECORD = t.StructType(
     ]
 )
 """The columns that every table starts with."""
-RESERVED = frozenset({*RECORD.names, f"{PREFIX}id", f"{PREFIX}change"})
+RESERVED = frozenset({*RECORD.names, f"{PREFIX}id", f"{PREFIX}key_json", f"{PREFIX}change"})
 
 
 class SchemaConflictError(Exception):
