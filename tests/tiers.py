@@ -79,6 +79,7 @@ SYSTEM_OR_LONG = {
     "simulation/real/test_planted_faults.py": LONG,
     "site/": LONG,
     "spark/": LONG,
+    "spark/histories/": SYSTEM,
     "spark/test_stream.py": SYSTEM,
     "spark/test_stream.py::test_a_kill_in_the_first_batches": LONG,
     "zookeeper/": LONG,

@@ -42,6 +42,7 @@ SHORT_FORMS = {
     "tests.site.generated": [""],
     "tests.soak": ["--hours 0.001 --every 5"],  # one sample, because a broker that has just started grows
     "tests.spark.differential": ["--count 1 --parallel 1"],
+    "tests.spark.histories": ["--first 1 --count 1"],
     "tests.spark.kills": ["--rounds 1"],
     "tests.spark.table_kills": ["--rounds 1 --format delta --store local --mode append"],
     "tests.support.release_data": ["b436027"],

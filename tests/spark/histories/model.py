@@ -81,7 +81,7 @@ class Model:
         self._by_key = {}
 
     def read(self, records):
-        """Apply the new (partition, offset, message) records of one run. A crash or a lost checkpoint changes nothing."""
+        """Apply one run's new (partition, offset, message) records. A crash or a lost checkpoint changes nothing."""
         for partition, offset, message in sorted(records, key=lambda each: each[:2]):
             place, row = (partition, offset), self._decoded(message)
             if row is None:
