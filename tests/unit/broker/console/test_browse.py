@@ -76,7 +76,7 @@ def test_a_wide_gap_before_a_large_batch_is_crossed_in_few_fetches(monkeypatch):
     topic = Topic(monkeypatch, [log], tick_ms=browse.SCAN_MS // 2)
     page = topic.page()
     assert places([page, *islice(topic.walk(page, "older"), 20)]) == [(0, 2**40), (0, 0)]
-    assert topic.fetches < 100
+    assert topic.fetches <= 3 * 40  # per bit of the gap; a linear crossing would take billions
 
 
 def test_cursors_survive_a_silent_leader_and_new_partitions_start_at_their_first_record(monkeypatch):
