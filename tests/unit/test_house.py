@@ -99,7 +99,7 @@ SOURCES = {
     "broker/metrics.py": 1,
 }
 
-CLOCK = {"timer/clock.py": 3}
+CLOCK = {"broker/console/records/_budget.py": 1, "timer/clock.py": 3}
 
 USES = {"clock": CLOCK, "thread": THREADS, "chance": CHANCE, "source of chance": SOURCES}
 
