@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import itertools
 import json
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -16,7 +17,7 @@ from odradek.schemas.json_schema import ONLY_LOCAL
 from odradek.spark_jobs.schemas._shapes import ARRAY, MAP, RECORD, SCALAR, TIMESTAMP, Branch, Shape
 
 MAX_DEPTH = 64
-MAX_SUBSCHEMAS = 200_000
+MAX_SUBSCHEMAS = 20_000
 """Subschemas, counted at every use."""
 
 _SCALARS = {"string": pa.string(), "integer": pa.int64(), "number": pa.float64(), "boolean": pa.bool_()}
@@ -69,17 +70,30 @@ def referred(root: Any, reference: str) -> Any:
 
 
 def limits_of(root: Any) -> Limits:
-    """The limits of a whole schema. Raises UnsupportedSchemaError."""
-    count = 0
+    """The limits of a whole schema; of only its outer levels if it expands too far. Raises UnsupportedSchemaError."""
+    for depth in (MAX_DEPTH, 12, 6, 3, 1):
+        try:
+            return _limits_within(root, depth)
+        except _TooLargeError:
+            continue
+        except (TypeError, AttributeError) as error:  # in a keyword that the validator ignores
+            raise UnsupportedSchemaError(f"the schema is not a valid JSON schema: {error}") from None
+    raise UnsupportedSchemaError(f"the schema has more than {MAX_SUBSCHEMAS} subschemas")
+
+
+class _TooLargeError(Exception):
+    """A schema expands to more than `MAX_SUBSCHEMAS`."""
+
+
+def _limits_within(root: Any, depth: int) -> Limits:
+    counter = itertools.count()
 
     def read(schema: Any, within: tuple[int, ...]) -> Limits:
-        nonlocal count
-        count += 1
-        if count > MAX_SUBSCHEMAS:
-            raise UnsupportedSchemaError(f"the schema expands to more than {MAX_SUBSCHEMAS} subschemas")
+        if next(counter) > MAX_SUBSCHEMAS:
+            raise _TooLargeError
         if not isinstance(schema, Mapping):
             return Limits(frozenset()) if schema is False else _ANY
-        if id(schema) in within or len(within) > MAX_DEPTH:
+        if id(schema) in within or len(within) > depth:
             return Limits(needs_text=True)
         return _combined(schema, root, functools.partial(read, within=(*within, id(schema))))
 

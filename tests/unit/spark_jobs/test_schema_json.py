@@ -97,6 +97,13 @@ def test_required_recursion_is_json_text_where_it_recurs() -> None:
     assert read({"type": "array", "items": {"$ref": "#"}}, [{"f": []}]) == ("list<item: string>", ['{"f": []}'])
 
 
+def test_types_that_all_refer_to_each_other() -> None:
+    node = {"anyOf": [{"$ref": f"#/definitions/n{n}"} for n in range(12)]}
+    definitions = {f"n{n}": {"type": "object", "properties": {"next": dict(node)}} for n in range(12)}
+    text = json.dumps({"properties": {"id": {"type": "integer"}, "f": node}, "definitions": definitions})
+    assert decode({1: Schema(1, JSON, text)}, 1, [framed(1, b'{"id": 1, "f": {}}')])[1] == [{"id": 1, "f": "{}"}]
+
+
 def test_an_infinite_integer_is_an_error_of_its_record() -> None:
     schemas = {1: Schema(1, JSON, '{"type": "integer"}'), 2: Schema(2, JSON, "{}")}
     _, rows, errors = decode(schemas, 1, [framed(2, b"1e999"), framed(2, b"1")])
