@@ -6,7 +6,7 @@ ODRADEK_TEST_SEED selects other changes.
 import contextlib
 import json
 import os
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 
@@ -24,7 +24,7 @@ class Copy:
     """A lake table, and the process that writes it."""
 
     def __init__(self, job, kind, topic):
-        self._job, self._kind, self._path = job, kind, job.directory / kind / "items"
+        self._kind, self._path = kind, job.directory / kind / "items"
         self._command = ["table", self._path, "--format", kind, "--topics", topic, "-b", job.cluster.bootstrap]
         self._command += ["--debezium", "--no-compact"]
         self._process = job.cleanup.enter_context(contextlib.ExitStack())
@@ -37,13 +37,14 @@ class Copy:
     def run(self):
         assert self._driver.run(*self._command)["dead_letters"] == 0
 
-    def kill_at(self, pattern):
-        """Run the job, and kill it with its JVM as soon as the table's directory has a new file of this pattern."""
-        before = set(self._path.glob(pattern))
+    def run_until_killed(self):
+        """Run the job, and kill it with its JVM as soon as its MERGE has created a data file."""
+        files = "*.parquet" if self._kind == "delta" else "data/*.parquet"
+        before = set(self._path.glob(files))
         with ThreadPoolExecutor(1) as pool, self._process:
             running = pool.submit(self.run)
-            self._job.wait(lambda: running.done() or set(self._path.glob(pattern)) - before, f"a new {pattern}")
-        assert set(self._path.glob(pattern)) - before, running.exception()
+            while set(self._path.glob(files)) <= before:
+                assert not wait([running], 0.05).done, running.exception()
         assert running.exception() is not None, "the job ended before the kill"
         self._start()
 
@@ -68,10 +69,14 @@ def test_the_table_equals_the_databases(job):
 
         job.wait(has_marker, f"the event of the row {marker}")
 
+    def on_both(action):
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(action, copies))
+
     def compare():
         wait_for_debezium()
+        on_both(Copy.run)
         for copy in copies:
-            copy.run()
             assert copy.rows() == items.rows()
 
     job.wait(results.count, "the snapshot")
@@ -88,8 +93,6 @@ def test_the_table_equals_the_databases(job):
     items.add_column()
     items.change(30)
     wait_for_debezium()
-    delta, iceberg = copies
-    delta.kill_at("*.parquet")
-    iceberg.kill_at("data/*.parquet")
+    on_both(Copy.run_until_killed)
     items.change(20)
     compare()
