@@ -11,13 +11,10 @@ from concurrent.futures import ThreadPoolExecutor, wait
 import pytest
 
 from tests.applications.changing_table import ChangingTable
+from tests.applications.job import Job
 from tests.spark.table_driver import driver, jar_environment
 from tests.spark.tables import RELEASES, read_table, values
-
-
-@pytest.fixture
-def cluster(make_cluster):
-    return make_cluster(["odradek"])
+from tests.support.cluster import running_cluster
 
 
 class Copy:
@@ -54,45 +51,65 @@ class Copy:
         return values(table)
 
 
-def test_the_table_equals_the_databases(job):
-    items = ChangingTable(job, int(os.environ.get("ODRADEK_TEST_SEED", "1")))
-    items.change(30)
-    topic = items.capture("shop")
-    results = job.results(topic)
+class Pipeline:
+    """The database table, Debezium, and a copy in each format. Every test leaves the copies up to date."""
 
-    def wait_for_debezium():
-        marker = items.mark()
+    def __init__(self, job):
+        self._job = job
+        self.items = ChangingTable(job, int(os.environ.get("ODRADEK_TEST_SEED", "1")))
+        self.items.change(30)
+        topic = self.items.capture("shop")
+        self._results = job.results(topic)
+        job.wait(self._results.count, "the snapshot")
+        self._copies = [Copy(job, kind, topic) for kind in RELEASES]
+
+    def on_both(self, action):
+        """Wait for the events of all changes so far, then call `action` on both copies at once."""
+        marker = self.items.mark()
 
         def has_marker():
-            keys = (each.key() for partition in results.messages().values() for each in partition)
+            keys = (each.key() for partition in self._results.messages().values() for each in partition)
             return any(key and json.loads(key)["payload"]["id"] == marker for key in keys)
 
-        job.wait(has_marker, f"the event of the row {marker}")
+        self._job.wait(has_marker, f"the event of the row {marker}")
+        pool = ThreadPoolExecutor()
+        try:
+            list(pool.map(action, self._copies))
+        finally:
+            pool.shutdown(wait=False)  # after a failure, the other job ends with its process
 
-    def on_both(action):
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(action, copies))
+    def compare(self):
+        self.on_both(Copy.run)
+        for copy in self._copies:
+            assert copy.rows() == self.items.rows()
 
-    def compare():
-        wait_for_debezium()
-        on_both(Copy.run)
-        for copy in copies:
-            assert copy.rows() == items.rows()
 
-    job.wait(results.count, "the snapshot")
-    copies = [Copy(job, kind, topic) for kind in RELEASES]
-    items.change(40)
-    compare()
+@pytest.fixture(scope="module")
+def pipeline(zookeeper, tmp_path_factory):
+    directory = tmp_path_factory.mktemp("debezium")
+    with (
+        running_cluster(["odradek"], directory / "cluster", f"{zookeeper}/debezium-table") as cluster,
+        contextlib.ExitStack() as cleanup,
+    ):
+        yield Pipeline(Job(cluster, directory, cleanup))
 
-    items.change(20)
-    items.truncate()
-    items.change(40)
-    compare()
 
-    items.change(30)
-    items.add_column()
-    items.change(30)
-    wait_for_debezium()
-    on_both(Copy.run_until_killed)
-    items.change(20)
-    compare()
+def test_the_snapshot_and_changes(pipeline):
+    pipeline.items.change(40)
+    pipeline.compare()
+
+
+def test_a_truncate(pipeline):
+    pipeline.items.change(20)
+    pipeline.items.truncate()
+    pipeline.items.change(40)
+    pipeline.compare()
+
+
+def test_an_added_column_and_a_kill(pipeline):
+    pipeline.items.change(30)
+    pipeline.items.add_column()
+    pipeline.items.change(30)
+    pipeline.on_both(Copy.run_until_killed)
+    pipeline.items.change(20)
+    pipeline.compare()
