@@ -8,6 +8,7 @@ from typing import Any
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.schemas.decimals import MAX_PRECISION
 from odradek.spark_jobs.tables.sql import quoted
 
 PREFIX = "_kafka_"
@@ -70,17 +71,29 @@ def merged(table: Any, new: Any, path: str = "") -> Any:
             other = added.pop(each.name.lower(), None)
             kind = each.dataType if other is None else merged(each.dataType, other.dataType, f"{path}.{each.name}")
             fields.append(t.StructField(each.name, kind))
-        return t.StructType([*fields, *added.values()])
+        return t.StructType([*fields, *(t.StructField(each.name, _widest(each.dataType)) for each in added.values())])
     if isinstance(table, t.ArrayType) and isinstance(new, t.ArrayType):
         return t.ArrayType(merged(table.elementType, new.elementType, f"{path}.element"))
     if isinstance(table, t.MapType) and isinstance(new, t.MapType):
         keys = merged(table.keyType, new.keyType, f"{path}.key")
         return t.MapType(keys, merged(table.valueType, new.valueType, f"{path}.value"))
-    if table != new:
+    are_decimals = isinstance(table, t.DecimalType) and isinstance(new, t.DecimalType)
+    if table != new and not (are_decimals and table.scale == new.scale and table.precision > new.precision):
         raise SchemaConflictError(
             f"column {path[1:]} is {table.simpleString()} in the table and {new.simpleString()} in the schema"
         )
     return table
+
+
+def _widest(kind: Any) -> Any:
+    """The type with the largest precision for every decimal, so that a schema can gain precision."""
+    if isinstance(kind, t.StructType):
+        return t.StructType([t.StructField(each.name, _widest(each.dataType)) for each in kind.fields])
+    if isinstance(kind, t.ArrayType):
+        return t.ArrayType(_widest(kind.elementType))
+    if isinstance(kind, t.MapType):
+        return t.MapType(_widest(kind.keyType), _widest(kind.valueType))
+    return t.DecimalType(MAX_PRECISION, kind.scale) if isinstance(kind, t.DecimalType) else kind
 
 
 def additions(table: Any, wanted: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any]]:

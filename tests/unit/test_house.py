@@ -90,6 +90,7 @@ CHANCE = {
 SOURCES = {
     # Where processes begin: from here on it is handed in.
     "broker/server.py": 1,
+    "odradek/cli/consuming/_epoch_members.py": 1,  # the member id
     "odradek/cli/sender.py": 1,  # the first partition for records without a key
     "odradek/dev/processes.py": 1,  # free ports
     "controller/zk/embedded/service.py": 1,
@@ -98,7 +99,7 @@ SOURCES = {
     "broker/metrics.py": 1,
 }
 
-CLOCK = {"timer/clock.py": 3}
+CLOCK = {"broker/console/records/_budget.py": 1, "timer/clock.py": 3}
 
 USES = {"clock": CLOCK, "thread": THREADS, "chance": CHANCE, "source of chance": SOURCES}
 
