@@ -17,8 +17,8 @@ from odradek.schemas.avro_tree import avro_type
 from odradek.schemas.cache import remembered
 from odradek.schemas.errors import MissingPackageError, RecordError, UnknownSchemaError, UnsupportedSchemaError
 from odradek.schemas.registry import AVRO, JSON, Registry, Schema
-from odradek.spark_jobs.tables import _connect_schemas as connect
 from odradek.spark_jobs.tables._connect_columns import Column, Type, column, column_name, inferred
+from odradek.spark_jobs.tables._connect_schemas import ConnectSchema, from_avro, from_json_converter, from_json_schema
 from odradek.spark_jobs.tables._keys import NO_KEY, identity_text
 
 SNAPSHOT, CREATE, UPDATE, DELETE, TRUNCATE = "r", "c", "u", "d", "t"
@@ -51,7 +51,7 @@ class Event(NamedTuple):
 class _Struct:
     """The columns of a key, an envelope or a row. Without a schema, each value gives its own type."""
 
-    def __init__(self, schema: connect.ConnectSchema | None) -> None:
+    def __init__(self, schema: ConnectSchema | None) -> None:
         self._schema = schema
 
     @functools.cached_property
@@ -176,7 +176,7 @@ class EventReader:
             return _Struct(None), value
         if value["schema"] is not None and not isinstance(value["schema"], dict):
             return _Struct(None), value  # a key whose columns have these names
-        struct = _Struct(value["schema"] and connect.from_json_converter(value["schema"]))
+        struct = _Struct(value["schema"] and from_json_converter(value["schema"]))
         if text.startswith(_SCHEMA_START):
             end = _DECODER.raw_decode(text, text.index("{", 1))[1] if value["schema"] else 0
             if text.startswith(_PAYLOAD_START, end):
@@ -188,12 +188,12 @@ def _registered(schema: Schema) -> tuple[_Struct, Callable[[bytes], Any]]:
     """The columns of a registered schema, and the function that reads its payloads."""
     if schema.kind == JSON:
         root = json.loads(schema.text)
-        return _Struct(connect.from_json_schema(root, root)), lambda payload: _DECODER.decode(payload.decode())
+        return _Struct(from_json_schema(root, root)), lambda payload: _DECODER.decode(payload.decode())
     if schema.kind != AVRO:
         raise RecordError(
             f"schema {schema.id} is {schema.kind}, which does not keep Debezium's types; use an Avro or JSON converter"
         )
-    struct = _Struct(connect.from_avro(avro_type(*parse_avro(schema))))
+    struct = _Struct(from_avro(avro_type(*parse_avro(schema))))
     references = tuple((name, _physical(text)) for name, text in schema.references)
     parsed, _ = parse_avro(schema._replace(text=_physical(schema.text), references=references))
     return struct, lambda payload: read_payload(schema.id, parsed, payload, None)

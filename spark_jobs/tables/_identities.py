@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import functools
 import json
-import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar
@@ -131,7 +130,7 @@ class Keyed:
                 rows.alias("r")
                 .join(winners.alias("w"), f.expr(_same(own, "r", "w")), "left")
                 .select("r.*", _IS_LATEST),
-                uuid.uuid4().hex,
+                "identities",
                 f"{_same(own, 't', 's')} WHEN MATCHED AND s.{_IS_LATEST} IS NULL THEN DELETE WHEN MATCHED AND "
                 f"t.{ID} IS NULL THEN UPDATE SET {ID} = s.{ID}, {KEY_JSON} = s.{KEY_JSON}",
             )
