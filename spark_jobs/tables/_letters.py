@@ -34,6 +34,7 @@ from odradek.spark_jobs.sink import write_once
 from odradek.spark_jobs.tables._ranges import log_edges, read_ranges, retained
 from odradek.spark_jobs.worker import task
 from odradek.spark_jobs.write_options import WriteOptions
+from odradek.timer._pause import pause
 from odradek.timer.clock import SystemClock
 
 REASON_CHARACTERS = 1000
@@ -44,6 +45,7 @@ _LIMIT = "max.message.bytes"
 _OVERHEAD_BYTES = 4 * REASON_CHARACTERS + 1024
 # A record above this size may have reached its topic only because it was compressed.
 _COMPRESS_BYTES = 1024 * 1024
+_ATTEMPTS, _RETRY_MS = 5, 1000
 _FAILURES = (ApiError, OSError, ProduceError, TransactionError)
 
 
@@ -95,8 +97,14 @@ class DeadLetterTopic:
         letters = (
             rejected.repartition(1).sortWithinPartitions(*_ORIGIN).select("key", "value", headers.alias("headers"))
         )
-        for (failure,) in letters.mapInArrow(functools.partial(_send, options, place), "failure string").collect():
-            raise self._error(failure)
+        sent = letters.mapInArrow(functools.partial(_send, options, place), "failure string")
+        # The leaders learn of a raised limit a moment later. A failed attempt has aborted its transaction.
+        for attempts_left in reversed(range(_ATTEMPTS if limit < largest + _OVERHEAD_BYTES else 1)):
+            if not (failures := sent.select("failure").collect()):
+                return
+            if not attempts_left or ErrorCode.MESSAGE_TOO_LARGE.name not in failures[0][0]:
+                raise self._error(failures[0][0])
+            pause(SystemClock(), _RETRY_MS)
 
     def _unwritten(self, metadata: ClusterMetadata, rejected: Any, since: Position) -> Any:
         # Another producer's open transaction would hide the letters behind it.
@@ -110,7 +118,7 @@ class DeadLetterTopic:
         return rejected.select("*", _identity(*map(_text, _ORIGIN))).join(written, "_identity", "left_anti")
 
     def _make_room(self, metadata: ClusterMetadata, needed: int) -> int:
-        """The topic's size limit, after raising it if necessary. If it cannot be changed, the write decides."""
+        """Raise the topic's size limit if necessary and permitted. Returns the limit that it had."""
         (result,) = describe_configs(metadata.client, TOPIC_RESOURCE, [self._topic], [_LIMIT])
         limit = next((int(each.value) for each in result.configs if each.name == _LIMIT), _COMPRESS_BYTES)
         if result.error_code or limit >= needed:

@@ -95,7 +95,7 @@ def locate(
             first, end = log_edges(metadata, options)
             position = _by_rows(spark, metadata, options, table.read_at(head), note.position or checkpoint, first, end)
         note = replace(note, position=position, letters=Letters(NOWHERE, end) if is_stale else note.letters)
-    return head, replace(note, is_open=False)
+    return head, replace(note, position=note.position or checkpoint, is_open=False)
 
 
 def _by_rows(

@@ -261,7 +261,10 @@ class DeltaTable(Table):
             return optimize(self._spark, self._files.uri)
 
     def expire(self) -> None:
-        execute(self._spark, f"VACUUM {self.name}")
+        # By default the listing has 10,000 tasks, however small the table is.
+        tasks = self._spark.conf.get("spark.sql.shuffle.partitions")
+        with configured(self._spark, {"spark.sql.sources.parallelPartitionDiscovery.parallelism": tasks}):
+            execute(self._spark, f"VACUUM {self.name}")
 
     def _note_numbers(self) -> list[int]:
         return sorted(int(name) for name in self._files.children(_NOTES) if name.isdigit())

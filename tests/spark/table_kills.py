@@ -12,6 +12,7 @@ import itertools
 import json
 import os
 import random
+import re
 import signal
 import subprocess
 import sys
@@ -33,7 +34,6 @@ from tests.support.zookeeper_servers import zookeeper_server
 
 PARTITIONS, KEYS, BATCH_RECORDS = 2, 50, 200
 PATIENCE_MS = 400_000
-COMMITS = {"delta": ("_delta_log", ".json"), "iceberg": ("metadata", ".metadata.json")}
 
 
 class Scenario:
@@ -70,6 +70,16 @@ class Scenario:
         found = self.files.get_file_info(FileSelector(f"{self.root}/{directory}", allow_not_found=True))
         return sum(each.base_name.endswith(suffix) and each.base_name.lstrip("v")[0].isdigit() for each in found)
 
+    def commits(self):
+        if self.kind == "delta":
+            return self.count("_delta_log", ".json")
+        found = self.files.get_file_info(FileSelector(f"{self.root}/metadata"))
+        versions = {
+            int(name[1]): each for each in found if (name := re.fullmatch(r"v(\d+)\.metadata\.json", each.base_name))
+        }
+        with self.files.open_input_stream(versions[max(versions)].path) as stream:
+            return len(json.loads(stream.read())["snapshots"])
+
     def logged(self, log):
         return self.count(f"_odradek_table/{self.kind}/{log}")
 
@@ -98,16 +108,16 @@ class Scenario:
             self.wait(
                 job, lambda: self.logged("commits") > completed and self.logged("offsets") == self.logged("commits")
             )
-            commits, planned = self.count(*COMMITS[self.kind]), self.logged("offsets")
+            commits, planned = self.commits(), self.logged("offsets")
             self.produce()
             self.wait(job, lambda: self.logged("offsets") > planned)
             if number % 2:
                 time.sleep(self.chance.uniform(0, 4))
             else:
-                self.wait(job, lambda: self.count(*COMMITS[self.kind]) > commits)
+                self.wait(job, lambda: self.commits() > commits)
         if self.logged("offsets") == self.logged("commits"):
             return "between batches"
-        return "after the table's commit" if self.count(*COMMITS[self.kind]) > commits else "before the table's commit"
+        return "after the table's commit" if self.commits() > commits else "before the table's commit"
 
     def check(self):
         """Catch up, and return the numbers of rows and dead letters."""

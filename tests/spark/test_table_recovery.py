@@ -2,6 +2,7 @@
 
 import shutil
 import uuid
+from pathlib import Path
 
 import pytest
 from confluent_kafka.admin import AdminClient, NewPartitions
@@ -20,6 +21,7 @@ from tests.spark.tables import (
 )
 from tests.spark.test_table import job, kind  # noqa: F401
 from tests.spark.topics import make_topic
+from tests.support.paths import ROOT
 from tests.support.releases import KAFKA4_RELEASE, source_of
 
 # ruff: noqa: F811
@@ -131,8 +133,9 @@ def test_a_table_that_was_rolled_back_catches_up(job, kind, cluster, tmp_path):
 def test_tables_and_checkpoints_of_the_last_release_continue(job, kind, cluster, tmp_path):
     environment = jar_environment(RELEASES[kind])
     source = source_of(KAFKA4_RELEASE, tmp_path / "source")
-    spark_home = [environment["SPARK_HOME"].removesuffix("/pyspark")] if "SPARK_HOME" in environment else []
-    environment["PYTHONPATH"] = ":".join([*spark_home, str(source)])
+    environment["PYTHONPATH"] = ":".join(
+        str(source) if Path(each) == ROOT else each for each in environment["PYTHONPATH"].split(":")
+    )
     cases = {}
     with driver(source, environment) as released:
         for case in ("replayed", "restored", "upsert"):
@@ -140,7 +143,9 @@ def test_tables_and_checkpoints_of_the_last_release_continue(job, kind, cluster,
             pipeline = cases[case] = Pipeline(cluster, kind, tmp_path / case, ["--upsert"] * (case == "upsert"))
             pipeline.produce(0, -1)
             released.run(*pipeline.command)
-            assert not (pipeline.path / "_odradek_offsets").exists()
+            written = [each for name in ("_delta_log", "metadata") for each in pipeline.path.glob(f"{name}/*.json")]
+            assert written
+            assert not any("odradek.offsets" in each.read_text() for each in written)
         cases["restored"].save_checkpoint()
         cases["restored"].produce(1, -2)
         released.run(*cases["restored"].command)

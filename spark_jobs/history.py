@@ -1,0 +1,143 @@
+"""Reads topics from the table that ``odradek spark table`` keeps of them, and only the newest records from Kafka."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Literal
+
+import click
+from pyspark.sql import functions as f
+from pyspark.sql import types as t
+
+from odradek.schemas.registry import open_registry
+from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
+from odradek.spark_jobs.compat import ReadAllAvailable
+from odradek.spark_jobs.jobs.batches import with_defaults
+from odradek.spark_jobs.jobs.checkpoint import Checkpoint
+from odradek.spark_jobs.jobs.session import Files
+from odradek.spark_jobs.jobs.table import checkpoint_name, open_table
+from odradek.spark_jobs.option_table import OptionError
+from odradek.spark_jobs.options import ReadOptions
+from odradek.spark_jobs.position import INITIAL, Position
+from odradek.spark_jobs.resolve import earliest
+from odradek.spark_jobs.stream import StreamPlanner
+from odradek.spark_jobs.tables import columns as c
+from odradek.spark_jobs.tables._batch import RECORD, caching, decode_batch
+from odradek.spark_jobs.tables._progress import locate
+from odradek.spark_jobs.tables._ranges import read_ranges
+from odradek.spark_jobs.tables._sql import configured
+from odradek.spark_jobs.tables.decoding import JsonValues, RawValues, RegistryValues, Values
+from odradek.spark_jobs.tables.formats import Table
+from odradek.spark_jobs.tables.jars import DELTA, ICEBERG
+from odradek.spark_jobs.tables.sql import SUBSTITUTION, quoted
+from odradek.timer.clock import SystemClock
+
+if TYPE_CHECKING:
+    from pyspark.sql import DataFrame, SparkSession
+
+logger = logging.getLogger("spark_jobs.history")
+
+_NOT_ALLOWED = ("assign", "columns", "includeheaders", "starting", "ending", "odradek.group.")
+
+
+def read_history(
+    spark: SparkSession,
+    path: str,
+    options: Mapping[str, str],
+    *,
+    format: Literal["delta", "iceberg"],
+    iceberg_table: str | None = None,
+    registry: str | None = None,
+    json_schema: str | None = None,
+    message: str | None = None,
+    user: str | None = None,
+    password: str | None = None,
+    ca: str | None = None,
+    context: str | None = None,
+) -> DataFrame:
+    """The current version of the append table at ``path``, followed by the records that its topics have received since.
+
+    ``options`` are those of the source, with the brokers and ``subscribe`` or ``subscribePattern``. The other arguments
+    are those that the table is written with; ``json_schema`` is the schema's text. The newest records are read and
+    decoded by this call, so every query on the result sees the same rows. Those that the job would reject are left out.
+
+    Raises ValueError (also as OptionError), RegistryError, and DataLossError if records after the table are gone.
+    """
+    if format not in (DELTA, ICEBERG) or (iceberg_table is not None and format != ICEBERG):
+        raise ValueError(f"format is {format!r}; expected 'delta' or 'iceberg', and the latter with iceberg_table")
+    if registry is not None and json_schema is not None:
+        raise ValueError("registry and json_schema cannot be combined")
+    for name in options:
+        if name.lower().startswith(_NOT_ALLOWED):
+            raise OptionError(f"option {name} is not valid in read_history; filter the DataFrame instead")
+    read = ReadOptions.parse(with_defaults(options), streaming=False)
+    values: Values = RawValues() if json_schema is None else JsonValues(json_schema)
+    if registry is not None:
+        values = RegistryValues(open_registry(registry, user=user, password=password, ca=ca, context=context), message)
+    try:
+        with configured(spark, {SUBSTITUTION: "false"}):
+            files = Files(spark, path.rstrip("/"))
+            table = open_table(format, files.uri, iceberg_table, spark)
+            if not table.exists() or table.mode() != "append":
+                raise ValueError(f"{iceberg_table or path} is not a table of `odradek spark table` without --upsert")
+            return _joined(spark, table, Checkpoint(files, checkpoint_name(format)), read, values)
+    except click.ClickException as error:
+        raise ValueError(error.message) from None
+
+
+def _joined(spark: Any, table: Table, checkpoint: Checkpoint, options: ReadOptions, values: Values) -> DataFrame:
+    # Only a table of an earlier release needs its checkpoint. A running job may move it at any moment.
+    head, note = locate(spark, table, options, checkpoint.reached() if table.note() is None else None)
+    stored: DataFrame = table.read_at(head)
+    typed = [each for each in stored.schema if not each.name.startswith(c.PREFIX)]
+    if isinstance(values, RawValues) and any((each.name, each.dataType) != ("value", t.BinaryType()) for each in typed):
+        raise ValueError("the table has decoded columns; pass the registry or json_schema that it is written with")
+    start = note.position
+    if start is not None:
+        wanted = {each: at for each, at in start.offsets.items() if options.subscription.matches(each[0])}
+        if others := {topic for topic, _ in start.offsets.keys() - wanted.keys()}:
+            stored = stored.where(~f.col(c.TOPIC).isin(sorted(others)))
+        start = Position(wanted, {topic: known for topic, known in start.topic_ids.items() if topic not in others})
+    records = _tail(spark, options, start)
+    if records is None:
+        return stored
+    with caching() as cached:
+        batch = decode_batch(cached(records), values, table, stored.schema, cached)
+        tail = table.with_periods(batch.rows).localCheckpoint()
+    if batch.failed:
+        logger.warning("left out %d rejected records that follow the table's offsets", batch.failed)
+    return _widened(stored, batch.schema).union(tail)
+
+
+def _tail(spark: Any, options: ReadOptions, start: Position | None) -> Any:
+    """The records that the job's next batch would read, or None if there are none."""
+    with ClusterMetadata(options) as metadata:
+        planner = StreamPlanner(options, metadata, SystemClock())
+        begin = INITIAL if start is None else start.to_json()
+        end = planner.latest_offset(begin, ReadAllAvailable())
+        ranges = planner.ranges(begin, end)
+        if not ranges:
+            return None
+        firsts = earliest(metadata, [(each.topic, each.partition) for each in ranges])
+        for each in ranges:
+            if (first := firsts[each.topic, each.partition]) > each.start:
+                data_loss_reporter(options, logger.warning)(
+                    f"the table ends at offset {each.start} of {each.topic}-{each.partition}, and the topic now starts "
+                    f"at {first}"
+                )
+        return read_ranges(spark, metadata, options, ranges, Position.parse(end)).select(*RECORD)
+
+
+def _widened(rows: DataFrame, schema: Any) -> DataFrame:
+    """The table's rows with null in the fields that only newer records have."""
+    if not any(c.additions(rows.schema, schema)):
+        return rows
+    own = [f.col(name).alias(name.removeprefix(c.PREFIX)) for name in c.RECORD.names]
+    value = f.when(~f.col(c.TOMBSTONE), True).alias("value")
+    records = rows.select(*own, value, f.struct(*map(quoted, rows.columns)).alias("row"))
+    widened: DataFrame = c.table_rows(records, "row", schema)
+    return widened
+
+
+__all__ = ["read_history"]
