@@ -13,12 +13,13 @@ from tests.support.paths import ROOT
 
 SUITES = list(BUDGETS[tiers.LONG])
 _BULK_FILES = [f"tests/contract/test_client_{name}.py" for name in ("confluent", "kcat", "python")]
+_TABLE_FILES = ["table_cases", "test_table_options", "test_table_recovery"]
 SPECIAL = {
     "on-kafka": ({}, ["-m", "on_kafka", "tests"]),
     "bulk": ({"ODRADEK_TEST_BULK": "1"}, ["-m", "not on_kafka", *_BULK_FILES]),
     "fallback": ({"ODRADEK_NO_EXTENSIONS": "1"}, ["-m", "not on_kafka", "tests/unit/log", "tests/contract"]),
     "spark-versions": ({"ODRADEK_TEST_ALL_SPARKS": "1"}, ["tests/spark/test_releases.py"]),
-    "spark-tables": ({}, ["tests/spark/table_cases.py"]),
+    "spark-tables": ({}, [f"tests/spark/{name}.py" for name in _TABLE_FILES]),
     "migration": ({}, ["tests/docker/migration.py"]),
 }
 """Variables and pytest arguments of the suites that are not simply the long tests of some files."""
