@@ -4,6 +4,8 @@ The table is a Delta Lake table partitioned by day, and lacks the last 1% of the
 session and must return the same results. "history" includes the call of `read_history`, which reads and decodes the
 tail; "reused" is a further query on its DataFrame. The connector is tuned as in `benchmarks.spark_source`, and the
 faster of its two implementations counts. It reads the whole topic for the filter too, which is on a field of the value.
+"time range" is the connector limited to that day by its timestamp options, which works where the field equals the
+record's timestamp, as it does here.
 
     python -m benchmarks.spark_history [--quick] [--json] [--rows 5000000] [--rounds 3] [--data DIRECTORY]
 
@@ -59,11 +61,14 @@ from tests.support.cluster import CLOCK, running_cluster
 from tests.support.fetched import fetched_once
 
 TOPIC, PARTITIONS = "clicks", 4
-FIRST_MS, SPAN_MS = 1_767_225_600_000, 30 * 86_400_000  # from 2026-01-01
+DAY_MS = 86_400_000
+FIRST_MS, SPAN_MS = 1_767_225_600_000, 30 * DAY_MS  # from 2026-01-01
+DAY_START_MS = FIRST_MS + 14 * DAY_MS
+FILTER = "one day, three columns"
 DAY = "at >= timestamp'2026-01-15' AND at < timestamp'2026-01-16'"
 WARM_RUNS = 3
 QUERIES: dict[str, Callable[[Any], Any]] = {
-    "one day, three columns": lambda rows: rows.where(DAY).agg(f.count("user"), f.sum("id"), f.max("page")),
+    FILTER: lambda rows: rows.where(DAY).agg(f.count("user"), f.sum("id"), f.max("page")),
     "full aggregate": lambda rows: rows.groupBy("page").agg(
         f.count("user"), f.sum("id"), f.max("at"), f.max("price"), f.sum(f.size("tags"))
     ),
@@ -114,9 +119,9 @@ def prepare(spark: Any, source: dict[str, str], data: Path, rows: int) -> None:
 def queries(spark: Any, source: dict[str, str], data: Path, rows: int) -> dict[str, Query]:
     """Each query on each side. One that returns another result than the first side raises AssertionError."""
 
-    def theirs(v1: bool) -> Any:
-        spark.conf.set("spark.sql.sources.useV1SourceList", "parquet,kafka" if v1 else "parquet")
-        records = spark.read.format("kafka").options(**source, **CONNECTOR_TUNED).load()
+    def theirs(v1: bool, **limits: int) -> Any:
+        spark.conf.set("spark.sql.sources.useV1SourceList", "avro,csv,json,orc,parquet,text" + ",kafka" * v1)
+        records = spark.read.format("kafka").options(**source, **CONNECTOR_TUNED, **limits).load()
         return records.select(from_avro(f.expr("substring(value, 6)"), json.dumps(SCHEMA)).alias("v")).select("v.*")
 
     def ours() -> Any:
@@ -126,6 +131,7 @@ def queries(spark: Any, source: dict[str, str], data: Path, rows: int) -> dict[s
     sides = {
         "connector V1": lambda: theirs(True),
         "connector V2": lambda: theirs(False),
+        "time range": lambda: theirs(True, startingTimestamp=DAY_START_MS, endingTimestamp=DAY_START_MS + DAY_MS),
         "history": ours,
         "reused": lambda: kept,
     }
@@ -142,6 +148,7 @@ def queries(spark: Any, source: dict[str, str], data: Path, rows: int) -> dict[s
         f"{title}: {side}": Query(checked(title, side), rows, 0, f"{title}: connector")
         for title in QUERIES
         for side in sides
+        if side != "time range" or title == FILTER
     }
 
 

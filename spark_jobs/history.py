@@ -62,7 +62,8 @@ def read_history(
     are those that the table is written with; ``json_schema`` is the schema's text. The newest records are read and
     decoded by this call, so every query on the result sees the same rows. Those that the job would reject are left out.
 
-    Raises ValueError (also as OptionError), RegistryError, and DataLossError if records after the table are gone.
+    Raises ValueError (also as OptionError), RegistryError, SubscriptionError, and DataLossError if records after the
+    table are gone.
     """
     if format not in (DELTA, ICEBERG) or (iceberg_table is not None and format != ICEBERG):
         raise ValueError(f"format is {format!r}; expected 'delta' or 'iceberg', and the latter with iceberg_table")
@@ -113,6 +114,8 @@ def _joined(spark: Any, table: Table, checkpoint: Checkpoint, options: ReadOptio
 def _tail(spark: Any, options: ReadOptions, start: Position | None) -> Any:
     """The records that the job's next batch would read, or None if there are none."""
     with ClusterMetadata(options) as metadata:
+        if start is None or not start.offsets:
+            metadata.partitions(options)  # a topic that neither the table nor the cluster has is an error
         planner = StreamPlanner(options, metadata, SystemClock())
         begin = INITIAL if start is None else start.to_json()
         end = planner.latest_offset(begin, ReadAllAvailable())
