@@ -17,6 +17,7 @@ from odradek.spark_jobs.schemas.decoders import MissingPackageError
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._identities import Keyed
 from odradek.spark_jobs.tables._keys import NO_KEY
+from odradek.spark_jobs.tables._layout import LAYOUT_PROPERTY, Layout
 from odradek.spark_jobs.tables._letters import REASON_CHARACTERS, record_bytes
 from odradek.spark_jobs.tables._partitioning import refusal
 from odradek.spark_jobs.tables.decoding import DECODED, Group, Values, undecoded
@@ -36,6 +37,8 @@ class Batch:
     failed: int
     largest: int
     """The size of the largest rejected record."""
+    layout: str | None = None
+    """The new value of `LAYOUT_PROPERTY`, if any."""
 
 
 @contextlib.contextmanager
@@ -65,7 +68,11 @@ def decode_batch(
     Schemas add their columns in the order of their first decoded records, so batch boundaries do not change the result
     within a partition.
     """
-    decode = functools.partial(_groups, values=values, upsert=upsert and keyed is None)
+    try:
+        layout = Layout(table.read(), table.properties().get(LAYOUT_PROPERTY))
+    except c.SchemaConflictError as error:
+        raise click.ClickException(str(error)) from None
+    decode = functools.partial(_groups, values=values, upsert=upsert and keyed is None, layout=layout)
     decoded = decode(records) if keyed is None else keyed.groups(records, table, keep, decode)
     groups = [each._replace(records=keep(_checked(table, each))) for each in decoded]
     usable: list[Group] = []
@@ -87,16 +94,16 @@ def decode_batch(
     rows = [c.table_rows(each.records.where(f.isnull(ERROR)), DECODED, schema) for each in usable]
     reason = f.substring(ERROR, 1, REASON_CHARACTERS).alias(ERROR)
     rejected = _union([each.records.where(f.isnotnull(ERROR)).select(*RECORD, reason) for each in groups])
-    return Batch(schema, _union(rows), accepted, rejected, failed, largest)
+    return Batch(schema, _union(rows), accepted, rejected, failed, largest, layout.changed())
 
 
-def _groups(records: Any, values: Values, upsert: bool) -> list[Group]:
+def _groups(records: Any, values: Values, upsert: bool, layout: Layout) -> list[Group]:
     """Every record in exactly one group."""
     is_keyless = f.isnull("key") & f.lit(upsert)
     is_decoded = f.isnotnull("value") & ~is_keyless
     others = undecoded(records.where(~is_decoded), f.when(is_keyless, NO_KEY))
     try:
-        return [others, *values.groups(records.where(is_decoded))]
+        return [others, *values.groups(records.where(is_decoded), layout)]
     except (RegistryError, MissingPackageError) as error:
         raise click.ClickException(str(error)) from None
 
