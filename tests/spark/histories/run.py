@@ -4,6 +4,8 @@ import random
 import shutil
 
 from confluent_kafka import Producer
+from pyarrow import parquet
+from pyiceberg.table import StaticTable
 
 from tests.spark.histories.generate import PARTITIONS
 from tests.spark.histories.model import Model
@@ -38,7 +40,7 @@ def play(history, cluster, job, directory):
                 job().run(*command)
             else:
                 (job().kill if each.is_kill else job().crash)(each.crash, *command)
-    _compare_rows(read_table(history.table, path), model, sent, topic)
+    _compare_table(history.table, path, model, sent, topic)
     _compare_letters(committed_records(cluster, dead), model, sent, topic)
     return len(model.rows), len(model.rejected)
 
@@ -64,24 +66,37 @@ def _produce(cluster, topic, records, partitions):
     return [places[number] for number in range(len(records))]
 
 
-def _without_nulls(value):
+def _without(value, absent):
+    """The value without the fields whose values are among `absent`."""
     if isinstance(value, dict):
-        return {name: _without_nulls(each) for name, each in value.items() if each is not None}
-    return [_without_nulls(each) for each in value] if isinstance(value, list) else value
+        return {name: _without(each, absent) for name, each in value.items() if each not in absent}
+    return [_without(each, absent) for each in value] if isinstance(value, list) else value
 
 
-def _compare_rows(table, model, sent, topic):
+def _compare_table(kind, path, model, sent, topic):
+    table = read_table(kind, path)
     own = {name for name in table.column_names if not name.startswith("_kafka_")}
     assert {name.partition("__")[0] for name in own} == model.columns.keys(), (own, list(model.columns))
-    rows = table.to_pylist()
+    if kind == "delta":
+        _compare_rows(table.to_pylist(), model, sent, topic, [None])
+        return
+    # pyiceberg 0.12 reads a null array of structs as empty, so only the snapshot's files can show the difference.
+    _compare_rows(table.to_pylist(), model, sent, topic, [None, []])
+    files = [task.file.file_path for task in StaticTable.from_metadata(str(path)).scan().plan_files()]
+    rows = [row for each in files for row in parquet.read_table(each.removeprefix("file:")).to_pylist()]
+    rows.sort(key=lambda row: (row["_kafka_partition"], row["_kafka_offset"]))
+    _compare_rows(rows, model, sent, topic, [None])
+
+
+def _compare_rows(rows, model, sent, topic, absent):
     places = [(row["_kafka_partition"], row["_kafka_offset"]) for row in rows]
     assert places == sorted(model.rows), f"rows at {places}, expected at {sorted(model.rows)}"
     for place, row in zip(places, rows, strict=True):
         key, value, headers = sent[place]
         found = [row[f"_kafka_{name}"] for name in ("topic", "key", "tombstone")]
         found += [[(each["key"], each["value"]) for each in row["_kafka_headers"]]]
-        found += [_without_nulls({name: row[name] for name in own})]
-        expected = [topic, key, value is None, headers, model.rows[place]]
+        found += [_without({name: each for name, each in row.items() if not name.startswith("_kafka_")}, absent)]
+        expected = [topic, key, value is None, headers, _without(model.rows[place], absent)]
         assert found == expected, f"the row at {place} is\n{found}, expected\n{expected}"
 
 

@@ -1,6 +1,5 @@
 """A few generated histories. `python -m tests.spark.histories` runs any range of seeds."""
 
-
 from tests.spark.histories.generate import history
 from tests.spark.histories.run import play
 from tests.spark.test_table import job, kind  # noqa: F401
