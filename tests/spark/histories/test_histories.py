@@ -1,15 +1,16 @@
 """A few generated histories. `python -m tests.spark.histories` runs any range of seeds."""
 
+import pytest
+
 from tests.spark.histories.generate import history
+from tests.spark.histories.jobs import Jobs
 from tests.spark.histories.run import play
-from tests.spark.test_table import job, kind  # noqa: F401
-
-# ruff: noqa: F811
-
-SEEDS = {"delta": 0, "iceberg": 7}
 
 
-def test_a_history_matches_the_model(job, kind, cluster, tmp_path):
-    rows, letters = play(history(SEEDS[kind]), cluster, lambda: job, tmp_path)
-    assert rows > 0
-    assert letters > 0
+@pytest.mark.parametrize("seeds", [[6], [5, 7]], ids=["delta", "iceberg"])
+def test_histories_match_the_model(seeds, cluster, tmp_path):
+    with Jobs(history(seeds[0]).table, tmp_path) as jobs:
+        for seed in seeds:
+            rows, letters = play(history(seed), cluster, jobs, tmp_path / str(seed))
+            assert rows > 0
+            assert letters > 0
