@@ -22,7 +22,7 @@ from odradek.spark_jobs.tables._change_events import CREATE, DELETE, PLACEHOLDER
 from odradek.spark_jobs.tables._connect_columns import MAYBE_DOUBLE, Type, arrow_type
 from odradek.spark_jobs.tables._identities import ID, Keep, Keyed, Reading, State, extended
 from odradek.spark_jobs.tables._unavailable import Version, origins
-from odradek.spark_jobs.tables._upsert import Matching
+from odradek.spark_jobs.tables._upsert import Matching, detached
 from odradek.spark_jobs.tables.decoding import DECODED, Group, undecoded
 from odradek.spark_jobs.tables.formats import Table
 from odradek.spark_jobs.tables.sql import quoted
@@ -73,7 +73,7 @@ class Debezium(Keyed):
             groups.append(Group(_typed(events.where(f.col(_TYPES).isin(texts)), types), "the change event"))
         return groups
 
-    def resolve(self, table: Table, rows: Any, state: State, keep: Keep) -> tuple[Any, Matching, State]:
+    def resolve(self, table: Table, rows: Any, state: State) -> tuple[Any, Matching, State]:
         """A truncate goes to one partition, so rows from before it may come in later batches. The state has it."""
         is_truncate = f.col(_OP) == TRUNCATE
         last = f.max(f.when(is_truncate, f.struct(f.unix_millis(_TIME), _POSITION)))
@@ -84,7 +84,7 @@ class Debezium(Keyed):
         is_current = ~f.expr(_is_truncated(truncates).format(row=""))
         rows = rows.where(~is_truncate & is_current)
         if any((each[3] or 0) > 0 for each in found):
-            rows = keep(_completed(rows, table.read().where(is_current)))
+            rows = detached(_completed(rows, table.read().where(is_current)))
             if count := rows.where(f.size(_UNAVAILABLE) > 0).count():
                 say(
                     f"{counted(count, 'change event')} had unavailable values that no earlier row has. They are null, "

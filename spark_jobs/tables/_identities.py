@@ -18,7 +18,7 @@ from odradek.schemas.errors import RecordError
 from odradek.spark_jobs.schemas.apply import ERROR, spark_type
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._keys import KeyReader, KeyRule
-from odradek.spark_jobs.tables._upsert import Matching, latest, merge_view
+from odradek.spark_jobs.tables._upsert import Matching, detached, latest, merge_view
 from odradek.spark_jobs.tables.decoding import Group, undecoded
 from odradek.spark_jobs.tables.formats import Table
 
@@ -83,7 +83,7 @@ class Keyed:
         refused = undecoded(identified.where(f.isnotnull(ERROR)), f.col(ERROR))
         return [refused, *decode(identified.where(f.isnull(ERROR)).drop(ERROR))]
 
-    def resolve(self, table: Table, rows: Any, state: State, keep: Keep) -> tuple[Any, Matching, State]:
+    def resolve(self, table: Table, rows: Any, state: State) -> tuple[Any, Matching, State]:
         """The rows to merge, how they match the table's, and the state for the commit."""
         return rows, Matching(ID), state
 
@@ -124,12 +124,11 @@ class Keyed:
             names = [*own, ID, KEY_JSON]
             rows = found.select(names).union(table.read().where(f.isnotnull(ID)).select(names))
             winners = latest(rows, Matching(ID)).select(*own, f.lit(True).alias(_IS_LATEST))
+            ranked = rows.alias("r").join(winners.alias("w"), f.expr(_same(own, "r", "w")), "left")
             merge_view(
                 rows.sparkSession,
                 table.name,
-                rows.alias("r")
-                .join(winners.alias("w"), f.expr(_same(own, "r", "w")), "left")
-                .select("r.*", _IS_LATEST),
+                detached(ranked.select("r.*", _IS_LATEST)),
                 "identities",
                 f"{_same(own, 't', 's')} WHEN MATCHED AND s.{_IS_LATEST} IS NULL THEN DELETE WHEN MATCHED AND "
                 f"t.{ID} IS NULL THEN UPDATE SET {ID} = s.{ID}, {KEY_JSON} = s.{KEY_JSON}",

@@ -58,6 +58,14 @@ def latest(rows: Any, matching: Matching) -> Any:
     return rows
 
 
+def detached(rows: Any) -> Any:
+    """Rows that were computed from the table, as the source of a MERGE.
+
+    Spark 4.1 cannot plan a MERGE from a temporary view that reads an Iceberg table.
+    """
+    return rows.localCheckpoint()
+
+
 def merge_view(spark: Any, table: str, rows: Any, name: str, clauses: str) -> None:
     """Run a MERGE of the rows, as ``s``, into the table, as ``t``. `clauses` is all that follows ON."""
     view = f"odradek_{name.replace('-', '_')}"

@@ -79,7 +79,7 @@ class BatchWriter:
             if self.upsert and batch.accepted:
                 matching = BY_KEY
                 if self.keyed is not None:
-                    rows, matching, state = self.keyed.resolve(table, rows, note.state, cached)
+                    rows, matching, state = self.keyed.resolve(table, rows, note.state)
                     note = replace(note, state=state)
                 with table.marked(end, note.state):
                     table.upsert(rows, checkpoint.query_id(), matching)
