@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import inspect
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
@@ -103,9 +104,15 @@ def _groups(records: Any, values: Values, upsert: bool, layout: Layout) -> list[
     is_decoded = f.isnotnull("value") & ~is_keyless
     others = undecoded(records.where(~is_decoded), f.when(is_keyless, NO_KEY))
     try:
-        return [others, *values.groups(records.where(is_decoded), layout)]
+        return [others, *groups_of(values, records.where(is_decoded), layout)]
     except (RegistryError, MissingPackageError) as error:
         raise click.ClickException(str(error)) from None
+
+
+def groups_of(values: Values, records: Any, layout: Layout) -> Iterator[Group]:
+    """The groups of any `Values`, also of a caller's class that was written for a release without layouts."""
+    takes_layout = "layout" in inspect.signature(values.groups).parameters
+    return values.groups(records, layout) if takes_layout else values.groups(records)
 
 
 def _checked(table: Table, group: Group) -> Any:

@@ -160,7 +160,7 @@ def test_key_and_value_by_their_headers_with_dead_letters(spark: Any, cluster: C
         assert both.columns == frame.columns
         assert [(row.key, row.value) for row in both.collect()] == [(7, b"whole")]
         with pytest.raises(ValueError, match="a dead letter is the original record"):
-            from_schema_registry(first.withColumn("key", first.key.cast("long")), url, subject="t-value", **settings)
+            from_schema_registry(first.withColumn("key", first.key.isNull()), url, subject="t-value", **settings)
     found = {(bytes(row.key), bytes(row.value)) for row in reader(spark, cluster, dead).collect()}
     assert found == {each[:2] for each in bad}
 

@@ -18,6 +18,7 @@ from pyspark.sql import types as t
 from odradek.schemas.protobuf import compile_schema
 from odradek.schemas.registry import AVRO, JSON, PROTOBUF, FolderRegistry, Schema
 from odradek.spark_jobs.schemas.apply import NULL, Decode, make_decoder, spark_type
+from odradek.spark_jobs.tables._batch import groups_of
 from odradek.spark_jobs.tables._layout import Layout
 from odradek.spark_jobs.tables._table_decoder import DecodeForTable, grown
 from odradek.spark_jobs.tables.columns import SchemaConflictError, merged, value_columns
@@ -296,6 +297,12 @@ def test_a_rejected_record_names_its_field():
     assert "field f.g: the value does not fit the type string" in error(JSON, STRING, "\ud800")
     assert "field f.g: the value does not fit" in error(AVRO, logical("long", "timestamp-millis"), 2**62)
     assert "data.f.g must be integer" in error(JSON, INTEGER, "x")
+
+
+def test_a_custom_decoding_need_not_take_the_layout():
+    released, current = (lambda records: [records]), (lambda records, layout=None: [records, layout])
+    assert groups_of(SimpleNamespace(groups=released), "records", "layout") == ["records"]
+    assert groups_of(SimpleNamespace(groups=current), "records", "layout") == ["records", "layout"]
 
 
 def test_entries_of_columns_that_were_never_added_are_ignored():
