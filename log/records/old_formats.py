@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import struct
 import zlib
+from array import array
 from collections.abc import Iterable, Iterator, Sequence
 
 from odradek.log.errors import (
@@ -184,15 +185,16 @@ class LegacyBatch(CodecAttributes):
         if value is None:
             raise InvalidRecordError("a compressed message has no value")
         plain = decompress(self.codec, value, limit, check_lz4_header=self.magic > 0)
-        inner = list(_strict_entries(plain))
+        inner = array("q", _inner_positions(plain))  # an object for each would take several times the data
         if not inner:
             raise InvalidRecordError("a compressed message has no inner message")
         # From magic 1 on inner offsets count from 0, and the wrapper has the offset of the last one. A producer that
         # has not assigned offsets leaves the wrapper at 0.
         relative = self.magic > 0 and self.last_offset != 0
-        shift = self.last_offset - inner[-1].last_offset if relative else 0
+        shift = self.last_offset - LegacyBatch(plain, inner[-1]).last_offset if relative else 0
         append_time = self.max_timestamp if self.timestamp_type == LOG_APPEND_TIME else None
-        for entry in inner:
+        for position in inner:
+            entry = LegacyBatch(plain, position)
             yield entry.last_offset + shift, entry.max_timestamp if append_time is None else append_time, entry
 
     def key_and_value(self) -> tuple[bytes | None, bytes | None]:
@@ -217,13 +219,13 @@ class LegacyBatch(CodecAttributes):
         return bytes(memoryview(self.buffer)[position : position + length]), position + length
 
 
-def _strict_entries(data: bytes) -> Iterator[LegacyBatch]:
+def _inner_positions(data: bytes) -> Iterator[int]:
     position = 0
     while position < len(data):
         head = peek(data, position)
         if head is None or position + head[1] > len(data):
             raise InvalidRecordError("an inner message is truncated")
-        yield LegacyBatch(data, position)
+        yield position
         position += head[1]
 
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
+from itertools import islice
 from typing import NamedTuple
 
 from odradek.broker.console.records._budget import HELD_BYTES, MIB, RECORD_BYTES, RECORD_HEADERS, give_way
@@ -14,17 +15,18 @@ from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_APPEND_TIME, 
 from odradek.log.records.compression import DECOMPRESSION_LIMIT, Codec, codec_for
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import Record, iter_records
-from odradek.log.records.varint import decode_varint, decode_varlong
+from odradek.log.records.varint import decode_varint, decode_varlong, encode_varint
 
 PIECE_BYTES = 16 * 1024
 PIECE_RECORDS = 64
-LEGACY_BYTES = 4 * MIB
+LEGACY_BYTES = RECORD_BYTES
 """The limit for a compressed message of the old formats, which can only be expanded whole."""
 UNSTREAMED_BYTES = 32 * MIB
 """The limit for a batch whose decompressor keeps all of its output."""
 _READERS = READERS | {Codec.GZIP: partial(read_gzip, slice_bytes=1024)}
 """A slice of gzip can expand a thousandfold."""
 _VARINT_BYTES = 5
+_RECORD_OBJECT_BYTES = 256
 _ZSTD_SINGLE_SEGMENT = 0x20
 _ZSTD_WINDOW_16_MIB = 14 << 3
 
@@ -35,27 +37,27 @@ class Unreadable(NamedTuple):
     offset: int
     timestamp: int
     reason: str
+    start: Record | None = None
+    """If only the headers are too many: the record with the first of them."""
+    header_count: int = 0
 
 
 Entry = Record | Unreadable
 
 
 class _Piece(NamedTuple):
-    """Consecutive records as an uncompressed batch, or one that was skipped."""
+    """Consecutive records, as an uncompressed batch or already parsed."""
 
     last_offset: int
     size: int
-    content: RecordBatch | Unreadable
+    content: RecordBatch | Sequence[Entry]
 
     def entries(self) -> list[Entry]:
-        return [self.content] if isinstance(self.content, Unreadable) else list(iter_records(self.content))
+        return list(iter_records(self.content) if isinstance(self.content, RecordBatch) else self.content)
 
 
 def entries_from(batch: RecordBatch | LegacyBatch, start: int) -> Iterator[Entry]:
     """The records at or after an offset, oldest first. Raises `LogError`."""
-    if isinstance(batch, LegacyBatch):
-        yield from (each for each in batch.iter_records(LEGACY_BYTES) if each.offset >= start)
-        return
     for piece in _pieces(batch):
         if piece.last_offset >= start:
             yield from (each for each in piece.entries() if each.offset >= start)
@@ -63,9 +65,6 @@ def entries_from(batch: RecordBatch | LegacyBatch, start: int) -> Iterator[Entry
 
 def entries_before(batch: RecordBatch | LegacyBatch, stop: int) -> Iterator[Entry]:
     """The records before an offset, newest first. A large batch is decompressed several times. Raises `LogError`."""
-    if isinstance(batch, LegacyBatch):
-        yield from reversed([each for each in batch.iter_records(LEGACY_BYTES) if each.offset < stop])
-        return
     while True:
         tail: deque[_Piece] = deque()
         size, last_dropped = 0, None
@@ -131,7 +130,20 @@ def _is_streamed(codec: Codec, payload: memoryview) -> bool:
     return True
 
 
-def _pieces(batch: RecordBatch) -> Iterator[_Piece]:
+def _pieces(batch: RecordBatch | LegacyBatch) -> Iterator[_Piece]:
+    return _legacy_pieces(batch) if isinstance(batch, LegacyBatch) else _batch_pieces(batch)
+
+
+def _legacy_pieces(batch: LegacyBatch) -> Iterator[_Piece]:
+    records = batch.iter_records(LEGACY_BYTES)
+    while piece := list(islice(records, PIECE_RECORDS)):
+        size = sum(_RECORD_OBJECT_BYTES + len(each.key or b"") + len(each.value or b"") for each in piece)
+        yield _Piece(piece[-1].offset, size, piece)
+        if len(piece) == PIECE_RECORDS:
+            give_way()
+
+
+def _batch_pieces(batch: RecordBatch) -> Iterator[_Piece]:
     stream, total = _Stream(batch), 0
     while window := stream.peek(PIECE_BYTES):
         give_way()
@@ -143,19 +155,26 @@ def _pieces(batch: RecordBatch) -> Iterator[_Piece]:
         stream.take(size, data if size <= RECORD_BYTES else None)
         if size > RECORD_BYTES:
             reason = f"it has {size:,} bytes, and the console reads at most {RECORD_BYTES // MIB} MiB"
-        elif size > PIECE_BYTES and _header_count(data) > RECORD_HEADERS:
+            is_append_time = batch.timestamp_type == LOG_APPEND_TIME
+            timestamp = batch.max_timestamp if is_append_time else batch.base_timestamp + time_delta
+            yield _Piece(offset, 0, [Unreadable(offset, timestamp, reason)])
+        elif size > PIECE_BYTES and (headers := _cut_headers(data)) > RECORD_HEADERS:
+            (start,) = iter_records(_plain(data, 1))
             reason = f"it has more than {RECORD_HEADERS:,} headers"
+            size = len(data) + _RECORD_OBJECT_BYTES * RECORD_HEADERS
+            yield _Piece(offset, size, [Unreadable(offset, start.timestamp, reason, start, headers)])
         else:
-            plain = RecordBatch(data)
-            plain.batch_length, plain.record_count = len(data) - LOG_OVERHEAD, count
-            plain.attributes &= ~CODEC_MASK
-            yield _Piece(offset, size, plain)
-            continue
-        is_append_time = batch.timestamp_type == LOG_APPEND_TIME
-        timestamp = batch.max_timestamp if is_append_time else batch.base_timestamp + time_delta
-        yield _Piece(offset, 0, Unreadable(offset, timestamp, reason))
+            yield _Piece(offset, size, _plain(data, count))
     if total != batch.record_count:
         raise InvalidRecordError(f"the batch declares {batch.record_count} records and has {total}")
+
+
+def _plain(data: bytearray, count: int) -> RecordBatch:
+    """A batch of its original header and some of its decompressed records."""
+    plain = RecordBatch(data)
+    plain.batch_length, plain.record_count = len(data) - LOG_OVERHEAD, count
+    plain.attributes &= ~CODEC_MASK
+    return plain
 
 
 def _whole_records(window: bytes) -> tuple[int, int, int]:
@@ -178,10 +197,21 @@ def _head(data: Buffer, position: int) -> tuple[int, int, int]:
     return time_delta, *decode_varint(data, position)
 
 
-def _header_count(single: bytearray) -> int:
-    """The number of headers in a batch of one record."""
-    position = _head(single, HEADER_SIZE)[2]
-    for _ in ("key", "value"):
-        length, position = decode_varint(single, position)
+def _cut_headers(single: bytearray) -> int:
+    """Leave at most `RECORD_HEADERS` headers in a batch of one record, and return how many it had."""
+    count_at = _after_fields(single, _head(single, HEADER_SIZE)[2], 2)
+    count, first = decode_varint(single, count_at)
+    if count > RECORD_HEADERS:
+        del single[_after_fields(single, first, 2 * RECORD_HEADERS) :]
+        single[count_at:first] = encode_varint(RECORD_HEADERS)
+        body = decode_varint(single, HEADER_SIZE)[1]
+        single[HEADER_SIZE:body] = encode_varint(len(single) - body)
+    return count
+
+
+def _after_fields(data: bytearray, position: int, count: int) -> int:
+    """The position after this many keys and values."""
+    for _ in range(count):
+        length, position = decode_varint(data, position)
         position += max(0, length)
-    return decode_varint(single, position)[0]
+    return position

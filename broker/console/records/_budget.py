@@ -21,7 +21,7 @@ RECORD_HEADERS = 10_000
 HELD_BYTES = 8 * MIB
 """The records that wait for their place in a page; also the end of a batch that is read backwards."""
 DECODED_BYTES = 2 * MIB
-"""The largest key or value that is turned into objects."""
+"""The longest JSON text that the field filter turns into objects."""
 WAIT_MS = 10_000
 
 

@@ -14,6 +14,7 @@ import struct
 from collections.abc import Callable
 from typing import Any
 
+from odradek.broker.console.records._json_pieces import SHORT_BYTES, Utf8
 from odradek.network.json_text import parse_json
 from odradek.schemas.decimals import decimal_text
 from odradek.timer.plurals import counted
@@ -52,20 +53,22 @@ class AvroSchema:
         except (KeyError, TypeError, AttributeError, ValueError, OverflowError, RecursionError) as error:
             raise AvroError(f"Avro: the schema has a missing or malformed attribute: {error}") from None
 
-    def decode(self, data: bytes) -> Any:
-        """The value that all of `data` is, with or without a registry's head. Raises `AvroError`."""
+    def decode(self, data: bytes, *, is_lazy: bool = False) -> Any:
+        """The value that all of `data` is, with or without a registry's head. Raises `AvroError`.
+
+        With `is_lazy`, long strings are `Utf8` objects for `write_json`.
+        """
         if len(data) > _REGISTRY_HEAD and data[0] == 0:
             try:
-                return self._whole(data, _REGISTRY_HEAD)
+                return self._whole(_Reader(data, _REGISTRY_HEAD, is_lazy), len(data))
             except AvroError:
                 pass
-        return self._whole(data, 0)
+        return self._whole(_Reader(data, 0, is_lazy), len(data))
 
-    def _whole(self, data: bytes, start: int) -> Any:
-        reader = _Reader(data, start)
+    def _whole(self, reader: _Reader, size: int) -> Any:
         value = self._read(reader, 0)
-        if reader.position != len(data):
-            raise AvroError(f"Avro: {counted(len(data) - reader.position, 'byte')} left over after the value")
+        if reader.position != size:
+            raise AvroError(f"Avro: {counted(size - reader.position, 'byte')} left over after the value")
         return value
 
     def _of(self, schema: Any, space: str, depth: int) -> Read:
@@ -136,8 +139,9 @@ def _full_name(schema: Any, space: str) -> str:
 
 
 class _Reader:
-    def __init__(self, data: bytes, position: int) -> None:
+    def __init__(self, data: bytes, position: int, is_lazy: bool) -> None:
         self._data = data
+        self._is_lazy = is_lazy
         self.position = position
         self._items_left = MAX_ITEMS
         self._text_left = MAX_SCHEMA_TEXT
@@ -170,6 +174,10 @@ class _Reader:
                 return (value >> 1) ^ -(value & 1)
             shift += 7
         raise AvroError("Avro: a number is too long")
+
+    def string(self) -> str | Utf8:
+        data = self.bytes()
+        return Utf8(memoryview(data)) if self._is_lazy and len(data) > SHORT_BYTES else data.decode("utf-8", "replace")
 
     def bytes(self) -> bytes:
         return self.take(self.long())
@@ -219,14 +227,14 @@ def _blocks(item: Read, *, named: bool) -> Read:
     def read(reader: _Reader, level: int) -> Any:
         if level > MAX_DEPTH:
             raise AvroError("Avro: nested too deeply to decode")
-        entries: list[tuple[str, Any]] = []
+        entries: list[tuple[str | Utf8, Any]] = []
         while count := reader.long():
             if count < 0:
                 count = -count
                 reader.long()
             reader.charge(count)
             for _ in range(count):
-                key = reader.bytes().decode("utf-8", "replace") if named else ""
+                key = reader.string() if named else ""
                 entries.append((key, item(reader, level + 1)))
         return dict(entries) if named else [value for _, value in entries]
 
@@ -248,5 +256,5 @@ _PRIMITIVES: dict[str, Read] = {
     "float": lambda reader, level: struct.unpack("<f", reader.take(4))[0],
     "double": lambda reader, level: struct.unpack("<d", reader.take(8))[0],
     "bytes": lambda reader, level: reader.bytes(),
-    "string": lambda reader, level: reader.bytes().decode("utf-8", "replace"),
+    "string": lambda reader, level: reader.string(),
 }

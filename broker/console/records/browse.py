@@ -13,7 +13,7 @@ from odradek.broker.console.api.question import Question, refused
 from odradek.broker.console.api.reading import EARLIEST, LATEST, offsets
 from odradek.broker.console.api.topics import visible_topic
 from odradek.broker.console.records._batch_records import Entry, Unreadable
-from odradek.broker.console.records._budget import DECODED_BYTES, Budget, give_way
+from odradek.broker.console.records._budget import Budget, give_way
 from odradek.broker.console.records._json_filter import JsonFilter
 from odradek.broker.console.records._responses import responses
 from odradek.broker.console.records._scan import Cursor, NotSearchable, Scan
@@ -193,9 +193,13 @@ def _range(
 def _select(found: _Found, entry: Entry, wish: _Wish) -> tuple[_Found, int] | None:
     """A match as it is kept, and its memory. Raises `NotSearchable`."""
     if isinstance(entry, Unreadable):
-        if any(wish.texts) or wish.field is not None:
-            raise NotSearchable
-        return found, 0
+        if entry.start is None:
+            if any(wish.texts) or wish.field is not None:
+                raise NotSearchable
+            return found, 0
+        if not fits(entry.start, ("", "", wish.texts[2]), wish.key, wish.value):
+            raise NotSearchable  # one of the other headers may match
+        entry = entry.start
     if not _matches(entry, wish):
         return None
     size = len(entry.key or b"") + len(entry.value or b"")
@@ -207,20 +211,13 @@ def _select(found: _Found, entry: Entry, wish: _Wish) -> tuple[_Found, int] | No
 
 
 def _matches(record: Record, wish: _Wish) -> bool:
-    in_key, in_value, _ = wish.texts
-    for data, is_decoded in (
-        (record.key, in_key and wish.key.reads_bytes),
-        (record.value, (in_value and wish.value.reads_bytes) or wish.field is not None),
-    ):
-        if is_decoded and len(data or b"") > DECODED_BYTES:
-            raise NotSearchable
     if not fits(record, wish.texts, wish.key, wish.value):
         return False
-    if wish.field is None:
-        return True
-    return record.value is not None and wish.field.matches(
-        wish.value.with_headers(record.headers).json_text(record.value)
-    )
+    if wish.field is None or record.value is None:
+        return wish.field is None
+    if (text := wish.value.with_headers(record.headers).json_text(record.value)) is None:
+        raise NotSearchable
+    return wish.field.matches(text)
 
 
 def _row(found: _Found, wish: _Wish) -> dict[str, Any]:
@@ -228,6 +225,9 @@ def _row(found: _Found, wish: _Wish) -> dict[str, Any]:
     if isinstance(content, dict):
         return content
     give_way()
+    if isinstance(content, Unreadable) and content.start is not None:
+        row = _row(found._replace(content=content.start), wish)
+        return {**row, "more_headers": content.header_count - len(row["headers"])}
     if isinstance(content, Unreadable):
         row = shown(Record(content.offset, content.timestamp), partition, wish.key, wish.value, wish.shown)
         return {**row, "transaction": outcome, "unreadable": content.reason}
@@ -308,8 +308,8 @@ def shown(record: Record, partition: int, key: Decoder, value: Decoder, limit: i
         "partition": partition,
         "offset": record.offset,
         "time": record.timestamp,
-        "key": _part(record.key, key, limit),
-        "value": _part(record.value, value, limit),
+        "key": _part(record.key, key.with_headers(record.headers), limit),
+        "value": _part(record.value, value.with_headers(record.headers), limit),
         "headers": [[_cut(name), _part(data, plain, each)] for name, data in headers],
         "more_headers": max(0, len(record.headers) - MAX_HEADERS),
     }

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
+from odradek.broker.console.records._budget import DECODED_BYTES
 from odradek.broker.console.records.values import AUTO, Decoder, as_json
 from odradek.schemas._identity import Guid, Headers, framed, head, schema_header
 from odradek.schemas.framing import NOT_FRAMED, FrameError, is_framed, schema_id
@@ -81,9 +82,12 @@ class RegistryDecoder(Decoder):
             return super().contains(data, text)
         return text in _text(found, self.framed(data))
 
-    def json_text(self, data: bytes) -> str:
+    def json_text(self, data: bytes) -> str | None:
         found = self._result(data)
-        return super().json_text(data) if found is None or isinstance(found, str) else _text(found, self.framed(data))
+        if found is None or isinstance(found, str):
+            return super().json_text(data)
+        text = _text(found, self.framed(data))
+        return text if len(text) <= DECODED_BYTES else None
 
     def part(self, data: bytes, limit: int) -> dict[str, Any]:
         found = self._result(data)

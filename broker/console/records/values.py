@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import codecs
+import contextlib
 import json
+import sys
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from odradek.broker.console.records._budget import DECODED_BYTES, MIB
+from odradek.broker.console.records._budget import DECODED_BYTES
+from odradek.broker.console.records._json_pieces import write_json
 from odradek.broker.console.records.avro import AvroError, AvroSchema
 from odradek.broker.console.records.messagepack import MessagePackError, unpack
 from odradek.network.json_text import parse_json
@@ -27,10 +30,11 @@ class Decoder:
             TEXT: lambda data: (TEXT, data.decode("utf-8", "replace")),
             JSON_TEXT: _json_text,
             HEX: lambda data: (HEX, hex_lines(data)),
-            MESSAGE_PACK: lambda data: (MESSAGE_PACK, as_json(unpack(data, keeps_duplicates=True))),
-            AVRO: lambda data: (AVRO, as_json(schema.decode(data) if schema else _no_schema())),
+            MESSAGE_PACK: lambda data: (MESSAGE_PACK, self._start_of_json(data, sys.maxsize)),
+            AVRO: lambda data: (AVRO, self._start_of_json(data, sys.maxsize)),
         }
         self._decode = self._forms[form]
+        self._form, self._schema = form, schema
         self.reads_bytes = form in (MESSAGE_PACK, AVRO)
         """Whether a text can be in what is shown without its bytes being in the data."""
 
@@ -58,19 +62,26 @@ class Decoder:
     def contains(self, data: bytes, text: str) -> bool:
         """Whether a search for the text finds the data."""
         if self.reads_bytes:
-            return text in self.decode(data)[1]
+            with contextlib.suppress(ValueError, RecursionError):
+                return self._is_in_json(data, text)
         return text.encode("utf-8", "replace") in data
 
-    def json_text(self, data: bytes) -> str:
-        """The text in which a filter looks for a JSON field."""
-        return self.decode(data)[1] if self.reads_bytes else data.decode("utf-8", "replace")
+    def json_text(self, data: bytes) -> str | None:
+        """The text in which a filter looks for a JSON field; None if it is too large to be turned into objects."""
+        if self.reads_bytes:
+            with contextlib.suppress(ValueError, RecursionError):
+                text = self._start_of_json(data, DECODED_BYTES + 1)
+                return text if len(text) <= DECODED_BYTES else None
+        return data.decode("utf-8", "replace") if len(data) <= DECODED_BYTES else None
 
     def part(self, data: bytes, limit: int) -> dict[str, Any]:
         """Data as the page gets it. Data that is too large is decoded whole, where it takes that, and its text cut."""
-        if self.reads_bytes and len(data) > DECODED_BYTES:
-            reason = f"not decoded: the console decodes at most {DECODED_BYTES // MIB} MiB"
-            return {**Decoder(AUTO).part(data, limit), "problem": reason}
-        whole = data if self.reads_bytes else _beginning(data, limit)
+        if self.reads_bytes:
+            try:
+                return self._part(self._form, self._start_of_json(data, 4 * limit + 1), len(data), limit)
+            except (ValueError, RecursionError) as error:
+                return {**Decoder(AUTO).part(data, limit), "problem": str(error)}
+        whole = _beginning(data, limit)
         form, text, problem = self.decode(whole)
         part = self._part(form, text, len(data), limit)
         if len(data) > len(whole):
@@ -78,6 +89,36 @@ class Decoder:
         if problem is not None:
             part["problem"] = problem
         return part
+
+    def _write_json(self, data: bytes, take: Callable[[str], None]) -> None:
+        if self._form == MESSAGE_PACK:
+            unpack(data, into=lambda value: write_json(value, take))
+        else:
+            write_json(self._schema.decode(data, is_lazy=True) if self._schema else _no_schema(), take)
+
+    def _start_of_json(self, data: bytes, characters: int) -> str:
+        """The rest of the data is still decoded, to find its errors."""
+        pieces: list[str] = []
+
+        def take(piece: str) -> None:
+            nonlocal characters
+            if characters > 0:
+                pieces.append(piece[:characters])
+                characters -= len(piece)
+
+        self._write_json(data, take)
+        return "".join(pieces)
+
+    def _is_in_json(self, data: bytes, text: str) -> bool:
+        window, is_found = "", False
+
+        def take(piece: str) -> None:
+            nonlocal window, is_found
+            window = window[-len(text) :] + piece
+            is_found = is_found or text in window
+
+        self._write_json(data, take)
+        return is_found
 
     @staticmethod
     def _part(form: str, text: str, size: int, limit: int) -> dict[str, Any]:

@@ -4,6 +4,7 @@ import random
 import tracemalloc
 from itertools import islice
 
+import msgpack
 import pytest
 
 from odradek.broker.console.access import Problem
@@ -14,6 +15,7 @@ from odradek.broker.console.records._originals import Originals
 from odradek.log.records.compression import Codec
 from odradek.log.records.old_formats import encode_wrapper
 from odradek.log.records.record import Record
+from odradek.log.records.varint import encode_varlong
 from odradek.log.topic_partition import TopicPartition
 from tests.unit.broker.console.logs import Log, Topic, generated_log
 
@@ -76,7 +78,9 @@ def test_a_wide_gap_before_a_large_batch_is_crossed_in_few_fetches(monkeypatch):
     topic = Topic(monkeypatch, [log], tick_ms=browse.SCAN_MS // 2)
     page = topic.page()
     assert places([page, *islice(topic.walk(page, "older"), 20)]) == [(0, 2**40), (0, 0)]
-    assert topic.fetches <= 3 * 40  # per bit of the gap; a linear crossing would take billions
+    # The width grows fourfold until a fetch reaches the old record. After that, each halving of the rest takes one
+    # fetch that stops short at the large batch and one that crosses an empty half. The two records take one each.
+    assert topic.fetches <= 40 // 2 + 2 * 40 + 2
 
 
 def test_cursors_survive_a_silent_leader_and_new_partitions_start_at_their_first_record(monkeypatch):
@@ -161,13 +165,64 @@ def test_records_beyond_the_limits_are_listed_and_counted_but_never_exported(mon
     log.append([(0, bytes(_budget.RECORD_BYTES)), (1, b"x", headers), (2, b" " * 3 * MIB), (3, b"[1]")], Codec.ZSTD)
     topic = Topic(monkeypatch, [log])
     reasons = [row.get("unreadable", "")[-13:] for row in topic.page()["records"]]
-    assert reasons == ["t most 16 MiB", "0,000 headers", "", ""]
+    assert reasons == ["t most 16 MiB", "", "", ""]
     page = topic.page(field="[0]")
-    assert (places([page]), page["scanned"], page["unsearched"]) == ([(0, 3)], 1, 3)
-    export = Question({"topic": "t", "topic_id": topic.id.hex(), "records": [{"partition": 0, "offset": 0}]})
-    with pytest.raises(Problem) as refusal:
-        Originals(topic.clock, Budget(), None).export(None, export)
-    assert refusal.value.text.endswith("at most 16 MiB")
+    assert (places([page]), page["scanned"], page["unsearched"]) == ([(0, 3)], 2, 2)
+    for offset, reason in enumerate(["at most 16 MiB", "10,000 headers"]):
+        export = Question({"topic": "t", "topic_id": topic.id.hex(), "records": [{"partition": 0, "offset": offset}]})
+        with pytest.raises(Problem) as refusal:
+            Originals(topic.clock, Budget(), None).export(None, export)
+        assert refusal.value.text.endswith(reason)
+
+
+@pytest.mark.parametrize("start", ["first", "end"])
+def test_a_record_with_too_many_headers_is_shown_with_the_first_ones(monkeypatch, start):
+    log = Log()
+    log.append([(0, b"value", [("first", b"1"), *[("", None)] * 50_000, ("last", b"2")]), (1, b"next")], Codec.ZSTD)
+    topic = Topic(monkeypatch, [log])
+    for search in ({}, {"text": "value"}, {"header": "first=1"}):
+        row = topic.page(start=start, **search)["records"][0]
+        assert (row["value"]["text"], row["headers"][0][0], row["more_headers"]) == ("value", "first", 49_902)
+    page = topic.page(start=start, header="last")
+    assert (page["records"], page["unsearched"]) == ([], 1)
+
+
+_LARGE = _budget.RECORD_BYTES - 100
+_WIDE_TEXT = "\U0001f600" + "\0" * (_LARGE - 20) + "needle"
+
+
+@pytest.mark.parametrize(
+    ("form", "encode", "beginning"),
+    [
+        ("msgpack", lambda: msgpack.packb({"text": _WIDE_TEXT}), '{"text": "\U0001f600\\u0000'),
+        ("msgpack", lambda: msgpack.packb([bytes(_LARGE), "needle"]), '[{"bytes": "0000'),
+        ("avro", lambda: encode_varlong(len(data := _WIDE_TEXT.encode())) + data, '"\U0001f600\\u0000'),
+    ],
+    ids=["msgpack-text", "msgpack-bytes", "avro-text"],
+)
+def test_the_largest_values_are_decoded_and_searched_within_the_budget(monkeypatch, form, encode, beginning):
+    topic = Topic(monkeypatch, [log_of([encode()], Codec.ZSTD)])
+    page, peak = peak_of(lambda: topic.page(value_format=form, schema='"string"', text='needle"', limit=1))
+    (value,) = (row["value"] for row in page["records"])
+    assert (value["form"], value["text"][: len(beginning)], value["cut"]) == (form, beginning, True)
+    assert peak < _budget.PAGE_BYTES
+
+
+def test_the_items_of_a_messagepack_value_are_not_held_together(monkeypatch):
+    topic = Topic(monkeypatch, [log_of([msgpack.packb([msgpack.ExtType(1, b"x")] * 10_000)])])
+    page, peak = peak_of(lambda: topic.page(value_format="msgpack"))
+    assert page["records"][0]["value"]["text"].startswith('[{"extension": 1, "bytes": "78"}, {')
+    assert peak < 10_000 * 100  # less than the dicts alone
+
+
+def test_a_compressed_message_of_the_old_formats_may_expand_to_16_mib(monkeypatch):
+    log, records = Log(), [Record(n, n, None, bytes(80_000)) for n in range(200)]
+    log.batches, log.end = [(199, encode_wrapper(1, records, Codec.GZIP))], 200
+    topic = Topic(monkeypatch, [log])
+    for start, offsets in (("first", range(3)), ("end", range(197, 200))):
+        page, peak = peak_of(lambda start=start: topic.page(start=start, limit=200, value_format="json", text="x"))
+        assert (page["scanned"], page["problems"], peak < _budget.PAGE_BYTES // 2) == (200, {}, True)
+        assert places([topic.page(start=start, limit=3)]) == [(0, n) for n in offsets]
 
 
 def test_an_export_never_substitutes_the_next_record_for_a_compacted_one(monkeypatch):

@@ -7,13 +7,14 @@ import math
 import struct
 from typing import Any
 
+import msgpack
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.broker.console.records.avro import MAX_ITEMS, AvroError, AvroSchema
 from odradek.broker.console.records.messagepack import MessagePackError, unpack
-from odradek.broker.console.records.values import FORMATS, Decoder, guess, hex_lines
+from odradek.broker.console.records.values import FORMATS, Decoder, as_json, guess, hex_lines
 from tests.support.refusals import value_or_refusal
 
 
@@ -220,3 +221,15 @@ class TestDecoder:
     def test_what_is_not_of_the_form_says_why(self) -> None:
         assert Decoder("json").decode(b"{no")[0] == "text"
         assert Decoder("avro").decode(b"x") == ("text", "x", "no Avro schema file is selected")
+
+    def test_text_in_pieces_is_the_json_of_the_whole_value(self) -> None:
+        long = 'é"\\\n\U0001f600' * 40_000
+        value = {"a": [1, -(2**63), 1.5, math.inf, None, True, [], {}], long: long, "b": bytes(range(256)) * 99, 7: "x"}
+        data = msgpack.packb([value, msgpack.ExtType(1, bytes(9_000)), msgpack.Timestamp(1, 2), "y" * 40, {(1,): 2}])
+        whole, decoder = as_json(unpack(data)), Decoder("msgpack")
+        assert decoder.decode(data) == ("msgpack", whole, None)
+        assert decoder.contains(data, whole[200_000:600_000])
+        assert not decoder.contains(data, "absent")
+        assert decoder.part(data + b"\0", 10)["problem"] == "MessagePack: 1 byte left over"
+        assert decoder.decode(msgpack.packb({1: "a", "1": "b"}))[1] == '{"1": "a", "1": "b"}'
+        assert "map key that is not a string" in decoder.part(msgpack.packb({bytes(300_000): 1}), 10)["problem"]
