@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Generator
 from typing import Any
 
@@ -17,10 +18,11 @@ class FixtureUsers:
         """By the fixture's definition, in the order of setup."""
 
     def finish(self) -> None:
-        """Run their teardown. pytest sets them up again for the next test that needs them."""
-        while self._requests:
-            definition, request = self._requests.popitem()
-            definition.finish(request)
+        """Run every teardown, also after one fails. pytest sets them up again for the next test that needs them."""
+        requests, self._requests = self._requests, {}
+        with contextlib.ExitStack() as stack:
+            for definition, request in requests.items():
+                stack.callback(definition.finish, request)
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_fixture_setup(self, fixturedef: Any, request: Any) -> Generator[None, None, None]:

@@ -46,7 +46,6 @@ _NAME_LENGTH = 200
 _CLUSTERS = pytest.StashKey["dict[int, _Watched]"]()
 _DEFAULT_CLUSTER: pytest.StashKey[Cluster] = pytest.StashKey()
 _USERS: pytest.StashKey[FixtureUsers] = pytest.StashKey()
-_TEST: pytest.StashKey[pytest.Item] = pytest.StashKey()
 # What the markers of the current test asked for when its setup began.
 _CHOICE: pytest.StashKey[Settings | str] = pytest.StashKey()
 
@@ -125,7 +124,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
-    if _USERS not in session.config.stash and any(_choice(each) != Settings() for each in session.items):
+    if _USERS not in session.config.stash:  # also without markers: a hook may add one before a test's setup
         from odradek._fixture_users import FixtureUsers
 
         session.config.stash[_USERS] = FixtureUsers("kafka")
@@ -134,7 +133,10 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_call(item: pytest.Item) -> None:
-    if "kafka" in getattr(item, "fixturenames", ()) and item.config.stash[_CHOICE] != _choice(item):
+    names, choice = getattr(item, "fixturenames", ()), _choice(item)
+    # `getfixturevalue` adds no name, so a valid marker counts unless it is for `kafka_cluster`.
+    is_for_kafka = "kafka" in names or (isinstance(choice, Settings) and "kafka_cluster" not in names)
+    if is_for_kafka and item.config.stash.get(_CHOICE, choice) != choice:
         pytest.fail("@pytest.mark.kafka was added during the test's setup, which is too late", pytrace=False)
 
 
@@ -142,7 +144,7 @@ def _select(item: pytest.Item) -> None:
     """pytest caches `kafka` for the session, so it is ended before a test that asks for another cluster."""
     stash, choice = item.config.stash, _choice(item)
     is_other = choice != stash.get(_CHOICE, choice)
-    stash[_TEST], stash[_CHOICE] = item, choice
+    stash[_CHOICE] = choice
     if is_other and _USERS in stash:
         stash[_USERS].finish()
 
@@ -185,7 +187,9 @@ def kafka(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
     """A one-broker `odradek.Cluster` for the session. Use `kafka.bootstrap_servers` or `kafka.client_config`."""
     _require_platform()
     stash = request.config.stash
-    settings: Settings = getattr(request, "param", None) or _settings(stash[_TEST], 1)
+    settings: Settings | str = getattr(request, "param", None) or stash[_CHOICE]
+    if isinstance(settings, str):
+        pytest.fail(settings, pytrace=False)
     with contextlib.ExitStack() as stack:
         cluster = stash.get(_DEFAULT_CLUSTER, None) if settings == Settings() else None
         was_running = True

@@ -193,6 +193,55 @@ def test_last(kafka): pass
     assert "a positive integer as brokers" in shown
 
 
+def test_a_late_marker_does_not_choose_the_cluster_of_later_tests(project):
+    source = """
+@pytest.fixture
+def late(request):
+    request.applymarker(pytest.mark.kafka(security="SSL"))
+    request.getfixturevalue("kafka")
+
+def test_late(late): note("ran")
+
+def test_next(kafka): assert str(kafka) == "1"
+"""
+    found, shown = events(project, source, passes=False)
+    assert found == ["start 1", "stop 1"]
+    assert "1 failed, 1 passed" in shown
+
+
+def test_a_failed_teardown_does_not_leave_the_previous_cluster_in_use(project):
+    source = """
+@pytest.fixture(scope="session")
+def client(kafka):
+    yield
+    raise RuntimeError("cannot close")
+
+def test_first(client): pass
+
+@pytest.mark.kafka(security="SSL")
+@pytest.mark.parametrize("number", range(2))
+def test_secure(kafka, number): note("ran on", kafka)
+"""
+    found, shown = events(project, source, passes=False)
+    assert found == ["start 1", "start 1+SSL", "ran on 1+SSL", "stop 1+SSL", "stop 1"]
+    assert "cannot close" in shown
+
+
+def test_a_marker_from_a_setup_hook_is_applied(project):
+    hook = """
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    if "secure" in item.name:
+        item.add_marker(pytest.mark.kafka(security="SSL"))
+"""
+    source = """
+def test_first(kafka): pass
+
+def test_secure(kafka): assert str(kafka) == "1+SSL"
+"""
+    assert "2 passed" in events(project, source, hook)[1]
+
+
 def test_reset_is_refused_on_a_broker_that_workers_share(project):
     source = """
 import pytest
