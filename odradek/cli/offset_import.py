@@ -13,7 +13,7 @@ from odradek.network.client.cluster_client import ClusterClient
 
 def offsets_of_file(path: str, groups: Sequence[str]) -> dict[str, Offsets]:
     """The file's offsets for these groups; without any, for all that it names. Raises CommandError."""
-    found = read_csv(path)
+    found = read_csv(path, lambda text: warn(f"{source_name(path)}, {text}"))
     if None in found:
         if len(groups) != 1:
             raise CommandError(f"{source_name(path)} has no group column: specify exactly one GROUP", exit_code=2)

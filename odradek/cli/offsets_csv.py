@@ -12,7 +12,7 @@ import csv
 import io
 import re
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
@@ -68,10 +68,10 @@ def source_name(path: str) -> str:
     return "standard input" if path == "-" else path
 
 
-def read_csv(path: str) -> dict[str | None, Offsets]:
+def read_csv(path: str, warn: Callable[[str], None] = lambda text: None) -> dict[str | None, Offsets]:
     """Offsets by group; a file of three columns has the one group None. `-` is standard input. Raises CommandError."""
     try:
-        return _parse(read_stream(sys.stdin.buffer) if path == "-" else read_text(path))
+        return _parse(read_stream(sys.stdin.buffer) if path == "-" else read_text(path), warn)
     except OSError as error:
         raise CommandError(f"--from-file {path!r} cannot be read: {error.strerror}", exit_code=2) from None
     except (TextError, _BadRow) as error:
@@ -82,7 +82,7 @@ class _BadRow(Exception):
     """The file is not in Kafka's format."""
 
 
-def _parse(text: str) -> dict[str | None, Offsets]:
+def _parse(text: str, warn: Callable[[str], None]) -> dict[str | None, Offsets]:
     found: dict[str | None, Offsets] = {}
     columns: list[str] = []
     for line, row in _rows(text):
@@ -102,6 +102,11 @@ def _parse(text: str) -> dict[str | None, Offsets]:
         partition = TopicPartition(_name(fields["topic"]), _number(fields, "partition", line))
         offset = _number(fields, "offset", line)
         group = _name(fields["group"]) if "group" in fields else None
+        if group not in found and group != fields.get("group"):
+            warn(
+                f"line {line}: the group {fields['group']} is read as {group}, as --export writes it; if the "
+                "apostrophe is part of the name, as in a file from kafka-consumer-groups, add another"
+            )
         if found.setdefault(group, {}).setdefault(partition, offset) != offset:
             raise _BadRow(f"line {line} gives {partition} a second, different offset")
     if not found:

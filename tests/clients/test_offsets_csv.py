@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from odradek.cli.offset_import import offsets_of_file
 from odradek.cli.offsets_csv import read_csv, to_csv
 from odradek.log.topic_partition import TopicPartition
 from tests.clients.group_harness import Members, group_name, produce
@@ -151,6 +152,13 @@ def test_no_field_is_a_formula_and_each_name_is_read_back(tmp_path: Path) -> Non
     ]
     (tmp_path / "offsets.csv").write_bytes(text.encode())
     assert read_csv(str(tmp_path / "offsets.csv")) == groups
+
+
+def test_the_import_reports_each_name_whose_apostrophe_it_removes(tmp_path: Path, capsys) -> None:
+    (tmp_path / "offsets.csv").write_text("'=x,t,0,1\n'=x,t,1,1\n'plain,'-t,0,1\n=y,t,0,1\n")
+    assert list(offsets_of_file(str(tmp_path / "offsets.csv"), [])) == ["=x", "'plain", "=y"]
+    (warning,) = capsys.readouterr().err.splitlines()
+    assert "the group '=x is read as =x" in warning
 
 
 def test_the_export_reports_names_that_a_tool_cannot_import(cluster: Cluster, topic: str) -> None:
