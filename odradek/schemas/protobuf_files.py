@@ -6,9 +6,12 @@ The schema and each of its references is either source text, which protoc compil
 from __future__ import annotations
 
 import base64
+import contextlib
+import os
 import re
 import tempfile
-from collections.abc import Iterable
+import threading
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +22,9 @@ from odradek.schemas.registry import Schema
 MAIN = "odradek_main.proto"
 _BASE64 = re.compile(r"[A-Za-z0-9+/]+={0,2}")
 _QUOTED_FILE = re.compile(r"""["']([\w/]+\.proto)["']""")
+_DIAGNOSTIC = re.compile(r"(?:[^:]*/sources/)?(?P<file>[^:\s]+)(?::(?P<line>\d+):(?P<column>\d+))?: (?P<text>.+)")
+_MAX_OUTPUT, _MAX_ERROR = 1024 * 1024, 300
+_REDIRECTION = threading.Lock()
 
 
 def is_descriptor(text: str) -> bool:
@@ -87,9 +93,35 @@ def _by_protoc(schema: Schema, sources: dict[str, str], compiled: Iterable[Any])
         given.write_bytes(descriptor_pb2.FileDescriptorSet(file=compiled).SerializeToString())
         known = Path(protoc.__file__).parent / "_proto"
         inputs = [f"-I{root}", f"-I{known}", f"--descriptor_set_in={given}"]
-        if protoc.main(["protoc", *inputs, "--include_imports", f"--descriptor_set_out={target}", MAIN]) != 0:
-            raise UnsupportedSchemaError(
-                f"schema {schema.id} is not a valid Protobuf file; see protoc's output on standard error"
-            )
+        with _standard_error() as lines:
+            status = protoc.main(["protoc", *inputs, "--include_imports", f"--descriptor_set_out={target}", MAIN])
+        if status != 0:
+            raise UnsupportedSchemaError(f"schema {schema.id} is not a valid Protobuf file: {_first_error(lines)}")
         files: Iterable[Any] = descriptor_pb2.FileDescriptorSet.FromString(target.read_bytes()).file
         return files
+
+
+@contextlib.contextmanager
+def _standard_error() -> Iterator[list[str]]:
+    """The lines written to descriptor 2 during the block, complete after it. protoc has no other way to report."""
+    lines: list[str] = []
+    with _REDIRECTION, tempfile.TemporaryFile() as file:
+        original = os.dup(2)
+        try:
+            os.dup2(file.fileno(), 2)
+            yield lines
+        finally:
+            os.dup2(original, 2)
+            os.close(original)
+        file.seek(0)
+        lines += file.read(_MAX_OUTPUT).decode(errors="replace").splitlines()
+
+
+def _first_error(lines: list[str]) -> str:
+    for line in lines:
+        found = _DIAGNOSTIC.fullmatch(line)
+        if found and found["file"] != "WARNING" and not found["text"].startswith("warning:"):
+            name = "" if found["file"] == MAIN else found["file"]
+            place = f"line {found['line']}, column {found['column']}" if found["line"] else ""
+            return ": ".join(filter(None, (name, place, found["text"])))[:_MAX_ERROR]
+    return "protoc rejects it"

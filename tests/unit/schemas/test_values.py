@@ -291,7 +291,9 @@ def test_both_directions_have_the_same_depth_limit():
         (AVRO, array("null"), "take no bytes"),
         (AVRO, {"type": "nope"}, "not a valid Avro schema"),
         (AVRO, [record("r0", "int"), *(record(f"r{n + 1}", f"r{n}") for n in range(2000))], "fields|too deeply"),
-        (PROTOBUF, "message {", "not a valid Protobuf file"),
+        (PROTOBUF, "message {", "not a valid Protobuf file: line 1, column 9: Expected message name"),
+        (PROTOBUF, "message A { optional B b = 1; }", 'file: line 1, column 22: "B" is not defined'),
+        (PROTOBUF, 'import "other.proto";', "file: other.proto: File not found"),
         (PROTOBUF, "// \ud800", "cannot be compiled"),
         (JSON, {"pattern": "("}, "not a valid JSON schema"),
         (JSON, {"$ref": "other.json"}, "only references within the schema"),
@@ -299,11 +301,12 @@ def test_both_directions_have_the_same_depth_limit():
     ],
     ids=lambda value: ascii(value)[:20],
 )
-def test_schemas_that_are_refused(kind, schema, reason):
+def test_schemas_that_are_refused(kind, schema, reason, capfd):
     decoder = ValueDecoder(registry_of(schema, kind))
     for _ in range(2):
         with pytest.raises(UnsupportedSchemaError, match=reason):
             decoder.decode(framed(1, b"\0"))
+    assert capfd.readouterr() == ("", "")
 
 
 @pytest.mark.parametrize("data", [b"", b"\0\0\0\1", b"\1\0\0\0\1", b"plain text"])
