@@ -6,6 +6,7 @@ import json
 import fastavro
 import msgpack
 
+from odradek.broker.console.records._json_pieces import write_json
 from odradek.broker.console.records.avro import AvroSchema
 from odradek.broker.console.records.messagepack import unpack
 from odradek.broker.console.records.values import as_json
@@ -73,7 +74,14 @@ def avro(draw):
 
 def read_avro(data):
     schema, _, value = data.partition(b"\n")
-    return as_json(AvroSchema(schema.decode()).decode(value))
+    pieces = []
+    write_json(AvroSchema(schema.decode()).decode(value, is_lazy=True), pieces.append)
+    return _without_duplicates(pieces)
+
+
+def _without_duplicates(pieces):
+    """The references keep the last value of a repeated key."""
+    return as_json(json.loads("".join(pieces)))
 
 
 def read_by_fastavro(data):
@@ -113,7 +121,9 @@ def messagepack(draw):
 
 
 def read_messagepack(data):
-    return as_json(unpack(data))
+    pieces = []
+    unpack(data, into=lambda value: write_json(value, pieces.append))
+    return _without_duplicates(pieces)
 
 
 def read_by_msgpack(data):
