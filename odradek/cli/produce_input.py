@@ -19,7 +19,7 @@ from odradek.network.text_files import marked_encoding
 
 MAX_LINE_BYTES = 64 * 1024 * 1024
 _READ_BYTES = 256 * 1024
-_JSON_FIELDS = frozenset({"key", "value", "headers", "timestamp", "topic", "partition", "offset"})
+_JSON_FIELDS = frozenset({"key", "value", "headers", "timestamp", "topic", "partition", "offset", "undecoded"})
 _BARE_RETURN = re.compile(rb"\r[^\r]")
 
 Headers = tuple[tuple[str, bytes | None], ...]
@@ -141,9 +141,13 @@ def parse_json(line: bytes, encode_key: Encode | None = None, encode_value: Enco
         raise BadLine('is not an object with a "value"; omit --input json to send lines as they are')
     if unknown := sorted(record.keys() - _JSON_FIELDS):
         raise BadLine(f"has the unknown field {unknown[0][:100]!r}; the fields are key, value, headers and timestamp")
+    if not isinstance(is_undecoded := record.get("undecoded", False), bool):
+        raise BadLine('has an "undecoded" that is not true or false')
+    if is_undecoded:
+        encode_key = encode_value = None
     timestamp, headers = record.get("timestamp"), record.get("headers") or []
     if timestamp is not None and not (type(timestamp) is int and -1 <= timestamp < 2**63):
-        raise BadLine("has a timestamp that is not a number of milliseconds since 1970")
+        raise BadLine("has a timestamp that is not an integer number of milliseconds since 1970")
     if not isinstance(headers, list) or not all(_is_header(header) for header in headers):
         raise BadLine('has headers that are not a list of {"key": TEXT, "value": ...}')
     pairs = tuple((header["key"], _data(header.get("value"), "header value")) for header in headers)
@@ -206,5 +210,6 @@ def _data(field: object, name: str, encode: Encode | None = None) -> bytes | Non
         if _is_binary(field):
             return base64.b64decode(field["base64"], validate=True)
     except (ValueError, TypeError):
-        pass
+        if _is_binary(field):
+            raise BadLine(f'has a {name} whose "base64" is not valid base64 text') from None
     raise BadLine(f'has a {name} that is not Unicode text, null or {{"base64": ...}}')
