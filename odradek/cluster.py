@@ -237,6 +237,8 @@ class Cluster:
         `headers`, `partition`, `offset` and `timestamp`. Partitions keep their order and are merged by timestamp.
         After ``timeout`` seconds, it raises `odradek.errors.ClusterTimeoutError`.
         """
+        if not isinstance(count, int | None):
+            raise TypeError(f"count must be an int, not {type(count).__name__}")
         if count is not None and count < 1:
             raise ValueError(f"count must be at least 1, not {count}; omit it to get the records that are stored now")
         return self._exchange(topic, timeout).consume(count)
@@ -252,6 +254,8 @@ class Cluster:
     def _exchange(self, topic: str, timeout: float) -> Exchange:
         from odradek._records import Exchange
 
+        if not isinstance(timeout, int | float):
+            raise TypeError(f"timeout must be a number of seconds, not {type(timeout).__name__}")
         return Exchange(self._known("own_client"), topic, timeout)
 
     def kill(self, broker: int) -> None:

@@ -86,6 +86,15 @@ def test_only_committed_records_count(cluster):
     producer.abort_transaction(30)
 
 
+def test_a_count_or_timeout_of_another_type_is_named():
+    with pytest.raises(TypeError, match="count must be an int, not float"):
+        Cluster().consume("t", 10 / 2)
+    with pytest.raises(TypeError, match="timeout must be a number of seconds, not NoneType"):
+        Cluster().consume("t", timeout=None)
+    with pytest.raises(TypeError, match="timeout must be a number of seconds, not str"):
+        Cluster().produce("t", "a", timeout="5s")
+
+
 def test_errors_say_what_is_wrong(cluster):
     with pytest.raises(ClusterError, match="topic missing does not exist"):
         cluster.consume("missing")
