@@ -6,6 +6,8 @@ import os
 from odradek.cli import brokers
 from odradek.cli.reassignments import ongoing
 from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsResponse
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.spark_jobs.jobs.reassignment_plan import read_cluster
 from tests.support import commands, wire
@@ -64,3 +66,13 @@ def test_plans_start_from_the_target(make_cluster, tmp_path, monkeypatch):
     assert "safe to stop" in run("brokers", "decommission", 1).out
     assert not stale
     assert [each["replicas"] for each in run("topics", "describe", "t", "--json").json[0]["partitions"]] == [[0, 2]]
+
+
+def test_a_user_who_may_not_list_reassignments_still_gets_a_plan(make_cluster, monkeypatch):
+    cluster = make_cluster(["odradek"])
+    wire.create_topic(cluster, "t")
+    denied = ListPartitionReassignmentsResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
+    monkeypatch.setattr(ClusterClient, "call_controller", lambda *_: denied)
+    done = commands.run("reassign", "generate", "--all", "-b", cluster.bootstrap)
+    assert done.code == 0, done
+    assert "needs Describe on the cluster" in done.err
