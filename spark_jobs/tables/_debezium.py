@@ -20,7 +20,7 @@ from odradek.spark_jobs.schemas.apply import ERROR, spark_type
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._change_events import CREATE, DELETE, PLACEHOLDER, TRUNCATE, EventReader
 from odradek.spark_jobs.tables._connect_columns import MAYBE_DOUBLE, Type, arrow_type
-from odradek.spark_jobs.tables._identities import ID, Keep, Keyed, Reading, State, extended
+from odradek.spark_jobs.tables._identities import ID, Keep, Keyed, Reading, State, collected, extended
 from odradek.spark_jobs.tables._unavailable import Version, origins
 from odradek.spark_jobs.tables._upsert import Matching, detached
 from odradek.spark_jobs.tables.decoding import DECODED, Group, undecoded
@@ -67,7 +67,7 @@ class Debezium(Keyed):
         added = [*self.fields, pa.field(_TYPES, pa.string()), pa.field(_ROW, pa.binary()), pa.field(ERROR, pa.string())]
         events = keep(extended(records, added, self._reading))
         first = f.min(f.struct("topic", "partition", "offset")).alias("first")
-        shapes = sorted(events.dropna(subset=_TYPES).groupBy(_TYPES).agg(first).collect(), key=lambda each: each[1])
+        shapes = sorted(collected(events.dropna(subset=_TYPES).groupBy(_TYPES).agg(first)), key=lambda each: each[1])
         groups = [undecoded(events.where(f.isnull(_TYPES)).drop(_TYPES, _ROW), f.col(ERROR))]
         for texts, types in _compatible([each[0] for each in shapes], table.read().schema):
             groups.append(Group(_typed(events.where(f.col(_TYPES).isin(texts)), types), "the change event"))

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import functools
 import json
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
 import click
 import pyarrow as pa
+from pyspark.errors import PySparkException
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
@@ -93,7 +95,7 @@ class Keyed:
         defaults = json.loads(table.properties().get(_DEFAULTS, "{}"))
         while True:
             found = keep(extended(records, added, functools.partial(_key_reading, self.rule, dict(defaults))))
-            unseen = [json.loads(each) for (each,) in sorted(found.select(_UNSEEN).dropna().distinct().collect())]
+            unseen = [json.loads(each) for (each,) in sorted(collected(found.select(_UNSEEN).dropna().distinct()))]
             if not unseen:
                 return found.drop(_UNSEEN)
             news = {path: default for each in unseen for path, default in each.items()}
@@ -165,6 +167,17 @@ def extended(records: Any, fields: Sequence[pa.Field], start: Callable[[], Readi
 
     schema = t.StructType([*records.schema, *(t.StructField(each.name, spark_type(each.type)) for each in fields)])
     return records.mapInArrow(work, schema.toNullable())
+
+
+def collected(summary: Any) -> list[Any]:
+    """The rows of the first query on `extended` records. Raises click.ClickException if the registry fails."""
+    try:
+        return list(summary.collect())
+    except PySparkException as error:
+        found = re.search(r"errors\.(?:RegistryError|MissingPackageError): (.*)", str(error))
+        if found is None:
+            raise
+        raise click.ClickException(found[1]) from None
 
 
 def _key_reading(rule: KeyRule, defaults: Mapping[str, Any]) -> Reading:

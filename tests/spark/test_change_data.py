@@ -7,6 +7,7 @@ from confluent_kafka import Producer
 from tests.spark.tables import AvroFolder, Record, committed_records, read_table, send, values
 from tests.spark.test_table import job, kind  # noqa: F401
 from tests.spark.topics import make_topic
+from tests.support.schema_registries import mock_registry
 
 # ruff: noqa: F811
 
@@ -39,6 +40,8 @@ def test_one_row_for_a_key_in_every_schema_and_framing(job, kind, cluster, tmp_p
     producer = Producer({"bootstrap.servers": cluster.bootstrap})
     producer.produce(topic, value(n=7), old(id=4)[5:], 0, headers={"__key_schema_id": GUID_HEAD})
     assert producer.flush(60) == 0
+    with mock_registry(login="required") as (_, url):
+        assert job.fail(*upsert, "--registry", url).startswith("the registry returned HTTP 401")
     job.run(*upsert)
     assert rows() == [('{"id":1}', 1), (None, 5), ('{"id":2}', 6), ('{"id":4}', 7)]
     assert "rows are identified by --key-format auto" in job.fail(*upsert, "--key-format", "bytes")
