@@ -48,6 +48,7 @@ RUN = {
 
 NOT_RUN = {
     "docs/spark/archive.md": "tests/spark/test_archive_restore.py and test_delta.py run them with their own topics",
+    "docs/spark/change-data.md": "tests/spark/test_change_data.py runs them with its own topics",
     "docs/spark/mirror.md": "tests/spark/test_mirror.py runs them with its own clusters",
     "docs/spark/tables.md": "tests/spark/test_table.py and table_cases.py run them with their own topics",
     "docs/spark/jobs.md": "the jobs run in tests/spark with their own topics and directories, and by docs/operations",
