@@ -27,7 +27,8 @@ DEFAULTS = {"startingOffsets": "earliest", "includeHeaders": "true"}
 # Longer than the brokers' default transaction.max.timeout.ms.
 OPEN_TRANSACTION_WAIT_MS = 16 * 60_000
 _POLL_MS = 500
-_TOTALS = "odradek-totals.json"
+_TOTALS, _ERROR = "odradek-totals.json", "odradek-error.txt"
+_STREAMING_LOGGER = "org.apache.spark.sql.execution.streaming"
 
 
 def with_defaults(options: Mapping[str, str]) -> dict[str, str]:
@@ -47,17 +48,31 @@ class _Counting:
         self._location = location
         self.totals: Counter[str] = Counter()
         self.error: click.ClickException | None = None
+        self.log_level: str | None = None
+        """The level to restore when the query has ended."""
 
     def __call__(self, frame: Any, batch_id: int) -> None:
         try:
             counts = self._write(frame, batch_id)
         except click.ClickException as error:
             self.error = error
+            if is_connect(frame.sparkSession):
+                Files(frame.sparkSession, self._location).write(_ERROR, error.message)
+            else:  # Spark would log a hundred lines of stack traces before the message
+                self.log_level = _set_log_level(frame.sparkSession, "OFF")
             raise
         self.totals.update({"batches": 1, **counts})
         say(f"batch {batch_id}: " + ", ".join(f"{count} {name.replace('_', ' ')}" for name, count in counts.items()))
         if is_connect(frame.sparkSession):
             Files(frame.sparkSession, self._location).write(_TOTALS, json.dumps(self.totals))
+
+
+def _set_log_level(spark: Any, level: str) -> str:
+    """Set the level of the JVM's streaming loggers, and return the previous one."""
+    log4j = spark._jvm.org.apache.logging.log4j
+    before = str(log4j.LogManager.getLogger(_STREAMING_LOGGER).getLevel().name())
+    log4j.core.config.Configurator.setLevel(_STREAMING_LOGGER, level)
+    return before
 
 
 def run_batches(
@@ -80,9 +95,9 @@ def _run_query(
     spark: Any, checkpoint: Checkpoint, options: Mapping[str, str], every: str | None, write: Write
 ) -> Counter[str]:
     counting = _Counting(write, checkpoint.location)
-    report = f"{checkpoint.name}/{_TOTALS}"
+    report, failure = f"{checkpoint.name}/{_TOTALS}", f"{checkpoint.name}/{_ERROR}"
     if is_connect(spark):
-        checkpoint.files.delete(report)
+        checkpoint.files.change([], [report, failure])
     stream = spark.readStream.format("odradek").options(**options).load()
     writer = stream.writeStream.foreachBatch(counting).option("checkpointLocation", checkpoint.location)
     query = (writer.trigger(processingTime=every) if every else writer.trigger(availableNow=True)).start()
@@ -94,7 +109,12 @@ def _run_query(
     except Exception:
         if counting.error is not None:
             raise counting.error from None
+        if is_connect(spark) and checkpoint.files.exists(failure):
+            raise click.ClickException(checkpoint.files.read(failure)) from None
         raise
+    finally:
+        if counting.log_level is not None:
+            _set_log_level(spark, counting.log_level)
     if is_connect(spark) and checkpoint.files.exists(report):
         return Counter(json.loads(checkpoint.files.read(report)))
     return counting.totals

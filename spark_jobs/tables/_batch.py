@@ -69,7 +69,8 @@ def decode_batch(
     within a partition.
     """
     try:
-        layout = Layout(table.read(), table.properties().get(LAYOUT_PROPERTY))
+        periods = [each.derived for each in table.partitioning if each.derived and not table.has_hidden_partitioning]
+        layout = Layout(table.read().drop(*periods), table.properties().get(LAYOUT_PROPERTY))
     except c.SchemaConflictError as error:
         raise click.ClickException(str(error)) from None
     decode = functools.partial(_groups, values=values, upsert=upsert and keyed is None, layout=layout)

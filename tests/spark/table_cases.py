@@ -195,9 +195,14 @@ def test_delta_and_s3_under_spark_connect(cluster, tmp_path, monkeypatch):
             for number in range(2):
                 send(cluster, topic, [Record(b"k", b"%d" % number), Record(b"k", b"bad %d" % number)])
                 assert job.run(*command)["dead_letters"] == 1
+            send(cluster, topic, [Record(b"k", b"bad 2")])
+            assert job.fail(*command[:-2]).startswith(f"{topic}-0 offset 4: the value is not valid JSON")
+            assert job.run(*command)["dead_letters"] == 1
             forget_last_commit(path, "delta")
             assert job.run(*command)["dead_letters"] == 0
             assert values(read_table("delta", path)) == [{"value": 1}]
-            assert [each.value() for each in committed_records(cluster, f"{topic}-dead")] == [b"bad 0", b"bad 1"]
+            assert [each.value() for each in committed_records(cluster, f"{topic}-dead")] == [
+                b"bad %d" % n for n in range(3)
+            ]
             archive_twice_and_restore(job, cluster, tmp_path / "delta", "--format", "delta")
             archive_twice_and_restore(job, cluster, f"s3a://{BUCKET}/parquet")

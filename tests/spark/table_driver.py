@@ -79,6 +79,10 @@ class Driver:
         assert "Error: " in outcome.stderr, outcome.stderr[-6000:]
         return outcome.stderr.partition("Error: ")[2]
 
+    def log(self):
+        """What the JVM has logged so far."""
+        return self._log.read_text()
+
     def crash(self, step, *arguments):
         """Run a command that dies in its first batch, right after a step in `STEPS`."""
         outcome = Outcome(*self._ask({"crash": step, "arguments": [*map(str, arguments), *self._spark_arguments]}))

@@ -104,7 +104,9 @@ def test_upsert_of_plain_json_with_tombstones(job, kind, cluster, tmp_path):
 
     produce((b"updated", 8), (b"deleted", None), (b"brief", 9), (b"moved", 10, 0, 2000), (b"unknown", None))
     send(cluster, topic, [Record(b"twice", b'{"n": "text"}'), Record(None, b'{"n": 11}')])
+    logged = len(job.log())
     error = job.fail(*command)
+    assert "Traceback" not in job.log()[logged:]
     assert error.startswith(f"{topic}-0 offset 12: data.n must be integer. Rejected records in this batch: 2")
     assert job.run(*command, "--dead-letter-topic", f"{topic}-dead")["dead_letters"] == 2
     assert stock() == {b"updated": 8, b"twice": 4, b"moved": 7, b"brief": 9}
