@@ -128,7 +128,7 @@ def queries(spark: Any, source: dict[str, str], data: Path, rows: int) -> dict[s
         return read_history(spark, str(data / "table"), source, format="delta", registry=str(data / "schemas"))
 
     kept = ours()
-    sides = {
+    sides: dict[str, Callable[[], Any]] = {
         "connector V1": lambda: theirs(True),
         "connector V2": lambda: theirs(False),
         "time range": lambda: theirs(True, startingTimestamp=DAY_START_MS, endingTimestamp=DAY_START_MS + DAY_MS),

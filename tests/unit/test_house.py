@@ -59,6 +59,7 @@ PRIVATE = {
     "broker/watchdog.py: sys._current_frames",  # documented, despite its name
     "odradek/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
     "spark_jobs/jobs/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
+    "spark_jobs/jobs/batches.py: spark._jvm",  # nor to the level of one of its loggers
     "controller/zk/kazoo_handle.py: client._call",  # kazoo has no public call for a request of one's own
     # Nor does it have hooks in its connection loop.
     "controller/zk/kazoo_connection.py: client._connection",
