@@ -20,6 +20,7 @@ _ORDERS: dict[str, Callable[[Any, Any], bool]] = {
 }
 _LITERALS = {"true": True, "false": False, "null": None}
 _SYNTAX = "Write the JSON field filter as a path, optionally with =, !=, <, <=, >, >= or ~ and a value: order.id = 42"
+_CONJUNCTION = re.compile(r"\s(?:and|or)\s|&&|\|\|", re.IGNORECASE)
 _EVERY_ITEM = -1
 
 
@@ -51,6 +52,8 @@ class JsonFilter:
             raise ValueError(_SYNTAX)
         self._operator, operand = condition.groups() if condition else ("", "")
         is_quoted = operand.startswith('"')
+        if condition and not is_quoted:
+            _refuse_other_syntax(condition)
         self._text = _string(operand) if is_quoted else operand
         self._number = None if is_quoted else _decimal(operand)
         self._is_literal = not is_quoted and operand in _LITERALS
@@ -86,6 +89,20 @@ class JsonFilter:
             number = _decimal(value)
             return None if number is None else (number, self._number)
         return None if isinstance(value, _Number) else (value, self._text)
+
+
+def _refuse_other_syntax(condition: re.Match[str]) -> None:
+    """An unquoted operand is text, so the syntax of SQL or JavaScript would silently match the wrong records."""
+    operand = condition[2]
+    if condition.end(1) == condition.start(2) and operand[0] in "=<>~":
+        problem = f"The JSON field filter has no operator {condition[1]}{operand[0]}, or its value is missing."
+    elif len(operand) > 1 and operand[0] == operand[-1] == "'":
+        problem = "The JSON field filter does not use single quotes."
+    elif (found := _CONJUNCTION.search(operand)) and set(operand[found.end() :]) & set("=<>~"):
+        problem = "The JSON field filter takes only one condition."
+    else:
+        return
+    raise ValueError(f"{problem} To search for text, put it in double quotes.")
 
 
 def _children(value: object, step: str | int) -> Iterator[object]:

@@ -57,3 +57,28 @@ def test_other_values_do_not_match(value):
 def test_a_malformed_filter_is_refused(text):
     with pytest.raises(ValueError, match="JSON field filter"):
         JsonFilter(text)
+
+
+@pytest.mark.parametrize(
+    ("operator", "operand"),
+    [
+        ("= ", "1 and b = 2"),
+        ("!= ", "x OR b ~ y"),
+        ("> ", "1&&a<5"),
+        ("= ", "1 || a = 2"),
+        ("= ", "'open'"),
+        ("=", "~ son"),
+        ("<", "> 1"),
+        ("==", "= 1"),
+        (">", "="),
+    ],
+)
+def test_the_syntax_of_other_query_languages_is_not_taken_for_text(operator, operand):
+    with pytest.raises(ValueError, match="double quotes"):
+        JsonFilter(f"a {operator}{operand}")
+    assert JsonFilter(f'a = "{operand}"').matches(f'{{"a": "{operand}"}}')
+
+
+@pytest.mark.parametrize("operand", ["Tom and Jerry", "O'Brien", "'t Hooft", "<b>", "YQ==", "a=1&b=2"])
+def test_plain_text_needs_no_quotes(operand):
+    assert JsonFilter(f"a = {operand}").matches(f'{{"a": "{operand}"}}')
