@@ -47,6 +47,7 @@ RUN = {
 }
 
 NOT_RUN = {
+    "docs/monitoring/console.md": "tests/console/test_exactness.py runs it with its own topics and export",
     "docs/spark/archive.md": "tests/spark/test_archive_restore.py and test_delta.py run them with their own topics",
     "docs/spark/change-data.md": "tests/spark/test_change_data.py runs them with its own topics",
     "docs/spark/mirror.md": "tests/spark/test_mirror.py runs them with its own clusters",
