@@ -82,7 +82,7 @@ class Exchange:
         )
 
         def progress() -> str:
-            return f"{len(offsets)} of {counted(len(records), 'record')} were acknowledged"
+            return f"the brokers acknowledged {len(offsets)} of {counted(len(records), 'record')}"
 
         with self._client:
             number = self._retried(lambda: self._partition(encoded_key, partition), progress)

@@ -219,7 +219,7 @@ class Cluster:
         partition: int | None = None,
         timeout: float = 30,
     ) -> list[Record]:
-        """Store one record for each value with acks=all, and return the records with their offsets.
+        """Store one record for each value with acks=all, and return them with their offsets and send time.
 
         Text is encoded as UTF-8. All go to one partition: ``partition``, else the Java client's choice for ``key``,
         else 0. A missing topic is created, as for any producer. After ``timeout`` seconds, it raises

@@ -102,7 +102,7 @@ def test_errors_say_what_is_wrong(cluster):
         cluster.consume("missing", 1, timeout=0.1)
     with pytest.raises(ClusterError, match="has no partition 1"):
         cluster.produce("t", "a", partition=1)
-    with pytest.raises(ClusterError, match=r"0 of 1 record were acknowledged; .*MESSAGE_TOO_LARGE"):
+    with pytest.raises(ClusterError, match=r"acknowledged 0 of 1 record; .*MESSAGE_TOO_LARGE"):
         cluster.produce("t", bytes(2_000_000))
     with pytest.raises(ClusterError, match="INVALID_TOPIC"):
         cluster.produce("no spaces", "a")
@@ -172,7 +172,7 @@ def test_the_helpers_outlast_a_leader_and_time_out_without_brokers():
             cluster.produce("t", str(number), partition=number)
         assert values(cluster.consume("t", 2)) == [b"0", b"1"]
         cluster.pause(1)
-        with pytest.raises(ClusterTimeoutError, match="0 of 1 record were acknowledged"):
+        with pytest.raises(ClusterTimeoutError, match="acknowledged 0 of 1 record"):
             cluster.produce("t", "a", timeout=0.1)
         with pytest.raises(ClusterTimeoutError, match="was not read to its end"):
             cluster.consume("t", timeout=0.1)
