@@ -11,13 +11,14 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
 from odradek._record import Record
+from odradek._schema_registry import SchemaRegistry, config_of
 from odradek.errors import ClusterConfigWarning, ClusterError
 from odradek.supervisor import Connection, SupervisorProcess
 
 if TYPE_CHECKING:
     from odradek._records import Exchange
 
-__all__ = ["Cluster", "ClusterError", "Record"]
+__all__ = ["Cluster", "ClusterError", "Record", "SchemaRegistry"]
 
 
 _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
@@ -41,6 +42,7 @@ class Cluster:
         log_level: str = "INFO",
         security: str = "PLAINTEXT",
         containers: bool | str = False,
+        schema_registry: bool = False,
     ) -> None:
         """``config``: broker settings; Python booleans are accepted. For an unknown key, `start` warns with
         `odradek.errors.ClusterConfigWarning`.
@@ -54,6 +56,8 @@ class Cluster:
 
         ``containers``: True lets Docker containers on this machine connect to `container_bootstrap_servers`. For
         another container engine, give the IPv4 address at which its containers reach this machine.
+
+        ``schema_registry``: True also starts a schema registry, which needs the `schemas` extra.
         """
         if brokers < 1:
             raise ValueError(f"brokers must be at least 1, not {brokers}")
@@ -68,6 +72,10 @@ class Cluster:
             self._arguments.append(f"--security={security}")
         if containers:
             self._arguments.append(f"--containers={'docker' if containers is True else containers}")
+        if schema_registry:
+            self._arguments.append("--registry-port=0")
+        self._wants_registry = schema_registry
+        self._registry: SchemaRegistry | None = None
         if zookeeper == "java":
             self._arguments.append("--java")
         elif zookeeper != "embedded":
@@ -91,6 +99,8 @@ class Cluster:
             self._connection = Connection(self._process.address)
             self._description = self._connection.ask("describe")
             self._warn(self._description["warnings"])
+            if self._wants_registry:
+                self.start_schema_registry()
         except BaseException:
             self.stop()
             raise
@@ -103,7 +113,7 @@ class Cluster:
     def stop(self) -> None:
         """Shut down all processes and wait for them. Does nothing if none is running."""
         process, connection = self._process, self._connection
-        self._process = self._connection = None
+        self._process = self._connection = self._registry = None
         if process is not None:
             process.stop()
         if connection is not None:
@@ -151,10 +161,15 @@ class Cluster:
 
     def client_config_of(self, user: str) -> dict[str, str]:
         """The same for "admin", "alice" or "bob"."""
-        clients: dict[str, dict[str, str]] = self._known("clients")
-        if user not in clients:
-            raise ClusterError(f"there is no user {user}: the cluster has {', '.join(filter(None, clients)) or 'none'}")
-        return dict(clients[user])
+        return config_of(self._known("clients"), user)
+
+    @property
+    def schema_registry(self) -> SchemaRegistry:
+        """The registry's `url` and `client_config`. Needs ``schema_registry`` or `start_schema_registry`."""
+        self._known("bootstrap")
+        if self._registry is None:
+            raise ClusterError("the cluster has no schema registry; pass schema_registry=True")
+        return self._registry
 
     @property
     def zookeeper_connect(self) -> str:
@@ -186,6 +201,11 @@ class Cluster:
             raise ClusterError(f"the log of broker {broker} cannot be read: {error}") from error
 
     # ------------------------------------------------------------------ what it does
+
+    def start_schema_registry(self) -> SchemaRegistry:
+        """Start the cluster's schema registry unless it is running, and wait until it is ready."""
+        self._registry = SchemaRegistry(self._ask("start_registry"))
+        return self._registry
 
     def create_topic(
         self,
@@ -242,10 +262,11 @@ class Cluster:
         return self._exchange(topic, timeout).consume(count)
 
     def reset(self) -> None:
-        """Remove all topics except Kafka's internal ones, and all groups, quotas and ACLs.
+        """Remove all topics except Kafka's internal ones, and all groups, quotas, ACLs and schemas.
 
         "alice" and "bob" get their initial ACLs back. Users, transactional ids, and broker and group configs stay.
         It removes nothing and raises ClusterError while a broker is down or paused, or a group has members.
+        The schema registry keeps its URL and assigns ids from 1 again, so replace clients that have cached ids.
         """
         self._ask("reset")
 

@@ -3,7 +3,8 @@
 Fixtures: `kafka` (one broker for the whole session, shared by xdist's workers), `kafka_topic` (a topic of the test's
 own on it), `kafka_cluster` (three brokers of the test's own, to be killed and paused). The marker
 ``@pytest.mark.kafka(brokers=2, config={...}, security="SASL_SSL")`` asks for another cluster; tests with equal markers
-share one and run together. `kafka.client_config` is what clients of it need.
+share one and run together. `kafka.client_config` is what clients of it need. `schema_registry` is the registry of
+the test's `kafka` cluster.
 
 pytest imports this module at every start, so what a cluster needs is imported by the fixtures.
 """
@@ -21,7 +22,7 @@ import pytest
 
 if TYPE_CHECKING:
     from odradek._fixture_users import FixtureUsers
-    from odradek.cluster import Cluster
+    from odradek.cluster import Cluster, SchemaRegistry
     from odradek.shared import SharedCluster
 
 # name of the option and of the ini key -> (default, help)
@@ -86,7 +87,7 @@ class _Watched(NamedTuple):
     """A cluster whose logs belong to the report of a test that fails; where the test began in each."""
 
     cluster: Cluster
-    starts: dict[int, int]
+    starts: dict[Path, int]
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -225,6 +226,15 @@ def _session_cluster(config: pytest.Config, directory: Path, settings: Settings)
     )
 
 
+@pytest.fixture(scope="session")
+def schema_registry(kafka: Cluster) -> SchemaRegistry:
+    """The schema registry of the test's `kafka` cluster. Use `schema_registry.url` or `schema_registry.client_config`.
+
+    Needs the `schemas` extra. Tests that share the cluster also share its schemas.
+    """
+    return kafka.start_schema_registry()
+
+
 @pytest.fixture
 def kafka_topic(request: pytest.FixtureRequest, kafka: Cluster) -> Iterator[str]:
     """The name of a unique topic, deleted after the test."""
@@ -312,18 +322,23 @@ def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
     report = outcome.get_result()
     if report.failed:
         for watched in item.config.stash[_CLUSTERS].values():
-            for broker in range(watched.cluster.brokers):
-                text = _since(watched.cluster.log_file(broker), watched.starts.get(broker, 0))
-                if text:
-                    report.sections.append((f"log of Kafka broker {broker}", text))
+            for name, path in _logs(watched.cluster).items():
+                if text := _since(path, watched.starts.get(path, 0)):
+                    report.sections.append((f"log of {name}", text))
             _begin(watched)
 
 
 def _begin(watched: _Watched) -> None:
     """What comes from here on is the test's."""
-    for broker in range(watched.cluster.brokers):
-        path = watched.cluster.log_file(broker)
-        watched.starts[broker] = path.stat().st_size if path.exists() else 0
+    for path in _logs(watched.cluster).values():
+        watched.starts[path] = path.stat().st_size if path.exists() else 0
+
+
+def _logs(cluster: Cluster) -> dict[str, Path]:
+    from odradek.dev._registry_note import registry_log
+
+    brokers = {f"Kafka broker {broker}": cluster.log_file(broker) for broker in range(cluster.brokers)}
+    return brokers | {"the schema registry": registry_log(cluster.directory)}
 
 
 def _since(path: Path, start: int) -> str:

@@ -32,6 +32,7 @@ class SharedCluster(Cluster):
         log_level: str = "INFO",
         security: str = "PLAINTEXT",
         containers: bool | str = False,
+        schema_registry: bool = False,
     ) -> None:
         super().__init__(
             brokers,
@@ -41,6 +42,7 @@ class SharedCluster(Cluster):
             log_level=log_level,
             security=security,
             containers=containers,
+            schema_registry=schema_registry,
         )
         self._note = directory / f"{name}.json"
         self.was_running = False
@@ -56,6 +58,12 @@ class SharedCluster(Cluster):
                     json.dump(asdict(self._process.address), file)
                 self._process.leave()
                 self._process = None
+        if self.was_running and self._wants_registry:
+            try:
+                self.start_schema_registry()
+            except BaseException:
+                self.stop()
+                raise
         return self
 
     def stop(self) -> None:
@@ -65,7 +73,7 @@ class SharedCluster(Cluster):
         elif self._connection is not None:
             with self._alone():
                 self._connection.leave()
-                self._connection = None
+                self._connection = self._registry = None
 
     def _join(self) -> bool:
         try:

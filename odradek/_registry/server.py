@@ -46,6 +46,7 @@ class Settings:
     connect_as_user: Connect | None
     """None for a registry without login."""
     mechanisms: Sequence[str]
+    more_listeners: Sequence[socket.socket] = ()
 
 
 def run(client: ClusterClient, listener: socket.socket, settings: Settings, on_ready: Callable[[], None]) -> None:
@@ -99,7 +100,8 @@ async def _serve(
         runner = web.ServerRunner(server, shutdown_timeout=_SHUTDOWN_S)
         await runner.setup()
         stack.push_async_callback(runner.cleanup)
-        await web.SockSite(runner, listener, ssl_context=settings.server_tls, backlog=_BACKLOG).start()
+        for each in (listener, *settings.more_listeners):
+            await web.SockSite(runner, each, ssl_context=settings.server_tls, backlog=_BACKLOG).start()
         on_ready()
         await asyncio.shield(following)  # an unexpected error of the reader ends the process
         await asyncio.Event().wait()

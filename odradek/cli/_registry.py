@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib.util
 import ipaddress
 import logging
 import socket
@@ -18,6 +17,7 @@ from odradek.cli.client import cluster, command_settings, servers_option
 from odradek.cli.output import warn
 from odradek.cli.server import LOG_LEVELS
 from odradek.client.errors import CommandError, MissingPrerequisiteError
+from odradek.dev._registry import NEEDS_EXTRA, READY, is_installed
 from odradek.network.addresses import listen_on
 from odradek.network.client._mechanisms import client_mechanism
 from odradek.network.client.cluster_client import ClusterClient
@@ -25,9 +25,6 @@ from odradek.network.client.librdkafka_keys import overlay, with_java_keys
 from odradek.network.client.security import chain, client_security
 from odradek.network.sasl.login import login_wrapper
 from odradek.timer.clock import Clock
-
-READY = "Schema registry listening on "
-"""Begins the one line on standard output. The URL follows."""
 
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 _PASSWORD_MECHANISMS = ("SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN")
@@ -62,6 +59,7 @@ _USER_TIMEOUT_MS = 9_000
     default="INFO",
     help="Level of the log on standard error.  [default: INFO]",
 )
+@click.option("--listener-fd", type=click.IntRange(3, 2**31 - 1), multiple=True, hidden=True)
 def command(
     bootstrap_server: str,
     host: str,
@@ -74,16 +72,15 @@ def command(
     tls_ca: Path | None,
     no_login: bool,
     log_level: str,
+    listener_fd: tuple[int, ...],
 ) -> None:
     """Run a schema registry with Confluent's REST API until Ctrl-C or SIGTERM.
 
     Prints its URL when it is ready. If it logs in to the cluster with SASL, callers must log in as users of the
     cluster, and the cluster's ACLs apply. Several instances may share a topic.
     """
-    if importlib.util.find_spec("aiohttp") is None:
-        raise MissingPrerequisiteError(
-            "the schema registry needs the `schemas` extra: pip install '.[schemas]' in a clone of Odradek"
-        )
+    if not is_installed():
+        raise MissingPrerequisiteError(NEEDS_EXTRA)
     from odradek._registry import server
 
     tls = _tls(tls_certificate, tls_key, tls_ca)
@@ -92,7 +89,8 @@ def command(
     handler = logging.StreamHandler()
     handler.setFormatter(TextFormatter())
     logging.basicConfig(level=log_level.upper(), handlers=[handler])
-    with cluster(bootstrap_server) as client, _listener(host, port) as listener:
+    inherited = [socket.socket(fileno=each) for each in listener_fd]  # from `odradek dev`
+    with cluster(bootstrap_server) as client, inherited[0] if inherited else _listener(host, port) as listener:
         given = command_settings()
         java = with_java_keys(overlay(given.of_file, given.given))
         has_login = java.get("security.protocol", "").upper().startswith("SASL_") and not no_login
@@ -111,6 +109,7 @@ def command(
             *tls,
             _as_user(bootstrap_server, java, client.clock) if has_login else None,
             sorted(_PASSWORD_MECHANISMS, key=lambda each: each != java.get("sasl.mechanism")),
+            more_listeners=inherited[1:],
         )
         server.run(client, listener, settings, lambda: click.echo(READY + url))
 

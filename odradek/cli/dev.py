@@ -19,6 +19,7 @@ from odradek.cli.output import warn
 from odradek.cli.server import LOG_LEVELS
 from odradek.client.errors import CommandError
 from odradek.dev._containers import DOCKER, ContainerListeners
+from odradek.dev._registry import DEFAULT_PORT, NEEDS_EXTRA, RegistrySockets, is_installed
 from odradek.dev.cluster import READY_TIMEOUT_MS
 from odradek.dev.console_sockets import FIRST_PORT, bind_consoles
 from odradek.dev.detach import READY, DetachedOutput, start_detached
@@ -50,7 +51,7 @@ _LOOK_MS = 500
 )
 @click.option("--zookeeper", metavar="HOST:PORT", help="Use this ZooKeeper instead of starting one.")
 @click.option("--java", is_flag=True, help="Run Apache ZooKeeper instead of the embedded server.")
-@click.option("--restart", is_flag=True, help="Restart a broker that exits.")
+@click.option("--restart", is_flag=True, help="Restart a broker or schema registry that exits.")
 @click.option("--secure", is_flag=True, help=f"{SECURE} with users admin, alice and bob, and ACLs.")
 @click.option(
     "--security",
@@ -77,6 +78,13 @@ _LOOK_MS = 500
     metavar="[ADDRESS]",
     help="Also listen for Docker containers on this machine, or on this IPv4 address for another container engine.",
 )
+@click.option(
+    "--registry-port",
+    type=click.IntRange(0, 65535),
+    help="Port of the schema registry; 0 selects a free port. Adds the registry's URL to the `ready:` line.  "
+    f"[default: {DEFAULT_PORT}]",
+)
+@click.option("--no-registry", is_flag=True, help="Run without a schema registry.")
 @click.option("--detach", "-d", is_flag=True, help="Run in the background, and return when the cluster is ready.")
 @click.option("--detached", is_flag=True, hidden=True)
 @click.option("--control", is_flag=True, hidden=True)
@@ -128,12 +136,16 @@ def _start(
     log_level: str,
     topic: tuple[str, ...],
     containers: str | None,
+    registry_port: int | None,
+    no_registry: bool,
     detached: bool,
     control: bool,
     ready_timeout_ms: int,
 ) -> None:
     if zookeeper and java:
         raise CommandError("--zookeeper cannot be combined with --java", exit_code=2)
+    if no_registry and registry_port is not None:
+        raise CommandError("--no-registry cannot be combined with --registry-port", exit_code=2)
     if secure and security not in (PLAINTEXT, SECURE):
         raise CommandError(
             f"--secure means {SECURE}, which conflicts with {security}; omit it to use {security}", exit_code=2
@@ -150,6 +162,13 @@ def _start(
             tempfile.TemporaryDirectory(prefix=TEMPORARY_PREFIX, ignore_cleanup_errors=True)
         )
         ports = [port + n for n in range(brokers)] if port else free_ports(brokers)
+        listeners = (
+            None if containers is None else ContainerListeners.plan(containers, ports, settings, fixed=bool(port))
+        )
+        by_default = not (no_registry or control)
+        registry = None
+        if registry_port is not None or (by_default and is_installed()):
+            registry = stack.enter_context(contextlib.closing(_bind_registry(registry_port, port, ports, listeners)))
         consoles = [] if control else bind_consoles(ports, settings, FIRST_PORT if port else None)
         plan = Plan(
             ports=ports,
@@ -163,9 +182,9 @@ def _start(
             ready_timeout_ms=ready_timeout_ms,
             consoles=[stack.enter_context(each) for each in consoles],
             topics=topics,
-            containers=None
-            if containers is None
-            else ContainerListeners.plan(containers, ports, settings, fixed=bool(port)),
+            containers=listeners,
+            registry=registry,
+            restarts_registry=restart or control,
         )
         if control:
             from odradek.dev.controlled import ControlledCluster
@@ -174,7 +193,18 @@ def _start(
         else:
             for line in unknown_keys(settings):
                 warn(f"--override {line}")
-            _run(plan, temporary, outermost, stack.enter_context(DetachedOutput()) if detached else None)
+            output = stack.enter_context(DetachedOutput()) if detached else None
+            _run(plan, temporary, outermost, output, registry_by_default=by_default and registry_port is None)
+
+
+def _bind_registry(
+    given: int | None, first_port: int, ports: list[int], containers: ContainerListeners | None
+) -> RegistrySockets:
+    wanted = (DEFAULT_PORT if first_port else 0) if given is None else given
+    sockets = RegistrySockets.bind(wanted, [*ports, *(containers.ports if containers else ())], containers)
+    if given and sockets.port != given:
+        warn(f"--registry-port {given} is not available; the schema registry uses port {sockets.port}")
+    return sockets
 
 
 def console_ports(brokers: int, port: int, settings: Mapping[str, str]) -> list[int]:
@@ -198,10 +228,15 @@ def _tell(text: str) -> None:
     click.echo(f"odradek: {text}", err=True)
 
 
-def _more(supervisor: Supervisor, *, shows_console: bool) -> str:
+def _more(supervisor: Supervisor, *, shows_console: bool, registry_by_default: bool) -> str:
     """What else is told of a cluster that serves; where the console is only to a person: programs read one line."""
     shows = supervisor.cluster.consoles and shows_console
     console = f"console: {supervisor.cluster.consoles[0]}\n" if shows else ""
+    if shows_console and (registry := supervisor.registry) is not None:
+        inside = f" (from containers: {registry.container_url})" if registry.container_url else ""
+        console += f"schema registry: {registry.url}{inside}\n"
+    elif shows_console and registry_by_default:
+        console += f"{NEEDS_EXTRA}\n"
     if supervisor.security is None:
         return console
     from odradek.dev.client_texts import client_texts
@@ -215,23 +250,35 @@ def run(plan: Plan, temporary: str) -> None:
         _run(plan, temporary, notes, None)
 
 
-def _run(plan: Plan, temporary: str, notes: contextlib.ExitStack, detached: DetachedOutput | None) -> None:
+def _run(
+    plan: Plan,
+    temporary: str,
+    notes: contextlib.ExitStack,
+    detached: DetachedOutput | None,
+    *,
+    registry_by_default: bool = False,
+) -> None:
+    """A registry that the command line did not ask for leaves the `ready:` line as programs know it."""
     request = StopRequest()
 
     def goes_on() -> bool:
         request.wait(0)
         return not request.is_set
 
-    supervisor = Supervisor(plan, SystemClock(), _tell)
+    supervisor = Supervisor(plan, SystemClock(), _tell, selector=request.selector)
     try:
         if not supervisor.start(goes_on):
             return
         note = _note(plan, supervisor, temporary, is_detached=detached is not None)
         notes.enter_context(noted(note))
-        more = _more(supervisor, shows_console=detached is not None or sys.stdout.isatty())
+        for_people = detached is not None or sys.stdout.isatty()
+        more = _more(supervisor, shows_console=for_people, registry_by_default=registry_by_default)
         addresses = f"bootstrap.servers={note.bootstrap} zookeeper.connect={note.zookeeper}"
         if plan.containers is not None:
             addresses += f" container.bootstrap.servers={plan.containers.bootstrap}"
+        if (registry := supervisor.registry) is not None and not registry_by_default:
+            addresses += f" schema.registry.url={registry.url}"
+            addresses += f" container.schema.registry.url={registry.container_url}" if registry.container_url else ""
         click.echo(f"{READY}{addresses}\n{more}", nl=False)
         if detached is not None:
             detached.redirect()

@@ -11,6 +11,7 @@ from odradek.cli.option_types import Milliseconds
 from odradek.cli.output import note, output_option, rows, say
 from odradek.cli.table import escaped
 from odradek.client.errors import CommandError
+from odradek.dev._registry_note import RegistryNote, registry_log
 from odradek.dev.cluster import HOST
 from odradek.dev.log_tail import LogTail
 from odradek.dev.processes import is_listening
@@ -34,7 +35,13 @@ def status(port: int | None) -> None:
     if not clusters:
         raise _none_running(port)
     heads = ["PID", "BOOTSTRAP-SERVERS", "BROKERS", "BROKERS-UP", "CONSOLE", "DETACHED", "DIRECTORY"]
-    rows(heads, [_status(each) for each in clusters])
+    rows([*heads, "SCHEMA-REGISTRY", "REGISTRY-STATE"], [_status(each) + _registry_status(each) for each in clusters])
+
+
+def _registry_status(cluster: RunningCluster) -> list[object]:
+    """From its file, because a connection would start an idle registry."""
+    registry = RegistryNote.of(cluster)
+    return [None, None] if registry is None else [registry.url, registry.state]
 
 
 def _status(cluster: RunningCluster) -> list[object]:
@@ -86,6 +93,8 @@ def _log_files(cluster: RunningCluster, broker: int | None) -> dict[str, Path]:
         return {"": brokers[broker]}
     files = {"zookeeper | ": Path(cluster.zookeeper_log)} if cluster.zookeeper_log else {}
     files |= {f"{path.parent.name} | ": path for path in brokers}
+    if RegistryNote.of(cluster) is not None:
+        files["registry | "] = registry_log(directory)
     return files | {"dev | ": log_file(cluster.pid)}
 
 

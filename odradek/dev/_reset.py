@@ -1,4 +1,4 @@
-"""Removes the topics, groups, ACLs and quotas of a running local cluster."""
+"""Removes the topics, groups, ACLs, quotas and schemas of a running local cluster."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any
 from odradek.broker.security.acls import ANY
 from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
+from odradek.dev._registry import DevRegistry
 from odradek.dev.cluster import DevCluster
 from odradek.dev.polling import wait_until
 from odradek.dev.security import DevSecurity
@@ -38,12 +39,14 @@ _EVERY_ACL: dict[str, Any] = {
 }
 
 
-def reset(cluster: DevCluster, security: DevSecurity | None, clock: Clock) -> None:
+def reset(cluster: DevCluster, security: DevSecurity | None, clock: Clock, registry: DevRegistry | None) -> None:
     """Every broker knows the result when this returns. Raises CommandError, OSError and ApiError."""
     if down := [str(each.broker_id) for each in cluster.brokers if not each.is_active]:
         raise CommandError(f"nothing was reset: restart or resume broker {', '.join(down)} first")
     with cluster.client(cluster.brokers, _TIMEOUT_MS) as client:
         _delete_groups(client, clock)
+        if registry is not None:
+            registry.suspend()  # its topic is deleted with the others, and its next process creates an empty one
         _delete_quotas(client)
         _replace_acls(client, clock, initial_acls() if security is not None and security.has_users else [])
         names = [name for name, topic in client.metadata().topics.items() if not topic.internal]

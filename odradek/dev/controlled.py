@@ -29,7 +29,7 @@ class ControlledCluster:
         self._clock = clock
         self._stop = StopRequest()
         self._server = ControlServer(token, self._stop.selector)
-        self._supervisor = Supervisor(plan, clock, tell)
+        self._supervisor = Supervisor(plan, clock, tell, selector=self._stop.selector)
         self._tell = tell
         self._failure: str | None = None
         self._deadline_ms = clock.monotonic_ms() + FIRST_CONNECTION_MS
@@ -64,6 +64,8 @@ class ControlledCluster:
         """Every request is answered with the reason from here on, until the clients have gone."""
         self._failure = reason
         self._tell(reason)
+        if self._supervisor.registry is not None:
+            self._supervisor.registry.close()
 
     def _is_wanted(self, wait_ms: float) -> bool:
         self._server.serve(self._stop.wait(wait_ms))
@@ -105,7 +107,9 @@ class ControlledCluster:
             case "reset":
                 from odradek.dev._reset import reset
 
-                return reset(supervisor.cluster, supervisor.security, self._clock)
+                return reset(supervisor.cluster, supervisor.security, self._clock, supervisor.registry)
+            case "start_registry":
+                return supervisor.start_registry().description()
             case "kill":
                 return supervisor.kill(request["broker"])
             case "pause":

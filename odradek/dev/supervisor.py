@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import selectors
 import socket
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -9,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from odradek.client.errors import CommandError
+from odradek.dev._registry import DevRegistry, RegistryPlan, RegistrySockets
 from odradek.dev.cluster import HOST, READY_TIMEOUT_MS, DevBroker, DevCluster
 from odradek.dev.data_directory import prepare_directory
 from odradek.dev.polling import wait_until
@@ -55,12 +57,19 @@ class Plan:
     # Created before the cluster counts as ready.
     topics: Sequence[InitialTopic] = ()
     containers: ContainerListeners | None = field(default=None, kw_only=True)
+    registry: RegistrySockets | None = field(default=None, kw_only=True)
+    restarts_registry: bool = field(default=False, kw_only=True)
 
 
 class Supervisor:
     """``tell`` is given what a person should know, a line or more at a time."""
 
-    def __init__(self, plan: Plan, clock: Clock, tell: Callable[[str], None]) -> None:
+    def __init__(
+        self, plan: Plan, clock: Clock, tell: Callable[[str], None], *, selector: selectors.BaseSelector | None = None
+    ) -> None:
+        """Sockets that need a call of `look` when they are readable are registered with `selector`."""
+        self._selector = selector
+        self.registry: DevRegistry | None = None
         self._plan = plan
         self._clock = clock
         self._tell = tell
@@ -105,12 +114,17 @@ class Supervisor:
         prepare_directory(plan.directory, len(plan.ports))
         connect = self._start_zookeeper(goes_on)
         self._security = self._prepare_security()
+        settings = plan.settings
+        if plan.registry is not None:
+            registry = self._add_registry(plan.registry)
+            if plan.consoles or plan.console_ports or "odradek.http.port" in settings:
+                settings = {**registry.console_settings(settings), **settings}
         self._cluster = DevCluster(
             plan.ports,
             plan.directory,
             connect,
             self._clock,
-            plan.settings,
+            settings,
             log_level=plan.log_level,
             security=self._security,
             console_ports=plan.console_ports,
@@ -153,9 +167,26 @@ class Supervisor:
             return None
         from odradek.dev.security import prepare
 
-        bootstrap = ",".join(f"{HOST}:{port}" for port in plan.ports)
         hosts = [plan.containers.host] if plan.containers else []
-        return prepare(plan.security, plan.directory, len(plan.ports), bootstrap, self._clock, hosts)
+        return prepare(plan.security, plan.directory, len(plan.ports), self._bootstrap, self._clock, hosts)
+
+    @property
+    def _bootstrap(self) -> str:
+        return ",".join(f"{HOST}:{port}" for port in self._plan.ports)
+
+    def _add_registry(self, sockets: RegistrySockets) -> DevRegistry:
+        plan = self._plan
+        own = RegistryPlan(
+            sockets,
+            plan.directory,
+            self._bootstrap,
+            self._security,
+            plan.containers,
+            plan.log_level,
+            plan.restarts_registry,
+        )
+        self.registry = DevRegistry(own, self._clock, self._tell, self._selector)
+        return self.registry
 
     def _start_zookeeper(self, goes_on: Callable[[], bool]) -> str:
         """Brokers start alongside an embedded server without data, and retry until it listens.
@@ -185,6 +216,8 @@ class Supervisor:
     def stop(self, *, at_once: bool = False) -> None:
         """Brokers in order, then ZooKeeper; ``at_once`` kills them."""
         cluster, zookeeper = self._cluster, self._zookeeper
+        if self.registry is not None:
+            self.registry.close()
         if cluster is not None:
             if at_once:
                 for broker in cluster.brokers:
@@ -213,6 +246,12 @@ class Supervisor:
                 self._start(broker)
             elif not restarts.is_waiting and broker.broker_id not in self._down:
                 self._look_at(broker, restarts, now)
+        if self.registry is not None:
+            try:
+                self.registry.look()
+            except OSError as error:
+                self.registry.close()
+                self._tell(f"the schema registry cannot be started: {error}")
 
     def _look_at(self, broker: DevBroker, restarts: Restarts, now_ms: int) -> None:
         failure = broker.failure()
@@ -242,6 +281,12 @@ class Supervisor:
         broker.start()
 
     # ------------------------------------------------------------------ what somebody asks for
+
+    def start_registry(self) -> DevRegistry:
+        """Add a schema registry unless there is one, and wait until it serves. Raises CommandError and OSError."""
+        registry = self.registry or self._add_registry(RegistrySockets.bind(0, (), self._plan.containers))
+        registry.start()
+        return registry
 
     def kill(self, broker_id: int) -> None:
         """SIGKILL. It stays down until `restart`."""

@@ -103,6 +103,10 @@ from odradek import Cluster, ClusterError
 
 {_class(cluster.Cluster)}
 
+## `odradek.cluster.SchemaRegistry`
+
+{_class(cluster.SchemaRegistry)}
+
 ## Fixtures of the pytest plugin
 
 {_fixtures(pytest_plugin)}

@@ -9,7 +9,7 @@ import ssl
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlsplit
 
-from odradek.cli._registry import READY
+from odradek.dev._registry import READY
 from odradek.dev.processes import ODRADEK, ManagedProcess
 from tests.support.polling import eventually
 
