@@ -138,11 +138,11 @@ KEEP_DATA ?= yes
 # As the brokers are seen from this machine: ports of the shell, else of docker/.env.
 BOOTSTRAP = $$(eval "$$(sed -n 's/^\(PORT_[0-9]\)=\(.*\)/: $${\1:=\2}/p' docker/.env)"; echo localhost:$$PORT_0,localhost:$$PORT_1,localhost:$$PORT_2)
 
-# The extras are those of docker/Dockerfile; EXTRAS='[kerberos]' adds to them.
+# The extras are those of docker/Dockerfile and the registry's; EXTRAS='[kerberos]' adds to them.
 COMMA := ,
 wheelhouse: $(VENV)/.dev
 	rm -rf docker/wheelhouse && mkdir -p docker/wheelhouse
-	$(BIN)/python -m pip wheel --quiet --disable-pip-version-check --use-pep517 --wheel-dir docker/wheelhouse '.[security,oauth,zookeeper-sasl$(subst ],,$(subst [,$(COMMA),$(EXTRAS)))]'
+	$(BIN)/python -m pip wheel --quiet --disable-pip-version-check --use-pep517 --wheel-dir docker/wheelhouse '.[security,oauth,zookeeper-sasl,schemas$(subst ],,$(subst [,$(COMMA),$(EXTRAS)))]'
 
 cluster-up: wheelhouse
 	$(CLUSTER) up -d --build
@@ -154,6 +154,7 @@ ROLLING = $(BIN)/python -m odradek.cli.rolling --bootstrap-server $(BOOTSTRAP) $
 cluster-upgrade: wheelhouse
 	$(CLUSTER) build broker-0
 	@$(ROLLING) -- $(COMPOSE) -f docker/docker-compose.yml
+	$(CLUSTER) up -d --build --no-deps registry
 
 cluster-kafka: $(VENV)/.dev
 	cd docker && $(COMPOSE) -f docker-compose.kafka.yml up -d

@@ -75,5 +75,21 @@ services:
       broker-2:
         condition: service_healthy
 
+  # It logs in to the brokers with SASL, so its own callers must log in too.
+  registry:
+    command:
+      - odradek
+      - registry
+      - --bootstrap-server=broker-0:19092,broker-1:19092,broker-2:19092
+      - --host=0.0.0.0
+      - --replication-factor=${REPLICATION_FACTOR}
+      - --command-config=/security/broker.properties
+      - --tls-certificate=/security/registry.pem
+      - --tls-ca=/security/ca.pem
+    environment:
+      HEALTH_URL: https://127.0.0.1:8081/health
+      SSL_CERT_FILE: /security/ca.pem
+    volumes: ["security:/security:ro"]
+
 volumes:
   security: {}

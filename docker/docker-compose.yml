@@ -1,5 +1,7 @@
-# A local cluster: ZooKeeper and three brokers in three racks. Works with Compose v2 and docker-compose 1.29.
+# A local cluster: ZooKeeper, three brokers in three racks, and a schema registry. Works with Compose v2 and
+# docker-compose 1.29.
 # From the host: localhost:9092, localhost:9093, localhost:9094. Between containers: broker-0:19092 and so on.
+# The registry is http://localhost:8081 from the host, and http://registry:8081 between containers.
 # docker/.env holds the one place for versions and names of images.
 
 x-broker: &broker
@@ -7,7 +9,7 @@ x-broker: &broker
   build:
     context: ..
     dockerfile: docker/Dockerfile
-    args:
+    args: &arguments
       BASE_IMAGE: ${BASE_IMAGE}
       PIP_ARGS: ${PIP_ARGS}
       VERSION: ${ODRADEK_VERSION}
@@ -87,6 +89,40 @@ services:
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://broker-2:19092,EXTERNAL://localhost:${PORT_2}
     ports: ["127.0.0.1:${PORT_2}:9092"]
     volumes: ["broker-2-data:/var/lib/odradek/data"]
+
+  # It has its own image, because the `schemas` extra would make the brokers' much larger.
+  registry:
+    <<: *broker
+    image: ${ODRADEK_IMAGE}-registry:${ODRADEK_VERSION}
+    build:
+      context: ..
+      dockerfile: docker/Dockerfile
+      args:
+        <<: *arguments
+        EXTRAS: "[schemas]"
+    hostname: registry
+    command:
+      - odradek
+      - registry
+      - --bootstrap-server=broker-0:19092,broker-1:19092,broker-2:19092
+      - --host=0.0.0.0
+      - --replication-factor=${REPLICATION_FACTOR}
+    environment:
+      HEALTH_URL: http://127.0.0.1:8081/health
+    healthcheck:
+      test:
+        - CMD
+        - python
+        - -c
+        - import os, urllib.request as r; r.build_opener(r.ProxyHandler({})).open(os.environ["HEALTH_URL"], timeout=5)
+    ports: ["127.0.0.1:${REGISTRY_PORT:-8081}:8081"]
+    depends_on:
+      broker-0:
+        condition: service_healthy
+      broker-1:
+        condition: service_healthy
+      broker-2:
+        condition: service_healthy
 
   # `make cluster-migration`: a volume that was Apache Kafka's becomes that of the user of our image.
   data-owner:

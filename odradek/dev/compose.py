@@ -42,11 +42,15 @@ def main() -> None:
 def files(root: Path, host_bootstrap: str, host_directory: str) -> None:
     """Make what is missing."""
     security = _prepare(root)
+    from odradek.dev.authority import Authority  # `_prepare` reports a missing `security` extra
+
     for number in range(_BROKERS):
         settings = security.broker_settings(number, _LISTENERS)
         text = format_properties(settings, "of odradek")
         write_private(security.directory / f"broker-{number}.properties", text.encode("latin-1"))
     security.files(BROKER).write(security.access(BROKER, _INSIDE))
+    authority = Authority(security.directory / "authority.pem", security.directory / "ca.pem", SystemClock().wall_ms())
+    authority.provide(security.directory / "registry.pem", "registry")
     host = security.directory / "host"
     host.mkdir(mode=0o700, exist_ok=True)
     shutil.copy(security.directory / "ca.pem", host)

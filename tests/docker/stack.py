@@ -48,7 +48,7 @@ class Stack:
     ) -> None:
         self.engine = engine
         self.project = f"odradek-test-{next(_names)}"
-        self.ports = free_ports(3)
+        *self.ports, self.registry_port = free_ports(4)
         self.files = (begins_with, *files)
         self.variables = {
             "COMPOSE_PROJECT_NAME": self.project,
@@ -56,6 +56,7 @@ class Stack:
             "PIP_ARGS": "--no-index",
             "ODRADEK_IMAGE": "odradek-test",
             "ZOOKEEPER_IMAGE": zookeeper_image,
+            "REGISTRY_PORT": str(self.registry_port),
             "SPARK_BASE_IMAGE": base_image,
             "SPARK_IMAGE": "odradek-test-spark",
             **({"SECURITY_DIRECTORY": str(security_directory)} if security_directory else {}),

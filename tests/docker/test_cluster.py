@@ -21,8 +21,28 @@ from tests.docker.engine import BASE_TAG, Engine
 from tests.docker.stack import SERVICES, Load, Stack, busy
 from tests.support.cluster import CLOCK, ROOT
 from tests.support.polling import eventually
+from tests.support.registry import Rest, avro
 
 pytestmark = pytest.mark.timeout(2400)
+
+
+def registry_of(stack, scheme="http", **client):
+    """A client of the healthy registry, which is published on the loopback interface only."""
+    assert wait_until(lambda: stack.health("registry") == "healthy", CLOCK, 120_000), stack.logs("registry")
+    (published,) = stack.inspect("registry")["HostConfig"]["PortBindings"].values()
+    assert published == [{"HostIp": "127.0.0.1", "HostPort": str(stack.registry_port)}]
+    return Rest(f"{scheme}://127.0.0.1:{stack.registry_port}", **client)
+
+
+def test_the_schema_registry(stack):
+    proto = 'syntax = "proto3"; message Order { int64 id = 1; }'
+    assert registry_of(stack).register("orders-value", proto, schemaType="PROTOBUF") == 1
+    stack.compose("up", "-d", "--force-recreate", "--no-deps", "registry")
+    assert registry_of(stack).get("/subjects") == ["orders-value"]
+    assert stack.exec("broker-0", "odradek", "schemas", "list", "--schema-registry=http://registry:8081").split() == [
+        "orders-value"
+    ]
+    assert stack.image_bytes("broker-0") < 60_000_000
 
 
 def test_life_of_the_cluster(stack: Stack, spark_wheelhouse: Callable[[], None]) -> None:
@@ -130,6 +150,12 @@ def test_a_secured_cluster(secured: Stack, tmp_path: Path) -> None:
     inside = ("odradek", "topics", "list", "-b", "broker-0:19092", "--command-config")
     assert "orders" in secured.exec("broker-1", *inside, "/security/bob.properties").split()
     assert secured.exec("broker-1", "stat", "-c", "%a", "/security/passwords.properties").strip() == "600"
+    registry = registry_of(secured, "https", authority=tmp_path / "security" / "ca.pem")
+    assert registry.call("GET", "/subjects").status == 401
+    for name, config, status in (("alice", alice, 200), ("bob", bob, 403)):
+        registry.login = name, config["sasl.password"]
+        assert registry.try_register("orders-value", avro("Order", "id")).status == status
+    assert registry.get("/subjects") == ["orders-value"]
     secured.down()
     assert secured.left_behind() == ""
 
