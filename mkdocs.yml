@@ -60,6 +60,7 @@ nav:
       - Python: start/python.md
       - Command line: start/command-line.md
       - pytest: start/pytest.md
+      - Schemas: start/schemas.md
       - A work queue: start/work-queue.md
       - Docker Compose: start/compose.md
       - Spark: start/spark.md
@@ -69,6 +70,7 @@ nav:
       - Coming from kcat and rpk: command-line/kcat-and-rpk.md
   - Schema registry:
       - Overview and REST API: registry/README.md
+      - Managing schemas: registry/command-line.md
       - Compatibility rules: registry/compatibility.md
       - Operating the registry: registry/operations.md
       - Securing the registry: registry/security.md

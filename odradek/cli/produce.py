@@ -112,13 +112,14 @@ def command(
     stored and at which line the command stopped.
     """
     _check(input_format, key, key_separator, null_marker)
-    encode_key, encode_value = encoders(topic)
+    stamp = None if timestamp is None else timestamp_ms(timestamp, "--timestamp")
+    own_headers = tuple(map(_header, headers))
+    encode_key, encode_value = encoders(topic)  # after the checks, because it may register schemas
     text_format = TextFormat(_bytes(key_separator), _bytes(null_marker), encode_key, encode_value)
     is_json = input_format == "json"
     parse = partial(parse_json, encode_key=encode_key, encode_value=encode_value) if is_json else text_format.parse
     is_plain = not is_json and text_format == TextFormat() and key is None and not headers
-    stamp = None if timestamp is None else timestamp_ms(timestamp, "--timestamp")
-    feed = _Feed(None if is_plain else parse, _key(key, encode_key), tuple(map(_header, headers)), stamp, linger_ms)
+    feed = _Feed(None if is_plain else parse, _key(key, encode_key), own_headers, stamp, linger_ms)
     sender = None
     try:
         with cluster(bootstrap_server) as client:

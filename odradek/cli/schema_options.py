@@ -6,7 +6,7 @@ the variable changes no command's output by itself. The schema code is imported 
 
 from __future__ import annotations
 
-import os
+import dataclasses
 import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -14,6 +14,9 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 from click.core import ParameterSource
 
+from odradek.cli._registry_options import PASSWORD_VARIABLE as PASSWORD_VARIABLE
+from odradek.cli._registry_options import REGISTRY_VARIABLE as REGISTRY_VARIABLE
+from odradek.cli._registry_options import admin_of, chosen_registry, given, kept_option, registry_options
 from odradek.cli._undecodable import Undecodable
 from odradek.cli.produce_input import BadLine, Encode
 from odradek.client.errors import CommandError
@@ -25,55 +28,22 @@ if TYPE_CHECKING:
 Decode = Callable[..., object]
 """Takes a key or value and, optionally, the record's headers. Returns a JSON value. Raises CommandError."""
 
-REGISTRY_VARIABLE = "ODRADEK_SCHEMA_REGISTRY"
-PASSWORD_VARIABLE = "ODRADEK_REGISTRY_PASSWORD"
-
 _Command = TypeVar("_Command", bound=Callable[..., Any])
-_META = "odradek.schema_options"
 _CLIENT_OPTIONS = ("schema_registry", "registry_user", "registry_ca", "registry_context")
 _UNDECODED = "omit --decode and --schema-registry to print the raw bytes"
 _PARTS = ("key", "value")
-_URL_WITH_LOGIN = re.compile(r"https?://[^/,]*@")
-
-
-def _keep(context: click.Context, parameter: click.Parameter, value: str | None) -> None:
-    if value == "":
-        raise click.BadParameter("the value must not be empty")
-    context.meta.setdefault(_META, {})[parameter.name] = value
-
-
-def _option(name: str, **settings: Any) -> Any:
-    return click.option(name, expose_value=False, callback=_keep, **settings)
-
-
-def _with_options(command: _Command, registry_help: str, *own: Any) -> _Command:
-    options = [
-        _option("--schema-registry", metavar="URL|FOLDER", envvar=REGISTRY_VARIABLE, help=registry_help),
-        *own,
-        _option(
-            "--registry-user", metavar="NAME", envvar="ODRADEK_REGISTRY_USER",
-            help=f"User for the registry. The password is read from {PASSWORD_VARIABLE}.",
-        ),
-        _option(
-            "--registry-ca", metavar="FILE", envvar="ODRADEK_REGISTRY_CA",
-            help="PEM file with the certificate authority of the registry.",
-        ),
-        _option("--registry-context", metavar="NAME", help="Registry context of the subjects and schema ids."),
-    ]  # fmt: skip
-    for option in reversed(options):
-        command = option(command)
-    return command
+_ID = re.compile(r"[0-9]{1,10}")
 
 
 def decoding_options(command: _Command) -> _Command:
     """Adds the options that `decoders` reads."""
-    return _with_options(
+    return registry_options(
         command,
         "Decode Avro, Protobuf and JSON Schema records with this schema registry, or this directory of schemas.",
-        _option(
+        kept_option(
             "--decode",
             type=click.Choice(["value", "key", "both"]),
-            help=f"The part to decode, with --schema-registry or {REGISTRY_VARIABLE}. "
+            help=f"The part to decode, with --schema-registry, {REGISTRY_VARIABLE} or a dev cluster's registry. "
             "Default: value if --schema-registry is given, otherwise nothing.",
         ),
     )
@@ -85,22 +55,28 @@ def encoding_options(command: _Command) -> _Command:
     for part in reversed(_PARTS):
         schema_help = f"Encode each {part} from JSON with this schema. `topic` is the subject TOPIC-{part}."
         message_help = f"Protobuf message type of the {part}s. Default: the first in the schema."
-        own.append(_option(f"--{part}-schema", metavar="SUBJECT[:VERSION]|ID|topic", help=schema_help))
-        own.append(_option(f"--{part}-message", metavar="NAME", help=message_help))
-    registry_help = f"The schema registry, or a directory of schemas. Default: {REGISTRY_VARIABLE}."
-    return _with_options(command, registry_help, *own)
+        own.append(kept_option(f"--{part}-schema", metavar="SUBJECT[:VERSION]|ID|topic", help=schema_help))
+        file_help = f"Register this schema under --{part}-schema (default: TOPIC-{part}), and encode with it."
+        own.append(kept_option(f"--{part}-schema-file", metavar="FILE", help=file_help))
+        own.append(kept_option(
+            f"--{part}-reference", metavar="NAME=SUBJECT[:VERSION]", multiple=True,
+            help=f"A registered schema that --{part}-schema-file uses. Repeatable.",
+        ))  # fmt: skip
+        own.append(kept_option(f"--{part}-message", metavar="NAME", help=message_help))
+    registry_help = f"The schema registry, or a directory of schemas. Default: {REGISTRY_VARIABLE}, a dev cluster's."
+    return registry_options(command, registry_help, *own)
 
 
 def decoders() -> tuple[Decode | None, Decode | None]:
     """For the key and the value; None for a part that is not decoded. Raises CommandError."""
-    wanted = _given("decode") or ("value" if _is_on_command_line("schema_registry") else None)
+    wanted = given("decode") or ("value" if _is_on_command_line("schema_registry") else None)
     if wanted is None:
         _refuse_unused("--schema-registry or --decode")
         return None, None
     from odradek.schemas.errors import MissingPackageError, RegistryError
     from odradek.schemas.values import SchemaError, ValueDecoder
 
-    decoder = ValueDecoder(_registry("--decode"))
+    decoder = ValueDecoder(chosen_registry("--decode"))
 
     def for_part(part: str) -> Decode | None:
         def decode(data: bytes, headers: Headers = ()) -> object:
@@ -117,26 +93,65 @@ def decoders() -> tuple[Decode | None, Decode | None]:
 
 
 def encoders(topic: str) -> tuple[Encode | None, Encode | None]:
-    """For the key and the value; None for a part without a schema. Fetches the schemas. Raises CommandError."""
-    if not any(_given(f"{part}_schema") for part in _PARTS):
+    """For the key and the value; None for a part without a schema. Fetches or registers the schemas.
+
+    Raises CommandError.
+    """
+    options = {part: _schema_option(part) for part in _PARTS}
+    if not any(options.values()):
         _refuse_unused("--value-schema or --key-schema")
-    return _encoder(topic, "key"), _encoder(topic, "value")
+        return None, None
+    files = {part: _schema_file(part) for part in _PARTS}  # both are read before either is registered
+    registry = chosen_registry(next(filter(None, options.values())))
+    key, value = (
+        None if option is None else _encoder(registry, topic, part, option, files[part])
+        for part, option in options.items()
+    )
+    return key, value
 
 
-def _encoder(topic: str, part: str) -> Encode | None:
-    option, named, message = f"--{part}-schema", _given(f"{part}_schema"), _given(f"{part}_message")
-    if named is None:
-        if message is not None:
-            raise CommandError(f"--{part}-message needs {option}", exit_code=2)
+def _schema_option(part: str) -> str | None:
+    """The option that gives the part its schema."""
+    if given(f"{part}_schema_file"):
+        return f"--{part}-schema-file"
+    if given(f"{part}_reference"):
+        raise CommandError(f"--{part}-reference needs --{part}-schema-file", exit_code=2)
+    if given(f"{part}_schema"):
+        return f"--{part}-schema"
+    if given(f"{part}_message"):
+        raise CommandError(f"--{part}-message needs --{part}-schema", exit_code=2)
+    return None
+
+
+def _schema_file(part: str) -> dict[str, Any] | None:
+    if (file := given(f"{part}_schema_file")) is None:
         return None
+    from odradek.cli._schema_files import read_schema
+    from odradek.schemas.values import subject_and_version
+
+    named = given(f"{part}_schema") or "topic"
+    if _ID.fullmatch(named) or subject_and_version(named)[0] != named:
+        raise CommandError(f"with --{part}-schema-file, --{part}-schema must be a subject alone", exit_code=2)
+    if file == "-":
+        raise CommandError(f"--{part}-schema-file cannot be standard input", exit_code=2)
+    return read_schema(file, None)
+
+
+def _encoder(registry: Registry, topic: str, part: str, option: str, content: dict[str, Any] | None) -> Encode:
+    from odradek.cli._schema_files import with_references
+    from odradek.schemas._subjects import qualified
     from odradek.schemas.values import RecordError, SchemaError, ValueEncoder, subject_and_version
 
+    named = given(f"{part}_schema") or "topic"
     subject, version = subject_and_version(named)
-    schema: int | str = f"{topic}-{part}:{version}" if subject == "topic" else named
-    if re.fullmatch(r"[0-9]{1,10}", named):
-        schema = int(named)
+    subject = f"{topic}-{part}" if subject == "topic" else subject
+    schema: int | str = int(named) if _ID.fullmatch(named) else f"{subject}:{version}"
     try:
-        encoder = ValueEncoder(_registry(option), schema, message)
+        if content is not None:
+            admin = admin_of(registry)
+            schema = admin.register(subject, with_references(admin, content, given(f"{part}_reference")))
+            registry = dataclasses.replace(admin, subject=qualified(subject, admin.subject or ""))  # ids are by context
+        encoder = ValueEncoder(registry, schema, given(f"{part}_message"))
     except SchemaError as error:
         raise CommandError(f"{option}: {error}") from None
 
@@ -150,43 +165,10 @@ def _encoder(topic: str, part: str) -> Encode | None:
     return encode
 
 
-def _registry(option: str) -> Registry:
-    from odradek.schemas.errors import RegistryError
-    from odradek.schemas.registry import open_registry
-
-    place = _given("schema_registry")
-    if place is None:
-        raise CommandError(f"{option} needs --schema-registry or {REGISTRY_VARIABLE}", exit_code=2)
-    if _URL_WITH_LOGIN.search(place):
-        raise CommandError(
-            f"the registry URL must not contain credentials; use --registry-user and {PASSWORD_VARIABLE}", exit_code=2
-        )
-    if not place.startswith(("http://", "https://")) and not os.path.isdir(place):
-        raise CommandError(
-            f"the schema registry {place!r} is neither an http:// or https:// URL nor a directory", exit_code=2
-        )
-    try:
-        return open_registry(
-            place,
-            user=_given("registry_user"),
-            password=os.environ.get(PASSWORD_VARIABLE),
-            ca=_given("registry_ca"),
-            context=_given("registry_context"),
-        )
-    except RegistryError as error:
-        raise CommandError(f"--schema-registry: {error}", exit_code=2) from None
-
-
 def _refuse_unused(needed: str) -> None:
     for name in _CLIENT_OPTIONS:
         if _is_on_command_line(name):
             raise CommandError(f"--{name.replace('_', '-')} needs {needed}", exit_code=2)
-
-
-def _given(name: str) -> str | None:
-    context = click.get_current_context(silent=True)
-    found: str | None = None if context is None else context.meta.get(_META, {}).get(name)
-    return found
 
 
 def _is_on_command_line(name: str) -> bool:

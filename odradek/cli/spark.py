@@ -8,9 +8,10 @@ from pathlib import Path
 
 import click
 
+from odradek.cli._dev_registry import dev_registry
 from odradek.cli.profiles import find
 from odradek.client.errors import CommandError
-from odradek.spark_jobs.jobs import JOBS, RUNNING_CLUSTER, require_spark
+from odradek.spark_jobs.jobs import DEV_REGISTRY, JOBS, RUNNING_CLUSTER, require_spark
 from odradek.timer.plurals import counted
 
 
@@ -46,6 +47,7 @@ class JobGroup(click.Group):
 def command(context: click.Context) -> None:
     """Run the Spark jobs, or package them."""
     context.meta[RUNNING_CLUSTER] = _running_cluster
+    context.meta[DEV_REGISTRY] = dev_registry
 
 
 def _running_cluster() -> tuple[str, Path | None]:

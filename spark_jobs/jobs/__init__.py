@@ -17,6 +17,8 @@ JOBS = {
 # In a click context's ``meta``: a function that names the brokers of the development cluster that runs, and the file
 # that says how to log in there, None for a cluster without security.
 RUNNING_CLUSTER = "odradek.running-cluster"
+DEV_REGISTRY = "odradek.dev-registry"
+"""Also in ``meta``: a function that finds the schema registry of a development cluster, and its login."""
 
 
 def require_spark() -> None:

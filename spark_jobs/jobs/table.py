@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from odradek.network.text_files import read_text
-from odradek.spark_jobs.connection import connection_options
+from odradek.spark_jobs.connection import BOOTSTRAP, connection_options
+from odradek.spark_jobs.jobs import DEV_REGISTRY
 from odradek.spark_jobs.jobs._key_options import KeyOptions, key_options
 from odradek.spark_jobs.jobs.archive import STATE, TABLE_STATE
 from odradek.spark_jobs.jobs.batches import reported_errors, run_batches, with_defaults
@@ -154,13 +155,31 @@ def _bind(checkpoint: Checkpoint, identifier: str) -> None:
         raise click.ClickException(f"the checkpoint {checkpoint.location} belongs to {owner}")
 
 
+def _dev_registry(kafka: Mapping[str, str], user: str | None) -> tuple[str, dict[str, str]]:
+    """The URL and login for the registry of the source's cluster, if that is a dev cluster. Raises click.UsageError."""
+    context = click.get_current_context(silent=True)
+    find = None if context is None else context.meta.get(DEV_REGISTRY)
+    settings = {name.removeprefix("kafka."): value for name, value in kafka.items()}
+    found: tuple[str, dict[str, str]] | None = find and find(kafka.get(BOOTSTRAP, ""), settings, user)
+    if found is None:
+        raise click.UsageError(f"--decode needs --schema-registry or {_REGISTRY_VARIABLE}, or a dev cluster")
+    return found
+
+
 def _values(
-    json_schema: Path | None, registry: str | None, message: str | None, decode: bool = False, **client: str | None
+    json_schema: Path | None,
+    registry: str | None,
+    message: str | None,
+    decode: bool = False,
+    kafka: Mapping[str, str] | None = None,
+    **client: str | None,
 ) -> Values:
     """The decoding that the options ask for. Raises click.UsageError."""
     # As in `odradek consume`, the variable alone turns nothing on: it would change the columns of a table of bytes.
+    defaults: dict[str, str] = {}
     if decode and registry is None and not (registry := os.environ.get(_REGISTRY_VARIABLE)):
-        raise click.UsageError(f"--decode needs --schema-registry or {_REGISTRY_VARIABLE}")
+        user = client.get("registry_user") or os.environ.get(_LOGIN_VARIABLES["user"]) or None
+        registry, defaults = _dev_registry(kafka or {}, user)
     if registry == "":
         raise click.UsageError("--schema-registry must not be empty")
     if json_schema is not None and registry is not None:
@@ -179,7 +198,9 @@ def _values(
         if registry is not None:
             login: dict[str, Any] = {name.removeprefix("registry_"): value for name, value in client.items()}
             login |= {name: login.get(name) or os.environ.get(each) or None for name, each in _LOGIN_VARIABLES.items()}
-            return RegistryValues(open_registry(registry, password=os.environ.get(PASSWORD_VARIABLE), **login), message)
+            login["password"] = os.environ.get(PASSWORD_VARIABLE) if login["user"] else None
+            login |= {name: login[name] or each for name, each in defaults.items()}
+            return RegistryValues(open_registry(registry, **login), message)
         return RawValues() if json_schema is None else JsonValues(read_text(json_schema))
     except (OSError, ValueError, RegistryError, UnsupportedSchemaError) as error:
         option = "--schema-registry" if json_schema is None else f"--json-schema {json_schema}"
@@ -208,7 +229,9 @@ def _values(
     metavar="URL|FOLDER",
     help="Decode values with this schema registry, or this directory of schemas.",
 )
-@click.option("--decode", is_flag=True, help=f"Decode values with the schema registry in {_REGISTRY_VARIABLE}.")
+@click.option(
+    "--decode", is_flag=True, help=f"Decode values with the registry in {_REGISTRY_VARIABLE}, or a dev cluster's."
+)
 @click.option("--registry-user", help=f"User for the registry. The password is read from {PASSWORD_VARIABLE}.")
 @click.option("--registry-ca", metavar="FILE", help="PEM file with the certificate authority of the registry.")
 @click.option("--registry-context", metavar="NAME", help="Registry context in which schema ids are looked up.")
@@ -258,7 +281,7 @@ def main(
         raise click.UsageError("--iceberg-table needs --format iceberg")
     source, properties = {**chosen, **kafka}, pairs(table_property, "--table-property")
     with reported_errors():
-        values = _values(**decoding)
+        values = _values(kafka=kafka, **decoding)
         keys.keyed(values, upsert)
         _check_options(source, dead_letter_topic)
         _settings(kind, partition_by, properties, retention)

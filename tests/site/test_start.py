@@ -54,6 +54,20 @@ def test_pytest(tmp_path: Path) -> None:
     assert "3 passed" in run_pytest(tmp_path, source)
 
 
+def test_schemas(tmp_path):
+    start, *steps, stop = blocks("schemas.md", "sh")
+    own = {"XDG_STATE_HOME": str(tmp_path), "XDG_CONFIG_HOME": str(tmp_path)}
+    try:
+        assert "schema registry: http://" in run([], tmp_path, f"{start.splitlines()[-1]} --port 0", **own)
+        shown = run([], tmp_path, "".join(steps), **own)
+    finally:
+        run([], tmp_path, stop, **own)
+    for printed in blocks("schemas.md", "text"):
+        assert set(printed.splitlines()) <= set(shown.splitlines()), shown
+    [source] = blocks("schemas.md", "python")
+    assert "1 passed" in run_pytest(tmp_path, source)
+
+
 def test_spark(tmp_path: Path) -> None:
     pytest.importorskip("pyspark")
     [program] = blocks("spark.md", "python")
