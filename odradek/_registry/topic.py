@@ -1,0 +1,146 @@
+"""Creates, checks and reads the topic `_schemas`. Every call blocks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from odradek.client._configs import TOPIC_RESOURCE, describe_configs
+from odradek.client._fetcher import Fetcher, FetchError, FetchSettings, PartitionGone
+from odradek.client._offsets import EARLIEST, LATEST, find_offsets
+from odradek.client._routing import is_retriable
+from odradek.client._topics import NOT_YET, create_topic, described_topics
+from odradek.client.batches import Fetched, visible_records
+from odradek.client.errors import CommandError
+from odradek.log.records.record import Record
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.timer._pause import pause
+
+T = TypeVar("T")
+
+_UNCOMMITTED, _COMMITTED = 0, 1
+_REPLICAS = 3
+_FETCH = FetchSettings(_COMMITTED, wait_ms=2_000, partition_bytes=256 * 1024)
+
+
+class TopicLostError(CommandError):
+    """The topic no longer holds the records that were read from it."""
+
+
+class SchemasTopic:
+    """`open`, then `poll` on one thread. The other methods are thread-safe."""
+
+    def __init__(self, client: ClusterClient, name: str) -> None:
+        self.client = client
+        self.partition = TopicPartition(name, 0)
+        self._topic_id = b""
+        self._position = 0
+        self._closed = False
+        self._fetcher: Fetcher[Fetched] = Fetcher(client, client.clock, _FETCH, visible_records)
+
+    def open(self, replication_factor: int | None) -> int:
+        """Create the topic if it is missing, and return its first offset. Raises CommandError, ApiError, OSError."""
+        client, name = self.client, self.partition.topic
+        known = described_topics(client, client.clock, [name], client.request_timeout_ms).get(name)
+        if known is None or known.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            replicas = replication_factor or min(_REPLICAS, len(client.brokers()))
+            configs = {
+                "cleanup.policy": "compact",
+                "min.insync.replicas": str(replicas // 2 + 1 if replicas > 2 else 1),
+                "unclean.leader.election.enable": "false",
+            }
+            create_topic(client, name, 1, replicas, configs.items(), exist_ok=True)
+        found = self._once_known(lambda: client.topic(name, refresh=True))
+        if len(found.partitions) != 1:
+            raise CommandError(f"{name} has {len(found.partitions)} partitions, and a registry's topic must have one")
+        self._topic_id = found.topic_id
+        policy = self._once_known(self._cleanup_policy)
+        if {each.strip() for each in policy.split(",")} != {"compact"}:
+            raise CommandError(
+                f"{name} has cleanup.policy={policy}, so retention would delete schemas; set cleanup.policy=compact"
+            )
+        self._position = self._offset(EARLIEST, _UNCOMMITTED, client.failover_timeout_ms)
+        self._fetcher.route({}, {name: self._topic_id})
+        return self._position
+
+    def close(self) -> None:
+        """End the retries of calls on other threads, for which the process would wait at its exit."""
+        self._closed = True
+
+    def check_identity(self) -> None:
+        """Raises TopicLostError if the topic was deleted and created again.
+
+        Only the leader is asked: it has the records, and any other broker may hang without harm to the topic.
+        """
+        name = self.partition.topic
+        request = MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False)
+        (found,) = self.client.call_leader(name, 0, request).topics
+        if found.error_code:
+            raise ApiError(ErrorCode.of(found.error_code), name)
+        if found.topic_id != self._topic_id:
+            raise self._lost("was deleted and created again")
+
+    def committed_end(self, timeout_ms: int) -> int:
+        """The last stable offset. Every acknowledged write lies before it. Raises ApiError and OSError."""
+        return self._offset(LATEST, _COMMITTED, timeout_ms)
+
+    def high_watermark(self, timeout_ms: int) -> int:
+        return self._offset(LATEST, _UNCOMMITTED, timeout_ms)
+
+    def poll(self) -> tuple[list[Record], int]:
+        """The next committed records, possibly none, and the offset after them.
+
+        Raises TopicLostError; after another error the call may be repeated.
+        """
+        fetcher = self._fetcher
+        if fetcher.positions.get(self.partition) != self._position:
+            fetcher.assign({self.partition: self._position}, {})
+        try:
+            parts = next(fetcher.read())
+        except FetchError as error:
+            if isinstance(error.cause, PartitionGone):
+                raise self._lost("was deleted") from error
+            fetcher.needs_leaders = True
+            raise
+        if fetcher.out_of_range:
+            raise self._lost(f"no longer has offset {self._position}")
+        found = [record for part in parts for batch in part.batches for record in part.records(batch)]
+        self._position = parts[-1].end if parts else self._position
+        return found, self._position
+
+    def _cleanup_policy(self) -> str:
+        (result,) = describe_configs(self.client, TOPIC_RESOURCE, [self.partition.topic], ["cleanup.policy"])
+        if result.error_code:
+            raise ApiError(ErrorCode.of(result.error_code), f"the configs of {self.partition.topic}")
+        return str(next(each.value for each in result.configs if each.name == "cleanup.policy"))
+
+    def _once_known(self, ask: Callable[[], T]) -> T:
+        """Brokers hear of a new topic one after the other."""
+        clock = self.client.clock
+        deadline = clock.monotonic_ms() + self.client.request_timeout_ms
+        while True:
+            try:
+                return ask()
+            except ApiError as error:
+                if error.code not in NOT_YET or clock.monotonic_ms() >= deadline:
+                    raise
+            pause(clock, self.client.retry_backoff_ms)
+
+    def _offset(self, which: int, isolation_level: int, timeout_ms: int) -> int:
+        found, failures = find_offsets(
+            self.client,
+            self.client.clock,
+            {self.partition: which},
+            isolation_level,
+            should_retry=lambda failure, _, spent: is_retriable(failure) and spent < timeout_ms and not self._closed,
+            topics=self.client.known_topics(),
+        )
+        if failures:
+            raise failures[self.partition]
+        return found[self.partition]
+
+    def _lost(self, what: str) -> TopicLostError:
+        return TopicLostError(f"the topic {self.partition.topic} {what}")
