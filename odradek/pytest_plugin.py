@@ -3,7 +3,8 @@
 Fixtures: `kafka` (one broker for the whole session, shared by xdist's workers), `kafka_topic` (a topic of the test's
 own on it), `kafka_cluster` (three brokers of the test's own, to be killed and paused). The marker
 ``@pytest.mark.kafka(brokers=2, config={...}, security="SASL_SSL")`` asks for another cluster; tests with equal markers
-share one and run together. `kafka.client_config` is what clients of it need.
+share one and run together. `kafka.client_config` is what clients of it need. `schema_registry` is the registry of
+the test's `kafka` cluster.
 
 pytest imports this module at every start, so what a cluster needs is imported by the fixtures.
 """
@@ -21,7 +22,7 @@ import pytest
 
 if TYPE_CHECKING:
     from odradek._fixture_users import FixtureUsers
-    from odradek.cluster import Cluster
+    from odradek.cluster import Cluster, SchemaRegistry
     from odradek.shared import SharedCluster
 
 # name of the option and of the ini key -> (default, help)
@@ -46,7 +47,6 @@ _NAME_LENGTH = 200
 _CLUSTERS = pytest.StashKey["dict[int, _Watched]"]()
 _DEFAULT_CLUSTER: pytest.StashKey[Cluster] = pytest.StashKey()
 _USERS: pytest.StashKey[FixtureUsers] = pytest.StashKey()
-_TEST: pytest.StashKey[pytest.Item] = pytest.StashKey()
 # What the markers of the current test asked for when its setup began.
 _CHOICE: pytest.StashKey[Settings | str] = pytest.StashKey()
 
@@ -86,7 +86,7 @@ class _Watched(NamedTuple):
     """A cluster whose logs belong to the report of a test that fails; where the test began in each."""
 
     cluster: Cluster
-    starts: dict[int, int]
+    starts: dict[Path, int]
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -125,7 +125,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
-    if _USERS not in session.config.stash and any(_choice(each) != Settings() for each in session.items):
+    if _USERS not in session.config.stash:  # also without markers: a hook may add one before a test's setup
         from odradek._fixture_users import FixtureUsers
 
         session.config.stash[_USERS] = FixtureUsers("kafka")
@@ -134,7 +134,10 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_call(item: pytest.Item) -> None:
-    if "kafka" in getattr(item, "fixturenames", ()) and item.config.stash[_CHOICE] != _choice(item):
+    names, choice = getattr(item, "fixturenames", ()), _choice(item)
+    # `getfixturevalue` adds no name, so a valid marker counts unless it is for `kafka_cluster`.
+    is_for_kafka = "kafka" in names or (isinstance(choice, Settings) and "kafka_cluster" not in names)
+    if is_for_kafka and item.config.stash.get(_CHOICE, choice) != choice:
         pytest.fail("@pytest.mark.kafka was added during the test's setup, which is too late", pytrace=False)
 
 
@@ -142,7 +145,7 @@ def _select(item: pytest.Item) -> None:
     """pytest caches `kafka` for the session, so it is ended before a test that asks for another cluster."""
     stash, choice = item.config.stash, _choice(item)
     is_other = choice != stash.get(_CHOICE, choice)
-    stash[_TEST], stash[_CHOICE] = item, choice
+    stash[_CHOICE] = choice
     if is_other and _USERS in stash:
         stash[_USERS].finish()
 
@@ -185,7 +188,9 @@ def kafka(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
     """A one-broker `odradek.Cluster` for the session. Use `kafka.bootstrap_servers` or `kafka.client_config`."""
     _require_platform()
     stash = request.config.stash
-    settings: Settings = getattr(request, "param", None) or _settings(stash[_TEST], 1)
+    settings: Settings | str = getattr(request, "param", None) or stash[_CHOICE]
+    if isinstance(settings, str):
+        pytest.fail(settings, pytrace=False)
     with contextlib.ExitStack() as stack:
         cluster = stash.get(_DEFAULT_CLUSTER, None) if settings == Settings() else None
         was_running = True
@@ -223,6 +228,15 @@ def _session_cluster(config: pytest.Config, directory: Path, settings: Settings)
         security=settings.security,
         **_cluster_options(config),
     )
+
+
+@pytest.fixture(scope="session")
+def schema_registry(kafka: Cluster) -> SchemaRegistry:
+    """The schema registry of the test's `kafka` cluster. Use `schema_registry.url` or `schema_registry.client_config`.
+
+    Needs the `schemas` extra. Tests that share the cluster also share its schemas.
+    """
+    return kafka.start_schema_registry()
 
 
 @pytest.fixture
@@ -312,18 +326,23 @@ def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
     report = outcome.get_result()
     if report.failed:
         for watched in item.config.stash[_CLUSTERS].values():
-            for broker in range(watched.cluster.brokers):
-                text = _since(watched.cluster.log_file(broker), watched.starts.get(broker, 0))
-                if text:
-                    report.sections.append((f"log of Kafka broker {broker}", text))
+            for name, path in _logs(watched.cluster).items():
+                if text := _since(path, watched.starts.get(path, 0)):
+                    report.sections.append((f"log of {name}", text))
             _begin(watched)
 
 
 def _begin(watched: _Watched) -> None:
     """What comes from here on is the test's."""
-    for broker in range(watched.cluster.brokers):
-        path = watched.cluster.log_file(broker)
-        watched.starts[broker] = path.stat().st_size if path.exists() else 0
+    for path in _logs(watched.cluster).values():
+        watched.starts[path] = path.stat().st_size if path.exists() else 0
+
+
+def _logs(cluster: Cluster) -> dict[str, Path]:
+    from odradek.dev._registry_note import registry_log
+
+    brokers = {f"Kafka broker {broker}": cluster.log_file(broker) for broker in range(cluster.brokers)}
+    return brokers | {"the schema registry": registry_log(cluster.directory)}
 
 
 def _since(path: Path, start: int) -> str:

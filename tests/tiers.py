@@ -80,6 +80,7 @@ SYSTEM_OR_LONG = {
     "simulation/real/test_planted_faults.py": LONG,
     "site/": LONG,
     "spark/": LONG,
+    "spark/histories/": SYSTEM,
     "spark/test_stream.py": SYSTEM,
     "spark/test_stream.py::test_a_kill_in_the_first_batches": LONG,
     "zookeeper/": LONG,
@@ -95,6 +96,7 @@ _MIXED = (
 SUITE_BY_FILE = {
     **{f"cluster/test_{name}.py": "mixed" for name in _MIXED},
     "cluster/test_benchmarks.py": "benchmarks",
+    **{f"spark/test_table_{name}.py": "spark-tables" for name in ("options", "recovery")},
 }
 """The files whose suite is not named after their folder."""
 

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import functools
 import json
-import uuid
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
 import click
 import pyarrow as pa
+from pyspark.errors import PySparkException
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
@@ -19,7 +20,7 @@ from odradek.schemas.errors import RecordError
 from odradek.spark_jobs.schemas.apply import ERROR, spark_type
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._keys import KeyReader, KeyRule
-from odradek.spark_jobs.tables._upsert import Matching, latest, merge_view
+from odradek.spark_jobs.tables._upsert import Matching, detached, latest, merge_view
 from odradek.spark_jobs.tables.decoding import Group, undecoded
 from odradek.spark_jobs.tables.formats import Table
 
@@ -84,7 +85,7 @@ class Keyed:
         refused = undecoded(identified.where(f.isnotnull(ERROR)), f.col(ERROR))
         return [refused, *decode(identified.where(f.isnull(ERROR)).drop(ERROR))]
 
-    def resolve(self, table: Table, rows: Any, state: State, keep: Keep) -> tuple[Any, Matching, State]:
+    def resolve(self, table: Table, rows: Any, state: State) -> tuple[Any, Matching, State]:
         """The rows to merge, how they match the table's, and the state for the commit."""
         return rows, Matching(ID), state
 
@@ -94,7 +95,7 @@ class Keyed:
         defaults = json.loads(table.properties().get(_DEFAULTS, "{}"))
         while True:
             found = keep(extended(records, added, functools.partial(_key_reading, self.rule, dict(defaults))))
-            unseen = [json.loads(each) for (each,) in sorted(found.select(_UNSEEN).dropna().distinct().collect())]
+            unseen = [json.loads(each) for (each,) in sorted(collected(found.select(_UNSEEN).dropna().distinct()))]
             if not unseen:
                 return found.drop(_UNSEEN)
             news = {path: default for each in unseen for path, default in each.items()}
@@ -125,13 +126,12 @@ class Keyed:
             names = [*own, ID, KEY_JSON]
             rows = found.select(names).union(table.read().where(f.isnotnull(ID)).select(names))
             winners = latest(rows, Matching(ID)).select(*own, f.lit(True).alias(_IS_LATEST))
+            ranked = rows.alias("r").join(winners.alias("w"), f.expr(_same(own, "r", "w")), "left")
             merge_view(
                 rows.sparkSession,
                 table.name,
-                rows.alias("r")
-                .join(winners.alias("w"), f.expr(_same(own, "r", "w")), "left")
-                .select("r.*", _IS_LATEST),
-                uuid.uuid4().hex,
+                detached(ranked.select("r.*", _IS_LATEST)),
+                "identities",
                 f"{_same(own, 't', 's')} WHEN MATCHED AND s.{_IS_LATEST} IS NULL THEN DELETE WHEN MATCHED AND "
                 f"t.{ID} IS NULL THEN UPDATE SET {ID} = s.{ID}, {KEY_JSON} = s.{KEY_JSON}",
             )
@@ -167,6 +167,17 @@ def extended(records: Any, fields: Sequence[pa.Field], start: Callable[[], Readi
 
     schema = t.StructType([*records.schema, *(t.StructField(each.name, spark_type(each.type)) for each in fields)])
     return records.mapInArrow(work, schema.toNullable())
+
+
+def collected(summary: Any) -> list[Any]:
+    """The rows of the first query on `extended` records. Raises click.ClickException if the registry fails."""
+    try:
+        return list(summary.collect())
+    except PySparkException as error:
+        found = re.search(r"errors\.(?:RegistryError|MissingPackageError): (.*)", str(error))
+        if found is None:
+            raise
+        raise click.ClickException(found[1]) from None
 
 
 def _key_reading(rule: KeyRule, defaults: Mapping[str, Any]) -> Reading:

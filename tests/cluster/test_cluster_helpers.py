@@ -86,6 +86,15 @@ def test_only_committed_records_count(cluster):
     producer.abort_transaction(30)
 
 
+def test_a_count_or_timeout_of_another_type_is_named():
+    with pytest.raises(TypeError, match="count must be an int, not float"):
+        Cluster().consume("t", 10 / 2)
+    with pytest.raises(TypeError, match="timeout must be a number of seconds, not NoneType"):
+        Cluster().consume("t", timeout=None)
+    with pytest.raises(TypeError, match="timeout must be a number of seconds, not str"):
+        Cluster().produce("t", "a", timeout="5s")
+
+
 def test_errors_say_what_is_wrong(cluster):
     with pytest.raises(ClusterError, match="topic missing does not exist"):
         cluster.consume("missing")
@@ -93,7 +102,7 @@ def test_errors_say_what_is_wrong(cluster):
         cluster.consume("missing", 1, timeout=0.1)
     with pytest.raises(ClusterError, match="has no partition 1"):
         cluster.produce("t", "a", partition=1)
-    with pytest.raises(ClusterError, match=r"0 of 1 record were acknowledged; .*MESSAGE_TOO_LARGE"):
+    with pytest.raises(ClusterError, match=r"acknowledged 0 of 1 record; .*MESSAGE_TOO_LARGE"):
         cluster.produce("t", bytes(2_000_000))
     with pytest.raises(ClusterError, match="INVALID_TOPIC"):
         cluster.produce("no spaces", "a")
@@ -163,7 +172,7 @@ def test_the_helpers_outlast_a_leader_and_time_out_without_brokers():
             cluster.produce("t", str(number), partition=number)
         assert values(cluster.consume("t", 2)) == [b"0", b"1"]
         cluster.pause(1)
-        with pytest.raises(ClusterTimeoutError, match="0 of 1 record were acknowledged"):
+        with pytest.raises(ClusterTimeoutError, match="acknowledged 0 of 1 record"):
             cluster.produce("t", "a", timeout=0.1)
         with pytest.raises(ClusterTimeoutError, match="was not read to its end"):
             cluster.consume("t", timeout=0.1)

@@ -42,13 +42,17 @@ RUN = {
     "docs/security/sasl.md": SECURITY,
     "docs/spark/cluster.md": "tests/site/test_commands_are_run.py::test_the_zip_of_the_spark_source",
     "docs/start/command-line.md": "tests/cluster/test_readme.py::test_the_tour",
+    "docs/start/schemas.md": "tests/site/test_start.py::test_schemas",
+    "docs/registry/command-line.md": "tests/registry/test_schemas_command.py::test_the_page",
     "docs/start/spark.md": "tests/site/test_start.py::test_spark",
     "docs/start/work-queue.md": "tests/site/test_start.py::test_the_work_queue",
     "docs/operations/zookeeper.md": ZOOKEEPER,
 }
 
 NOT_RUN = {
+    "docs/monitoring/console.md": "tests/console/test_exactness.py runs it with its own topics and export",
     "docs/spark/archive.md": "tests/spark/test_archive_restore.py and test_delta.py run them with their own topics",
+    "docs/spark/change-data.md": "tests/spark/test_change_data.py runs them with its own topics",
     "docs/spark/mirror.md": "tests/spark/test_mirror.py runs them with its own clusters",
     "docs/spark/tables.md": "tests/spark/test_table.py and table_cases.py run them with their own topics",
     "docs/spark/jobs.md": "the jobs run in tests/spark with their own topics and directories, and by docs/operations",

@@ -60,6 +60,7 @@ PRIVATE = {
     "broker/watchdog.py: sys._current_frames",  # documented, despite its name
     "odradek/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
     "spark_jobs/jobs/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
+    "spark_jobs/jobs/batches.py: spark._jvm",  # nor to the level of one of its loggers
     "controller/zk/kazoo_handle.py: client._call",  # kazoo has no public call for a request of one's own
     # Nor does it have hooks in its connection loop.
     "controller/zk/kazoo_connection.py: client._connection",
@@ -92,6 +93,7 @@ CHANCE = {
 SOURCES = {
     # Where processes begin: from here on it is handed in.
     "broker/server.py": 1,
+    "odradek/cli/consuming/_epoch_members.py": 1,  # the member id
     "odradek/_registry/server.py": 1,
     "odradek/cli/sender.py": 1,  # the first partition for records without a key
     "odradek/dev/processes.py": 1,  # free ports
@@ -101,7 +103,7 @@ SOURCES = {
     "broker/metrics.py": 1,
 }
 
-CLOCK = {"timer/clock.py": 3}
+CLOCK = {"broker/console/records/_budget.py": 1, "timer/clock.py": 3}
 
 USES = {"clock": CLOCK, "thread": THREADS, "chance": CHANCE, "source of chance": SOURCES}
 

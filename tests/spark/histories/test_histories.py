@@ -1,0 +1,16 @@
+"""A few generated histories. `python -m tests.spark.histories` runs any range of seeds."""
+
+import pytest
+
+from tests.spark.histories.generate import history
+from tests.spark.histories.jobs import Jobs
+from tests.spark.histories.run import play
+
+
+@pytest.mark.parametrize("seeds", [[6], [5, 7]], ids=["delta", "iceberg"])
+def test_histories_match_the_model(seeds, cluster, tmp_path):
+    with Jobs(history(seeds[0]).table, tmp_path) as jobs:
+        for seed in seeds:
+            rows, letters = play(history(seed), cluster, jobs, tmp_path / str(seed))
+            assert rows > 0
+            assert letters > 0
