@@ -4,12 +4,8 @@ from __future__ import annotations
 
 import base64
 import errno
-import os
 import re
-import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import IO, Any
+from typing import Any
 
 from google.protobuf import descriptor_pb2, descriptor_pool
 
@@ -24,7 +20,6 @@ _TOKEN = re.compile(
     r"""//[^\n]*|/\*.*?(?:\*/|\Z)|("(?:[^"\\\n]|\\.)*+"?|'(?:[^'\\\n]|\\.)*+'?|\w+|\S)""", re.DOTALL | re.ASCII
 )
 _SERIALIZED_NAME = "default"
-_MAX_OUTPUT_BYTES = 1 << 16
 
 
 class ProtobufSchema:
@@ -79,19 +74,16 @@ def _check_text(text: str, references: set[str]) -> None:
 
 
 def _compile(source: Source) -> tuple[Any, Any]:
-    with _captured_errors() as output:
-        try:
-            files = list(files_of(Schema(0, PROTOBUF, source.text, source.references)))
-        except MissingPackageError:
+    try:
+        files = list(files_of(Schema(0, PROTOBUF, source.text, source.references)))
+    except MissingPackageError:
+        raise
+    except UnsupportedSchemaError as error:
+        raise InvalidSchemaError(str(error).replace("schema 0", "the schema", 1)) from None
+    except OSError as error:
+        if error.errno not in (errno.EEXIST, errno.EISDIR, errno.ENOTDIR, errno.ENAMETOOLONG):
             raise
-        except UnsupportedSchemaError as error:
-            output.seek(0)
-            lines = output.read(_MAX_OUTPUT_BYTES).decode(errors="replace").splitlines()
-            raise InvalidSchemaError(_protoc_errors(lines) or str(error).replace("schema 0", "the schema", 1)) from None
-        except OSError as error:
-            if error.errno not in (errno.EEXIST, errno.EISDIR, errno.ENOTDIR, errno.ENAMETOOLONG):
-                raise
-            raise InvalidSchemaError(f"the names of the references cannot be file names: {error.strerror}") from None
+        raise InvalidSchemaError(f"the names of the references cannot be file names: {error.strerror}") from None
     pool = descriptor_pool.DescriptorPool()
     try:
         for each in files:
@@ -99,22 +91,3 @@ def _compile(source: Source) -> tuple[Any, Any]:
     except TypeError as error:
         raise InvalidSchemaError(f"the schema is not a valid Protobuf file: {error}") from None
     return next(each for each in files if each.name == MAIN), pool
-
-
-def _protoc_errors(lines: list[str]) -> str:
-    errors = [line.rpartition("/sources/")[2] for line in lines if ": warning: " not in line]
-    errors = [each for each in errors if re.match(r"[^:]+(:\d+:\d+)?: ", each)]
-    return " ".join(errors).replace(f"{MAIN}:", "schema:")
-
-
-@contextmanager
-def _captured_errors() -> Iterator[IO[bytes]]:
-    """protoc reports only on standard error."""
-    with tempfile.TemporaryFile() as output:
-        saved = os.dup(2)
-        try:
-            os.dup2(output.fileno(), 2)
-            yield output
-        finally:
-            os.dup2(saved, 2)
-            os.close(saved)

@@ -69,7 +69,7 @@ def test_one_child_starts_on_demand_and_gives_the_results_of_the_functions(run):
         assert await pool.reasons(*added)
         assert await pool.reasons(*added, lenient=True) == []
         first = pool.pids
-        with pytest.raises(InvalidSchemaError, match="schema:1:1"):
+        with pytest.raises(InvalidSchemaError, match="file: line 1, column 1:"):
             await pool.parse(Source("PROTOBUF", "not a schema"))
         assert pool.pids == first == first[:1]
 

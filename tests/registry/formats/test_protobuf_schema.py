@@ -120,11 +120,11 @@ def test_a_reference_may_be_a_descriptor():
     [
         (" ", "is empty"),
         ("hello", "not a valid Protobuf file"),
-        (PROTO3 + "\nmessage M { Unknown a = 1; }", 'schema:2:13: "Unknown" is not defined'),
+        (PROTO3 + "\nmessage M { Unknown a = 1; }", 'line 2, column 13: "Unknown" is not defined'),
         (PROTO3 + "message M { int32 a = 1; int32 b = 1; }", "already been used"),
-        (PROTO3 + "message M {", "schema:1:"),
-        (PROTO3 + "\0", "schema:1:"),
-        ('{"type": "string"}', "schema:1:1"),
+        (PROTO3 + "message M {", "file: line 1, "),
+        (PROTO3 + "\0", "file: line 1, "),
+        ('{"type": "string"}', "file: line 1, column 1:"),
         (PROTO3 + 'import "other.proto";', "imports other.proto, but has no schema reference"),
         (encoded(FileDescriptorProto(dependency=["other.proto"])), "imports other.proto, but has no schema reference"),
         (encoded(FileDescriptorProto(message_type=[{"name": "A {} message B"}])), "not a valid Protobuf file"),
@@ -148,7 +148,7 @@ def test_invalid_schemas(text, message, capfd):
 
 
 def test_an_error_in_a_reference_names_it():
-    with pytest.raises(InvalidSchemaError, match=r"^x/a\.proto:1:"):
+    with pytest.raises(InvalidSchemaError, match=r"file: x/a\.proto: line 1, "):
         parse(source(PROTO3 + 'import "x/a.proto";', (("x/a.proto", "message {"),)))
 
 
