@@ -13,6 +13,7 @@ from odradek._registry.errors import Code, RestError
 from odradek._registry.names import check_subject, context_of, qualified, split
 from odradek._registry.records import CONFIG, MODE, Json, Key, Record, Schema, field, frozen, record
 from odradek._registry.state import State
+from odradek.schemas._admin import UNSUPPORTED_CONFIGS
 
 LEVEL = "compatibilityLevel"
 DEFAULT_LEVEL = "BACKWARD"
@@ -25,8 +26,7 @@ _FIELDS = {
     "compatibilityGroup": str,
     "alias": str,
     "normalize": bool,
-    "validateFields": bool,
-    "validateRules": bool,
+    **dict.fromkeys(UNSUPPORTED_CONFIGS, bool),
     "defaultMetadata": dict,
     "overrideMetadata": dict,
     "defaultRuleSet": dict,
@@ -93,7 +93,7 @@ def set_config(state: State, scope: str, request: Json) -> Change:
     for name, choices in (("compatibility", LEVELS), ("compatibilityPolicy", ("STRICT", "LENIENT"))):
         if name in given:
             given[name] = _choice(given[name], choices, Code.INVALID_LEVEL, name)
-    for name in ("validateFields", "validateRules"):
+    for name in UNSUPPORTED_CONFIGS:
         if given.get(name):
             raise RestError(Code.INVALID_LEVEL, f"This registry does not support {name}, so it can only be false")
     if given.get("alias"):

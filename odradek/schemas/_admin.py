@@ -14,6 +14,9 @@ from odradek.schemas.registry import AVRO, HttpRegistry
 
 Json = dict[str, Any]
 
+UNSUPPORTED_CONFIGS = ("validateFields", "validateRules")
+"""Confluent's configs that Odradek's registry refuses to turn on."""
+
 LATEST = "latest"
 NO_SUBJECT, NO_VERSION, NO_SCHEMA = 40401, 40402, 40403
 _SUBJECT_SOFT_DELETED, _VERSION_SOFT_DELETED = 40404, 40406

@@ -9,7 +9,7 @@ import graphlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from odradek.schemas._admin import Json, RegistryAdmin, Version
+from odradek.schemas._admin import UNSUPPORTED_CONFIGS, Json, RegistryAdmin, Version
 from odradek.schemas._subjects import context_of, qualified
 from odradek.schemas.errors import RegistryError
 
@@ -72,7 +72,7 @@ def plan_copy(source: RegistryAdmin, target: RegistryAdmin) -> CopyPlan:
     deleting = {each.subject for each in deletions}  # deleting the last version also deletes the subject's config
     configs = {}
     for scope in ("", *source.contexts(), *subjects):
-        config = source.config(scope)
+        config = {name: each for name, each in source.config(scope).items() if name not in UNSUPPORTED_CONFIGS}
         if config and (scope in deleting or not config.items() <= target.config(scope).items()):
             configs[scope] = config
     return CopyPlan(imports, modes, deletions, configs, len(ordered) - len(imports))

@@ -8,6 +8,7 @@ import pytest
 
 from odradek.schemas import _admin
 from odradek.schemas._admin import RefusedError, RegistryAdmin
+from tests.registry.topics import fill
 from tests.site.test_start import run as shell
 from tests.support.commands import run
 from tests.support.paths import ROOT
@@ -128,6 +129,15 @@ def contents(registry):
     scopes = ["", *(f"/{each}" for each in (":.eu:", *registry.get("/subjects?deleted=true")))]
     settings = [registry.call("GET", f"/{kind}{scope}") for scope in scopes for kind in ("config", "mode")]
     return registry.get("/schemas?deleted=true"), registry.get("/schemas"), settings
+
+
+def test_a_copy_leaves_out_the_configs_that_are_not_supported(cluster, topic, make_registry, registry):
+    key = {"keytype": "SCHEMA", "subject": ":.valid:s", "version": 1}
+    config = {"keytype": "CONFIG", "subject": ":.valid:s"}, {"compatibilityLevel": "FULL", "validateRules": True}
+    fill(cluster, topic, [(key, {"id": 1, "schema": '"int"'}), config])
+    done = schemas("copy", "--from", make_registry().start().url)
+    assert done.code == 0, done.err
+    assert registry.get("/config/:.valid:s") == {"compatibilityLevel": "FULL"}
 
 
 def test_a_copy_that_is_interrupted_after_every_write_ends_with_equal_registries(make_registry, topic):
