@@ -14,14 +14,13 @@ from __future__ import annotations
 import contextlib
 import re
 import secrets
-from collections.abc import Iterator, Mapping
+from collections.abc import Generator, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
 if TYPE_CHECKING:
-    from odradek._fixture_users import FixtureUsers
     from odradek.cluster import Cluster, SchemaRegistry
     from odradek.shared import SharedCluster
 
@@ -46,7 +45,7 @@ _REPORT_BYTES = 32_768
 _NAME_LENGTH = 200
 _CLUSTERS = pytest.StashKey["dict[int, _Watched]"]()
 _DEFAULT_CLUSTER: pytest.StashKey[Cluster] = pytest.StashKey()
-_USERS: pytest.StashKey[FixtureUsers] = pytest.StashKey()
+_USERS: pytest.StashKey[_FixtureUsers] = pytest.StashKey()
 # What the markers of the current test asked for when its setup began.
 _CHOICE: pytest.StashKey[Settings | str] = pytest.StashKey()
 
@@ -89,6 +88,44 @@ class _Watched(NamedTuple):
     starts: dict[Path, int]
 
 
+class _FixtureUsers:
+    """A plugin that follows the fixture `name` and its direct and indirect users, if they outlive a test."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._requests: dict[Any, pytest.FixtureRequest] = {}
+        """By the fixture's definition, in the order of setup."""
+
+    def finish(self) -> None:
+        """Run every teardown, also after one fails. pytest sets them up again for the next test that needs them."""
+        requests, self._requests = self._requests, {}
+        with contextlib.ExitStack() as stack:
+            for definition, request in requests.items():
+                stack.callback(definition.finish, request)
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_fixture_setup(self, fixturedef: Any, request: Any) -> Generator[None, None, None]:
+        """pytest records only the dependencies in a fixture's signature, so `getfixturevalue` is observed too."""
+        get_value = request.getfixturevalue
+
+        def note(*names: str) -> None:
+            if not {self._name, *(each.argname for each in self._requests)}.isdisjoint(names):
+                self._requests.setdefault(fixturedef, request)
+
+        def getfixturevalue(argname: str) -> Any:
+            try:
+                return get_value(argname)
+            finally:
+                note(argname)
+
+        if request.scope != "function":
+            self._requests.pop(fixturedef, None)
+            request.getfixturevalue = getfixturevalue
+        yield
+        if request.scope != "function":
+            note(fixturedef.argname, *fixturedef.argnames)
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("kafka", "Kafka brokers for tests (odradek)")
     for name, (default, text) in _OPTIONS.items():
@@ -126,9 +163,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 def pytest_collection_finish(session: pytest.Session) -> None:
     if _USERS not in session.config.stash:  # also without markers: a hook may add one before a test's setup
-        from odradek._fixture_users import FixtureUsers
-
-        session.config.stash[_USERS] = FixtureUsers("kafka")
+        session.config.stash[_USERS] = _FixtureUsers("kafka")
         session.config.pluginmanager.register(session.config.stash[_USERS])
 
 
@@ -342,7 +377,7 @@ def _logs(cluster: Cluster) -> dict[str, Path]:
     from odradek.dev._registry_note import registry_log
 
     brokers = {f"Kafka broker {broker}": cluster.log_file(broker) for broker in range(cluster.brokers)}
-    return brokers | {"the schema registry": registry_log(cluster.directory)}
+    return brokers | {"the schema registry": registry_log(cluster.log_file(0).parent.parent)}
 
 
 def _since(path: Path, start: int) -> str:
