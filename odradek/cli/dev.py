@@ -144,16 +144,11 @@ def _start(
 ) -> None:
     if zookeeper and java:
         raise CommandError("--zookeeper cannot be combined with --java", exit_code=2)
-    if no_registry and registry_port is not None:
-        raise CommandError("--no-registry cannot be combined with --registry-port", exit_code=2)
     if secure and security not in (PLAINTEXT, SECURE):
         raise CommandError(
             f"--secure means {SECURE}, which conflicts with {security}; omit it to use {security}", exit_code=2
         )
-    if port + brokers > 65_536:
-        raise CommandError(
-            f"--port {port} is too high for {counted(brokers, 'broker')}: the highest port is 65535", exit_code=2
-        )
+    _check_ports(port, brokers, registry_port, no_registry=no_registry)
     settings, topics = _settings(override), [InitialTopic.parse(each, brokers) for each in topic]
     running_clusters()  # what others have left behind is removed
     # `dev stop` returns when the note in `outermost` is gone, so the temporary directory is removed first.
@@ -165,8 +160,7 @@ def _start(
         listeners = (
             None if containers is None else ContainerListeners.plan(containers, ports, settings, fixed=bool(port))
         )
-        by_default = not (no_registry or control)
-        registry = None
+        registry, by_default = None, not (no_registry or control) and registry_port is None
         if registry_port is not None or (by_default and is_installed()):
             registry = stack.enter_context(contextlib.closing(_bind_registry(registry_port, port, ports, listeners)))
         consoles = [] if control else bind_consoles(ports, settings, FIRST_PORT if port else None)
@@ -194,7 +188,16 @@ def _start(
             for line in unknown_keys(settings):
                 warn(f"--override {line}")
             output = stack.enter_context(DetachedOutput()) if detached else None
-            _run(plan, temporary, outermost, output, registry_by_default=by_default and registry_port is None)
+            _run(plan, temporary, outermost, output, registry_by_default=by_default)
+
+
+def _check_ports(port: int, brokers: int, registry_port: int | None, *, no_registry: bool) -> None:
+    if no_registry and registry_port is not None:
+        raise CommandError("--no-registry cannot be combined with --registry-port", exit_code=2)
+    if port + brokers > 65_536:
+        raise CommandError(
+            f"--port {port} is too high for {counted(brokers, 'broker')}: the highest port is 65535", exit_code=2
+        )
 
 
 def _bind_registry(
