@@ -16,11 +16,12 @@ from enum import IntEnum
 from itertools import islice
 
 from odradek._registry.errors import Code, RestError
-from odradek._registry.names import acl_topic, split
+from odradek._registry.names import split
+from odradek.client._permissions import TOPICS_PER_REQUEST, authorized_operations
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.errors import ApiError, ProtocolError
-from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from odradek.schemas._subjects import acl_topic
 from odradek.timer.clock import Clock
 
 logger = logging.getLogger("registry")
@@ -34,8 +35,6 @@ MAX_REMEMBERED = 1024
 """Topics whose permissions one session remembers."""
 
 _MAX_CREDENTIALS = 2048
-_TOPICS_PER_REQUEST = 1000
-_METADATA_VERSION = 10  # the last that reports the operations on the cluster
 
 Connect = Callable[[str, str, str], ClusterClient]
 """Makes a client that logs in with a mechanism, a user name and a password."""
@@ -93,8 +92,8 @@ class _User(Caller):
                 unknown.append(subject)
             elif operations >> Operation.DESCRIBE & 1:
                 return True
-        for start in range(0, len(unknown), _TOPICS_PER_REQUEST):
-            if await self.allowed(Operation.DESCRIBE, unknown[start : start + _TOPICS_PER_REQUEST]):
+        for start in range(0, len(unknown), TOPICS_PER_REQUEST):
+            if await self.allowed(Operation.DESCRIBE, unknown[start : start + TOPICS_PER_REQUEST]):
                 return True
         return False
 
@@ -170,19 +169,8 @@ class Logins:
         raise _unauthorized()
 
     def _ask(self, credentials: tuple[str, str, str], topics: Sequence[str]) -> tuple[int, dict[str, int]]:
-        found = dict.fromkeys(topics, 0)
         with self._connect(*credentials) as client:
-            for start in range(0, len(topics) or 1, _TOPICS_PER_REQUEST):
-                request = MetadataRequest(
-                    topics=[MetadataRequestTopic(name=name) for name in topics[start : start + _TOPICS_PER_REQUEST]],
-                    allow_auto_topic_creation=False,
-                    include_cluster_authorized_operations=True,
-                    include_topic_authorized_operations=True,
-                )
-                response = client.call_any(request, max_version=_METADATA_VERSION)
-                # Also for topics that do not exist. Without Describe, the field is negative.
-                found |= {each.name: max(0, each.topic_authorized_operations) for each in response.topics}
-        return max(0, response.cluster_authorized_operations), found
+            return authorized_operations(client, topics)
 
 
 def _credentials(authorization: str) -> tuple[str, str]:

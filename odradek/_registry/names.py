@@ -46,9 +46,3 @@ def check_subject(subject: str, *, may_be_context: bool = False) -> None:
     is_reserved = name in _RESERVED or name.startswith((ANY_CONTEXT, ":.")) or subject.startswith(":.:")
     if is_reserved or not subject.isprintable() or not (name or may_be_context):
         raise RestError(Code.INVALID_SUBJECT, f"{subject!r} is not a valid subject")
-
-
-def acl_topic(subject: str) -> str:
-    """The name of the topic resource whose ACLs govern a subject."""
-    topic, _, suffix = subject.rpartition("-")
-    return topic if topic and suffix in ("key", "value") else subject

@@ -1,9 +1,7 @@
-"""Schema files that users supply, and schemas as text for the terminal."""
+"""Schema files that users supply."""
 
 from __future__ import annotations
 
-import contextlib
-import re
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -19,7 +17,6 @@ _SUFFIXES = {".avsc": AVRO, ".proto": PROTOBUF}
 _AVRO_TYPES = ("record", "enum", "fixed", "map", "int", "long", "float", "double", "bytes")
 _AVRO_KEYS = {"fields", "symbols"}
 _JSON_KEYS = {"$schema", "$id", "$ref", "properties", "oneOf", "anyOf", "allOf"}
-_JSON_TOKEN = re.compile(r'"(?:[^"\\]++|\\.)*+"|\{\s*+\}|\[\s*+\]|[{}\[\],:]|[^\s"{}\[\],:]++')
 
 
 def read_schema(file: str, kind: str | None) -> Json:
@@ -64,26 +61,3 @@ def with_references(registry: RegistryAdmin, content: Json, references: Sequence
         number = registry.version(subject, version).version if version == LATEST else int(version)
         found.append({"name": name, "subject": subject, "version": number})
     return content | ({"references": found} if found else {})
-
-
-def readable(content: Json) -> str:
-    """The schema's text. JSON is indented token by token, so that its numbers keep their digits."""
-    text: str = content["schema"]
-    if content.get("schemaType") != PROTOBUF:
-        with contextlib.suppress(ValueError):
-            load_json(text)
-            return _indented(text)
-    return text.replace("\r\n", "\n").rstrip("\n")
-
-
-def _indented(text: str) -> str:
-    parts, depth = [], 0
-    for token in _JSON_TOKEN.findall(text):
-        depth += (token in ("{", "[")) - (token in ("}", "]"))
-        if token in ("{", "[", ","):
-            parts.append(f"{token}\n{'  ' * depth}")
-        elif token in ("}", "]"):
-            parts.append(f"\n{'  ' * depth}{token}")
-        else:
-            parts.append(": " if token == ":" else token[0] + token[-1] if token[0] in "{[" else token)
-    return "".join(parts)

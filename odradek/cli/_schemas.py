@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import difflib
 import os
 import re
 import sys
@@ -13,12 +12,13 @@ from typing import Any, TypeVar
 import click
 
 from odradek.cli._registry_options import admin_of, chosen_registry, opened, registry_options
-from odradek.cli._schema_files import read_schema, readable, with_references
+from odradek.cli._schema_files import read_schema, with_references
 from odradek.cli.output import document, line, note, output_option, rows, say
 from odradek.cli.table import escaped
 from odradek.client.errors import CommandError
 from odradek.schemas._admin import LATEST, Json, RefusedError, RegistryAdmin
 from odradek.schemas._copy import carry_out, plan_copy
+from odradek.schemas._text import differences, readable, reference_lines
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry import AVRO, JSON, PROTOBUF
 from odradek.schemas.values import subject_and_version
@@ -103,7 +103,7 @@ def _show(schema: str, deleted: bool) -> None:
         name, facts, content = _find(registry, schema, deleted=deleted)
     kind = content.get("schemaType", AVRO)
     note(escaped(f"{name}, {kind}"))
-    for each in _references(content):
+    for each in reference_lines(content):
         note(escaped(each))
     more = {"metadata": content.get("metadata"), "rule_set": content.get("ruleSet")}
     facts |= {"type": kind, "references": content.get("references", []), **more, "schema": content["schema"]}
@@ -117,10 +117,6 @@ def _find(registry: RegistryAdmin, schema: str, *, deleted: bool = False) -> tup
     found = registry.version(*subject_and_version(schema), deleted=deleted)
     facts = {"subject": found.subject, "version": found.version, "id": found.id}
     return f"{found.subject}:{found.version} (id {found.id})", facts, found.content
-
-
-def _references(content: Json) -> list[str]:
-    return [f"reference {each['name']}={each['subject']}:{each['version']}" for each in content.get("references", ())]
 
 
 @command.command("register")
@@ -196,7 +192,7 @@ def _diff(
         else:
             new_name, after = old_name, before
             old_name, _, before = _find(registry, _previous(registry, facts, old_name))
-    lines = list(difflib.unified_diff(_lines(before), _lines(after), old_name, new_name, lineterm=""))
+    lines = differences(before, after, old_name, new_name)
     text = "\n".join(escaped(each, keep="\t") for each in lines)
     result = {"old": old_name, "new": new_name, "equal": not lines, "diff": lines}
     document(result, lambda: line(text) if lines else note("The schemas are equal."))
@@ -210,11 +206,6 @@ def _previous(registry: RegistryAdmin, facts: Json, name: str) -> str:
     if not earlier:
         raise CommandError(f"{name} has no earlier version; name a second schema or use --file", exit_code=2)
     return f"{facts['subject']}:{earlier[-1]}"
-
-
-def _lines(content: Json) -> list[str]:
-    others = [f"{name} {content[name]}" for name in ("schemaType", "metadata", "ruleSet") if name in content]
-    return [*others, *_references(content), *readable(content).split("\n")]
 
 
 @command.command("delete")

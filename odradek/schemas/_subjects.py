@@ -16,3 +16,9 @@ def context_of(subject: str) -> str:
 def qualified(subject: str, parent: str) -> str:
     """The subject in the context of `parent`, unless it names a context itself."""
     return subject if context_of(subject) else context_of(parent) + subject
+
+
+def acl_topic(subject: str) -> str:
+    """The name of the topic resource whose ACLs govern a subject."""
+    topic, _, suffix = subject.rpartition("-")
+    return topic if topic and suffix in ("key", "value") else subject
