@@ -31,6 +31,17 @@ def message_paths(schema: Schema, file: Any) -> dict[str, tuple[int, ...]]:
     return _names(file, entries=is_descriptor(schema.text))
 
 
+def messages_by_path(schema: Schema, file: Any) -> dict[tuple[int, ...], str]:
+    """The full name of the message that each path in a frame stands for.
+
+    A registry returns text also for a registered descriptor, so the writer may have counted map entries. Such a path
+    is accepted unless the text has another message at it.
+    """
+    own = message_paths(schema, file)
+    with_entries = {path: name for name, path in _names(file, entries=True).items() if name in own}
+    return with_entries | {path: name for name, path in own.items()}
+
+
 def chosen_message(schema: Schema, file: Any, message: str | None) -> str:
     """The full name `message`, or that of the first message of the file. Raises UnsupportedSchemaError."""
     names = list(_names(file))

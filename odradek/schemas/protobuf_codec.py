@@ -8,7 +8,7 @@ from typing import Any
 from odradek.schemas._protobuf_values import message_to_json
 from odradek.schemas.errors import RecordError, UnsupportedSchemaError
 from odradek.schemas.framing import message_path, path_bytes
-from odradek.schemas.protobuf import chosen_message, compile_schema, message_paths
+from odradek.schemas.protobuf import chosen_message, compile_schema, message_paths, messages_by_path
 from odradek.schemas.registry import Schema
 
 _FIELD = re.compile(r"Failed to parse (\S+) field: ")
@@ -48,7 +48,7 @@ class ProtobufCodec:
         except (OSError, ValueError, RecursionError) as error:  # protoc reads the texts from temporary files
             raise UnsupportedSchemaError(f"schema {schema.id} cannot be compiled: {error}") from None
         self._paths = message_paths(schema, self._file)
-        self._names = {path: name for name, path in self._paths.items()}
+        self._names = messages_by_path(schema, self._file)
         self._message = chosen_message(schema, self._file, message)
         self._classes: dict[str, Any] = {}
 

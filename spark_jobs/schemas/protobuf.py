@@ -17,7 +17,7 @@ from typing import Any
 import pyarrow as pa
 
 from odradek.schemas._protobuf_values import message_to_json
-from odradek.schemas.protobuf import chosen_message, message_paths
+from odradek.schemas.protobuf import chosen_message, messages_by_path
 from odradek.schemas.protobuf import compile_schema as _compile
 from odradek.schemas.registry import Schema
 from odradek.spark_jobs.schemas._shapes import ARRAY, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape
@@ -80,7 +80,7 @@ class ProtobufDecoder:
 
 
 def _paths(schema: Schema) -> dict[tuple[int, ...], str]:
-    return {path: name for name, path in message_paths(schema, _compile(schema)).items()}
+    return messages_by_path(schema, _compile(schema))
 
 
 @functools.lru_cache(maxsize=4096)

@@ -18,7 +18,7 @@ from odradek.schemas.avro_tree import NO_DEFAULT, SCALARS, AvroType, avro_type
 from odradek.schemas.cache import remembered
 from odradek.schemas.errors import MissingPackageError, RecordError, UnsupportedSchemaError
 from odradek.schemas.framing import message_path
-from odradek.schemas.protobuf import compile_schema, message_paths
+from odradek.schemas.protobuf import compile_schema, messages_by_path
 from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema
 from odradek.schemas.values import ValueDecoder
 
@@ -188,7 +188,7 @@ def _compile(schema: Schema) -> Any:
     if schema.kind == AVRO:
         return avro_type(*parse_avro(schema))
     file = compile_schema(schema)
-    return {path: file.pool.FindMessageTypeByName(name) for name, path in message_paths(schema, file).items()}
+    return {path: file.pool.FindMessageTypeByName(name) for path, name in messages_by_path(schema, file).items()}
 
 
 def _optional(avro: AvroType) -> AvroType:
