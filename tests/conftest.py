@@ -140,6 +140,31 @@ def zookeeper(request: pytest.FixtureRequest, zookeepers: ZooKeepers) -> str:
     return zookeepers.address(getattr(request, "param", zookeeper_kinds()[0]))
 
 
+@pytest.fixture(scope="session")
+def shared_registry(zookeeper, tmp_path_factory):
+    """`odradek registry` on a broker of its own."""
+    from tests.support.schema_registries import lenient_registry
+
+    directory = tmp_path_factory.mktemp("shared-registry")
+    with (
+        running_cluster(["odradek"], directory / "cluster", f"{zookeeper}/shared-registry") as cluster,
+        lenient_registry(cluster, directory / "registry") as registry,
+    ):
+        yield registry
+
+
+@pytest.fixture
+def empty_registry(shared_registry):
+    """Confluent's client for the shared registry, and its URL. Subjects start afresh, and ids are never used again."""
+    from confluent_kafka.schema_registry import SchemaRegistryClient
+
+    from tests.support.schema_registries import delete_all
+
+    delete_all(shared_registry)
+    with SchemaRegistryClient({"url": shared_registry.url}) as client:
+        yield client, shared_registry.url
+
+
 @pytest.fixture
 def chroot(zookeeper: str) -> str:
     """A ZooKeeper connect string with a chroot that nobody else uses."""

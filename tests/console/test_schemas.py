@@ -1,4 +1,4 @@
-"""The record browser with a schema registry: Confluent's mock registry serves the schemas."""
+"""The record browser with a schema registry."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from playwright.sync_api import expect
 
 from odradek.dev.processes import free_ports
 from odradek.log.records.varint import encode_varlong
-from odradek.network.http_client import basic_credentials
 from tests.console.content import HARM
 from tests.console.test_records import SCHEMA, shown
 from tests.console.visit import Visit
 from tests.support import wire
 from tests.support.cluster import Cluster, running_cluster
-from tests.support.schema_registries import framed, mock_registry
+from tests.support.registry import running_registry
+from tests.support.schema_registries import framed
 
 USER, PASSWORD = "console-key", "console-secret"
 ORDERS = 150
@@ -59,18 +59,22 @@ def write_records(cluster: Cluster, registry: SchemaRegistryClient) -> None:
 
 @pytest.fixture(scope="module")
 def cluster(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """One broker, with a registry that wants a login."""
-    with mock_registry(basic_credentials(USER, PASSWORD)) as (registry, url):
-        settings = {
-            "odradek.http.port": str(free_ports(1)[0]),
-            "odradek.console.schema.registry.url": url,
-            "odradek.console.schema.registry.user": USER,
-            "odradek.console.schema.registry.password": PASSWORD,
-        }
-        directory = tmp_path_factory.mktemp("schemas")
-        with running_cluster(["odradek"], directory, f"{zookeeper}/console-schemas", settings) as made:
-            write_records(made, registry)
-            yield made
+    """One broker and its registry."""
+    http_port, registry_port = free_ports(2)
+    settings = {
+        "odradek.http.port": str(http_port),
+        "odradek.console.schema.registry.url": f"http://127.0.0.1:{registry_port}",
+        "odradek.console.schema.registry.user": USER,
+        "odradek.console.schema.registry.password": PASSWORD,
+    }
+    directory = tmp_path_factory.mktemp("schemas")
+    with (
+        running_cluster(["odradek"], directory, f"{zookeeper}/console-schemas", settings) as made,
+        running_registry(made.bootstrap, directory / "registry", port=registry_port) as registry,
+    ):
+        with SchemaRegistryClient({"url": registry.url}) as client:
+            write_records(made, client)
+        yield made
 
 
 def decoded(visit: Visit, address: str, text: str) -> list[list[str]]:

@@ -1,4 +1,4 @@
-"""Decoding by schema: a registry that nobody here wrote, and values that Confluent's own serializers wrote."""
+"""Decoding by schema: Odradek's registry and Apicurio's, and values that Confluent's own serializers wrote."""
 
 from __future__ import annotations
 
@@ -23,7 +23,6 @@ from odradek.spark_jobs.schemas.protobuf import _compile
 from tests.spark.apicurio import apicurio
 from tests.spark.topics import in_order, make_topic, reader
 from tests.support.cluster import Cluster
-from tests.support.schema_registries import mock_registry
 
 FIRST = {
     "type": "record",
@@ -67,8 +66,11 @@ CLICK_JSON = {
 }
 
 
-@pytest.fixture(scope="module")
-def registry(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+@pytest.fixture(scope="module", params=["odradek", "apicurio"])
+def registry(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    if request.param == "odradek":
+        yield request.getfixturevalue("shared_registry").url
+        return
     with apicurio(tmp_path_factory.mktemp("registry")) as url:
         yield url
 
@@ -140,27 +142,29 @@ def test_avro_of_two_versions_and_dead_letters(spark: Any, cluster: Cluster, reg
 
 
 @pytest.mark.parametrize("order", [("key", "value"), ("value", "key")], ids="-".join)
-def test_key_and_value_by_their_headers_with_dead_letters(spark: Any, cluster: Cluster, order: tuple[str, str]) -> None:
+def test_key_and_value_by_their_headers_with_dead_letters(
+    spark: Any, cluster: Cluster, order: tuple[str, str], empty_registry: Any
+) -> None:
     dead = make_topic(cluster, 1)
     letters = {"kafka.bootstrap.servers": cluster.bootstrap, "topic": dead}
-    with mock_registry() as (client, url):
-        headers: list[tuple[str, bytes]] = []
-        key, value = (
-            AvroSerializer(client, schema, conf={"schema.id.serializer": header_schema_id_serializer})(
-                given, SerializationContext("t", part, headers)
-            )
-            for part, schema, given in (("key", '"long"', 7), ("value", '"bytes"', b"whole"))
+    client, url = empty_registry
+    headers: list[tuple[str, bytes]] = []
+    key, value = (
+        AvroSerializer(client, schema, conf={"schema.id.serializer": header_schema_id_serializer})(
+            given, SerializationContext("t", part, headers)
         )
-        bad = [(b"\x80", value, headers), (key, b"\0\x80\0\0\0", headers[:1])]
-        columns = "key binary, value binary, headers array<struct<key: string, value: binary>>"
-        frame = spark.createDataFrame([(key, value, headers), *bad], columns).coalesce(1)
-        settings = {"mode": "dead-letter", "dead_letter": letters}
-        first = from_schema_registry(frame, url, subject=f"t-{order[0]}", column=order[0], **settings)
-        both = from_schema_registry(first, url, subject=f"t-{order[1]}", column=order[1], **settings)
-        assert both.columns == frame.columns
-        assert [(row.key, row.value) for row in both.collect()] == [(7, b"whole")]
-        with pytest.raises(ValueError, match="a dead letter is the original record"):
-            from_schema_registry(first.withColumn("key", first.key.isNull()), url, subject="t-value", **settings)
+        for part, schema, given in (("key", '"long"', 7), ("value", '"bytes"', b"whole"))
+    )
+    bad = [(b"\x80", value, headers), (key, b"\0\x80\0\0\0", headers[:1])]
+    columns = "key binary, value binary, headers array<struct<key: string, value: binary>>"
+    frame = spark.createDataFrame([(key, value, headers), *bad], columns).coalesce(1)
+    settings = {"mode": "dead-letter", "dead_letter": letters}
+    first = from_schema_registry(frame, url, subject=f"t-{order[0]}", column=order[0], **settings)
+    both = from_schema_registry(first, url, subject=f"t-{order[1]}", column=order[1], **settings)
+    assert both.columns == frame.columns
+    assert [(row.key, row.value) for row in both.collect()] == [(7, b"whole")]
+    with pytest.raises(ValueError, match="a dead letter is the original record"):
+        from_schema_registry(first.withColumn("key", first.key.isNull()), url, subject="t-value", **settings)
     found = {(bytes(row.key), bytes(row.value)) for row in reader(spark, cluster, dead).collect()}
     assert found == {each[:2] for each in bad}
 

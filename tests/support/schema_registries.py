@@ -1,13 +1,15 @@
-"""Schema registries for tests: a folder, and Confluent's mock registry behind HTTP."""
+"""Schema registries for tests: a folder, `odradek registry`, and a mock for the faults that it does not have."""
 
 import contextlib
 import json
 import threading
 import uuid
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from urllib.parse import unquote, urlsplit
+from urllib.parse import quote, unquote, urlsplit
 
 from confluent_kafka.schema_registry import SchemaRegistryClient, SchemaRegistryError
+
+from tests.support.registry import running_registry
 
 
 def framed(number, payload):
@@ -22,8 +24,27 @@ def folder(directory, files):
 
 
 @contextlib.contextmanager
+def lenient_registry(cluster, directory):
+    """`odradek registry` without compatibility checks, because readers must cope with any history of schemas."""
+    with running_registry(cluster.bootstrap, directory) as registry:
+        registry.ok("PUT", "/config", {"compatibility": "NONE"})
+        yield registry
+
+
+def delete_all(registry):
+    """The newest schemas go first, because they may refer to older ones."""
+    for each in sorted(registry.get("/schemas"), key=lambda each: -each["id"]):
+        path = f"/subjects/{quote(each['subject'], safe='')}/versions/{each['version']}"
+        registry.ok("DELETE", path)
+        registry.ok("DELETE", f"{path}?permanent=true")
+
+
+@contextlib.contextmanager
 def mock_registry(login=None, *, has_guids=True):
-    """Yields Confluent's in-memory client and a URL that serves its schemas. `login` is the required Authorization."""
+    """Yields Confluent's in-memory client and a URL that serves its schemas.
+
+    It responds with 401 unless the Authorization is `login`, and may lack the route for GUIDs.
+    """
     client = SchemaRegistryClient.new_client({"url": "mock://"})
 
     def lookup(_prefix, kind, name, number, version=None):

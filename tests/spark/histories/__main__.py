@@ -20,14 +20,15 @@ from tests.spark.histories.jobs import Jobs
 from tests.spark.histories.run import play
 from tests.spark.tables import RELEASES
 from tests.support.cluster import CLOCK, KAFKA4, running_cluster
+from tests.support.schema_registries import lenient_registry
 from tests.support.zookeeper_servers import zookeeper_server
 
 
-def _check(each, cluster, jobs, directory):
+def _check(each, cluster, url, jobs, directory):
     started, is_right = time.monotonic(), True
     directory.mkdir()
     try:
-        outcome = "{} rows, {} dead letters".format(*play(each, cluster, jobs, directory))
+        outcome = "{} rows, {} dead letters".format(*play(each, cluster, url, jobs, directory))
     except Exception:
         outcome, is_right = f"FAILED\n{traceback.format_exc()}", False
     runs = ", ".join(
@@ -62,11 +63,14 @@ def main():
         zookeeper.wait_until_ready(CLOCK)
         address = f"{zookeeper.connect}/histories"
         cluster = stack.enter_context(running_cluster(["odradek"] * 3, directory / "cluster", address, KAFKA4))
+        url = stack.enter_context(lenient_registry(cluster, directory / "registry")).url
         for kind in options.format:
             (directory / kind).mkdir()
             with Jobs(kind, directory / kind) as jobs:
                 chosen = (each for each in histories if each.table == kind)
-                failed += [each.seed for each in chosen if not _check(each, cluster, jobs, directory / str(each.seed))]
+                failed += [
+                    each.seed for each in chosen if not _check(each, cluster, url, jobs, directory / str(each.seed))
+                ]
     print(
         f"{len(histories) - len(failed)} of {len(histories)} histories match the model",
         *(["; failed:", *failed] if failed else []),

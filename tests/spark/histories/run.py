@@ -4,6 +4,7 @@ import random
 import shutil
 
 from confluent_kafka import Producer
+from confluent_kafka.schema_registry import SchemaRegistryClient
 from pyarrow import parquet
 from pyiceberg.table import StaticTable
 
@@ -12,15 +13,14 @@ from tests.spark.histories.model import Model
 from tests.spark.histories.serialize import serialized
 from tests.spark.tables import committed_records, read_table, table_command
 from tests.spark.topics import make_topic
-from tests.support.schema_registries import mock_registry
 
 
-def play(history, cluster, job, directory):
-    """Returns the numbers of rows and dead letters. `job()` returns a driver that is alive."""
+def play(history, cluster, url, job, directory):
+    """Returns the numbers of rows and dead letters. `url` is a registry's; `job()` returns a driver that is alive."""
     topic, dead, path = make_topic(cluster, PARTITIONS), make_topic(cluster, 1), directory / "table"
     checkpoint, copies = path / "_odradek_table", []
     model, sent, chance = Model(history), {}, random.Random(history.seed)
-    with mock_registry() as (client, url):
+    with SchemaRegistryClient({"url": url}) as client:
         command = table_command(cluster, history.table, path, topic, "--registry", url, "--dead-letter-topic", dead)
         command += ["--upsert"] * history.upsert + ["--no-compact"] * (chance.random() < 0.8)
         for number, each in enumerate(history.rounds):

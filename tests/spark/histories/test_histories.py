@@ -8,9 +8,9 @@ from tests.spark.histories.run import play
 
 
 @pytest.mark.parametrize("seeds", [[6], [5, 7]], ids=["delta", "iceberg"])
-def test_histories_match_the_model(seeds, cluster, tmp_path):
+def test_histories_match_the_model(seeds, cluster, shared_registry, tmp_path):
     with Jobs(history(seeds[0]).table, tmp_path) as jobs:
         for seed in seeds:
-            rows, letters = play(history(seed), cluster, jobs, tmp_path / str(seed))
+            rows, letters = play(history(seed), cluster, shared_registry.url, jobs, tmp_path / str(seed))
             assert rows > 0
             assert letters > 0

@@ -1,5 +1,6 @@
 """Our encoder and decoder against Confluent's serializers and deserializers, through one registry."""
 
+import base64
 import json
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
@@ -16,16 +17,16 @@ from google.protobuf import message_factory
 from odradek.schemas import registry
 from odradek.schemas.protobuf import compile_schema
 from odradek.schemas.values import RecordError, ValueDecoder, ValueEncoder
-from tests.support.schema_registries import framed, mock_registry
+from tests.support.schema_registries import framed
 
 CONTEXT = SerializationContext("t", MessageField.VALUE)
 
 
 @pytest.fixture
-def both():
+def both(empty_registry):
     """Confluent's client and ours."""
-    with mock_registry() as (client, url):
-        yield client, registry.open_registry(url)
+    client, url = empty_registry
+    return client, registry.open_registry(url)
 
 
 def logical(kind, name, **attributes):
@@ -114,7 +115,7 @@ def test_a_nested_protobuf_message_with_a_reference(both):
 
     decoded = ValueDecoder(ours).decode(data)
     assert decoded.kind == "PROTOBUF"
-    assert decoded.value == {
+    form = {
         "order_id": str(2**62),
         "raw": "/w==",
         "color": "BLUE",
@@ -124,9 +125,15 @@ def test_a_nested_protobuf_message_with_a_reference(both):
         "next": {"order_id": "0", "raw": "", "color": "RED", "parts": {}},
         "any": {"@type": "type.googleapis.com/shop.First", "note": "a"},
     }
+    assert decoded.value == form
     encoded = ValueEncoder(ours, decoded.schema_id, "shop.Outer.Order").encode(decoded.value)
-    assert encoded == data
+    # The serializer counted the map's entry. The registry returns text, in which Java's serializer does not.
+    assert (data[5:8], encoded) == (b"\4\2\2", data[:5] + b"\4\2\0" + data[8:])
+    assert ValueDecoder(ours).decode(encoded).value == form
     assert ProtobufDeserializer(order, {"use.deprecated.format": False})(encoded, CONTEXT) == message
+    compiled = base64.b64encode(order.DESCRIPTOR.file.serialized_pb).decode()
+    as_descriptor = ours.by_id(decoded.schema_id)._replace(text=compiled)
+    assert ValueEncoder(ours, as_descriptor, "shop.Outer.Order").encode(decoded.value) == data
 
 
 def test_the_first_protobuf_message_is_the_default(both):

@@ -42,14 +42,14 @@ def written(client, kind, part, headers):
 
 @pytest.mark.parametrize("part", ["key", "value"])
 @pytest.mark.parametrize("kind", ["AVRO", "PROTOBUF", "JSON"])
-def test_a_guid_in_a_header_or_prefix(kind, part):
-    with mock_registry() as (client, url):
-        headers = [(f"__{part}_schema_id", b"stale")]
-        data, form = written(client, kind, part, headers)
-        decoder = ValueDecoder(open_registry(url))
-        decoded = decoder.decode(data, headers, part)
-        assert (decoded.value, str(decoded.schema_id)) == (form, client.get_latest_version(f"t-{part}").guid)
-        assert decoder.decode(headers[-1][1] + data) == decoded
+def test_a_guid_in_a_header_or_prefix(kind, part, empty_registry):
+    client, url = empty_registry
+    headers = [(f"__{part}_schema_id", b"stale")]
+    data, form = written(client, kind, part, headers)
+    decoder = ValueDecoder(open_registry(url))
+    decoded = decoder.decode(data, headers, part)
+    assert (decoded.value, str(decoded.schema_id)) == (form, client.get_latest_version(f"t-{part}").guid)
+    assert decoder.decode(headers[-1][1] + data) == decoded
 
 
 def test_a_folder_tells_a_guid_from_an_id(tmp_path):
@@ -75,12 +75,12 @@ def test_a_wrong_header_is_an_error_of_the_record(header, message, has_guids):
 
 
 @pytest.fixture
-def in_headers():
+def in_headers(empty_registry):
     """A registry's URL, and a record whose key is 0 and whose value is {"n": "é"}."""
-    with mock_registry() as (client, url):
-        headers = []
-        key, value = written(client, "AVRO", "key", headers)[0], written(client, "JSON", "value", headers)[0]
-        yield url, Record(0, 0, key, value, tuple(headers)), client.get_latest_version("t-key").guid
+    client, url = empty_registry
+    headers = []
+    key, value = written(client, "AVRO", "key", headers)[0], written(client, "JSON", "value", headers)[0]
+    return url, Record(0, 0, key, value, tuple(headers)), client.get_latest_version("t-key").guid
 
 
 def test_consume_reads_the_headers(in_headers):
