@@ -56,7 +56,12 @@ def make_console(parts: Parts) -> Console:
     if listener is not None and listener.upper() not in {each.listener_name for each in config.advertised_listeners}:
         raise ConfigError(f"odradek.console.listener: {listener} is not one of the advertised listeners")
     writes = config.get_bool("odradek.console.write")
-    schemas = configured_worker(config)
+    schemas, registry = configured_worker(config), None
+    has_authorizer = bool(config["authorizer.class.name"])
+    if schemas is not None:
+        from odradek.broker.console._schemas.api import Schemas
+
+        registry = Schemas(schemas, has_authorizer=has_authorizer)
 
     def facts() -> dict[str, Any]:
         return {
@@ -65,13 +70,13 @@ def make_console(parts: Parts) -> Console:
             "write": writes,
             "peers": others,
             "max_record_bytes": MAX_RECORD_BYTES,
-            "authorizer": bool(config["authorizer.class.name"]),
+            "authorizer": has_authorizer,
             "schema_registry": schemas is not None,
         }
 
-    budget, producer = Budget(), RecordProducer(context.clock, context.chance)
+    budget, producer = Budget(), RecordProducer(context.clock, context.chance, registry)
     originals = Originals(context.clock, budget, producer)
-    browser = RecordBrowser(context.clock, schemas, budget)
+    browser = RecordBrowser(context.clock, schemas, budget, registry.refusals if registry and has_authorizer else None)
     posts: dict[str, Reader] = {"records": browser.browse, "export-records": originals.export}
     if writes:
         posts |= {**CHANGES, "produce-record": producer.produce, "resend-record": originals.resend}
@@ -86,6 +91,8 @@ def make_console(parts: Parts) -> Console:
     )
     if schemas is not None:
         console.on_close(schemas.close)
+    if registry is not None:
+        registry.add_to(console)
     internals = Internals(console, lambda: _sampler(parts), context.clock)
     console.add("internals", internals.handle)
     console.add("internals-allowed", internals.allowed)

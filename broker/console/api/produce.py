@@ -20,6 +20,7 @@ from odradek.network.protocol.messages.metadata import MetadataRequest
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from odradek.broker.console._schemas.api import Schemas
     from odradek.log.records.record import Header
     from odradek.network.client.cluster_client import ClusterClient
     from odradek.network.client.cluster_metadata import TopicMetadata
@@ -37,13 +38,14 @@ _LOOK_FIRST = "The record may have been stored: check the topic before you send 
 class RecordProducer:
     """Handles `POST produce-record`."""
 
-    def __init__(self, clock: Clock, chance: Chance) -> None:
+    def __init__(self, clock: Clock, chance: Chance, schemas: Schemas | None = None) -> None:
         self._clock = clock
         self._chance = chance
+        self._schemas = schemas
 
     def produce(self, client: ClusterClient, question: Question) -> Any:
         """Send a record with acks=all and return its partition and offset. A missing key or value is null."""
-        key, value = _data(question, "key"), _data(question, "value")
+        key, value = self._part(client, question, "key"), self._part(client, question, "value")
         headers = [(each.text("name"), _data(each, "value")) for each in question.objects("headers", MAX_HEADERS)]
         size = len(key or b"") + len(value or b"")
         size += sum(len(_utf8(name, "a header name")) + len(data or b"") for name, data in headers)
@@ -70,6 +72,13 @@ class RecordProducer:
             raise Problem(HTTPStatus.NOT_FOUND, "partition", f"{topic.name} has no partition {partition}.")
         batch = Batch.of([(self._clock.wall_ms(), key, value, headers)], codec)
         return {"partition": partition, "offset": _send(client, self._clock, (topic.name, partition), batch)}
+
+    def _part(self, client: ClusterClient, question: Question, name: str) -> bytes | None:
+        if question.is_null(name) or question.text(f"{name}_format", "text") != "schema":
+            return _data(question, name)
+        if self._schemas is None:
+            raise refused("This broker's console has no schema registry.")
+        return self._schemas.encode(client, question, name, question.text(name, maximum=MAX_BODY_BYTES))
 
     def _partition(self, topic: TopicMetadata, key: bytes | None) -> int:
         """The Java client's choice: by the key's hash, and without a key any partition that has a leader."""

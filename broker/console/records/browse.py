@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -88,9 +89,16 @@ class _Range(NamedTuple):
 class RecordBrowser:
     """Answers `POST records`."""
 
-    def __init__(self, clock: Clock, schemas: SchemaWorker | None = None, budget: Budget | None = None) -> None:
+    def __init__(
+        self,
+        clock: Clock,
+        schemas: SchemaWorker | None = None,
+        budget: Budget | None = None,
+        schema_refusals: Callable[[ClusterClient, Sequence[bytes]], list[str | None]] | None = None,
+    ) -> None:
         self._clock = clock
         self._schemas = schemas
+        self._schema_refusals = schema_refusals
         self._budget = budget or Budget()
 
     def browse(self, client: ClusterClient, question: Question) -> Any:
@@ -100,7 +108,9 @@ class RecordBrowser:
         """
         partition = question.number("partition", -1, low=-1, high=2**31 - 1)
         isolation = question.number("committed", 0, high=1)
-        wish = _wish(question, question.number("limit", 50, low=1, high=MAX_RECORDS), self._schemas)
+        refusals = None if self._schema_refusals is None else partial(self._schema_refusals, client)
+        lookups = None if self._schemas is None else RegistryLookups(self._schemas, refusals)
+        wish = _wish(question, question.number("limit", 50, low=1, high=MAX_RECORDS), lookups)
         seen, topic = visible_topic(client, question.text("topic"))
         numbers = sorted(number for number in topic.partitions if partition in (-1, number))
         if not numbers:
@@ -244,7 +254,7 @@ def _framed(matches: Iterable[_Found], wish: _Wish) -> Iterator[bytes]:
                     yield decoder.framed(data)
 
 
-def _wish(question: Question, limit: int, schemas: SchemaWorker | None) -> _Wish:
+def _wish(question: Question, limit: int, lookups: RegistryLookups | None) -> _Wish:
     schema = None
     forms = [question.one_of(f"{part}_format", (*FORMATS, REGISTRY), "auto") for part in ("key", "value")]
     if AVRO in forms:
@@ -252,9 +262,8 @@ def _wish(question: Question, limit: int, schemas: SchemaWorker | None) -> _Wish
             schema = AvroSchema(question.text("schema", "", MAX_SCHEMA))
         except AvroError as error:
             raise refused(str(error)) from None
-    if REGISTRY in forms and schemas is None:
+    if REGISTRY in forms and lookups is None:
         raise refused(f"This broker has no schema registry: set {URL}.")
-    lookups = None if schemas is None else RegistryLookups(schemas)
     key, value = (
         RegistryDecoder(lookups, is_explicit=form == REGISTRY, part=part)
         if lookups is not None and form in (AUTO, REGISTRY)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.records._budget import DECODED_BYTES
@@ -18,10 +18,17 @@ REGISTRY = "registry"
 
 
 class RegistryLookups:
-    """The worker's results for the keys and values of one fetch at a time."""
+    """The worker's results for the keys and values of one fetch at a time.
 
-    def __init__(self, worker: SchemaWorker) -> None:
+    `refusals` gives, for each frame, the reason why the user may not see its schema, or None.
+    """
+
+    def __init__(
+        self, worker: SchemaWorker, refusals: Callable[[Sequence[bytes]], list[str | None]] | None = None
+    ) -> None:
         self._worker = worker
+        self._refusals = refusals
+        self._refused: dict[bytes, str | None] = {}
         self._prepared: dict[bytes, Decoded | str] = {}
         self._last: tuple[bytes, Decoded | str] | None = None
         self.failure: str | None = None
@@ -30,14 +37,23 @@ class RegistryLookups:
     def prepare(self, datas: Iterable[bytes]) -> None:
         """Decode in one call, which has one time limit and asks a failing registry once for each schema."""
         unique = list(dict.fromkeys(datas))
-        self._prepared = dict(zip(unique, self._worker.decode_many(unique), strict=True))
+        self._prepared = dict(zip(unique, self._decode(unique), strict=True))
+
+    def _decode(self, datas: Sequence[bytes]) -> list[Decoded | str]:
+        if self._refusals is None:
+            return self._worker.decode_many(datas)
+        if frames := sorted(set(map(head, datas)) - self._refused.keys()):
+            self._refused.update(zip(frames, self._refusals(frames), strict=True))
+        reasons = [self._refused[head(data)] for data in datas]
+        decoded = iter(self._worker.decode_many([data for data, no in zip(datas, reasons, strict=True) if no is None]))
+        return [next(decoded) if reason is None else reason for reason in reasons]
 
     def result(self, data: bytes) -> Decoded | str:
         """The decoded data, or the reason for the failure."""
         found = self._prepared.get(data)
         if found is None:
             if self._last is None or self._last[0] != data:
-                self._last = data, self._worker.decode_many([data])[0]
+                self._last = data, self._decode([data])[0]
             found = self._last[1]
         if isinstance(found, str) and self.failure is None:
             self.failure = found

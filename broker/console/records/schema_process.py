@@ -1,7 +1,7 @@
 """The child process of `SchemaWorker`, and the messages on the socket that is its standard input.
 
-The first request is the JSON of `Settings`; each later one is a key or value to decode. Responses are JSON, not
-pickles, because this process handles untrusted data.
+The first request is the JSON of `Settings`; each later one is a framed key or value to decode, or a JSON object for
+`Catalog`. Responses are JSON, not pickles, because this process handles untrusted data.
 """
 
 from __future__ import annotations
@@ -16,11 +16,12 @@ from odradek.log._limited_process import OUT_OF_MEMORY as OUT_OF_MEMORY
 from odradek.log._limited_process import REQUEST as REQUEST
 from odradek.log._limited_process import read_request, respond, run_limited, set_alarm
 from odradek.schemas.depth import MAX_DEPTH, TOO_DEEP, measure
-from odradek.schemas.registry import open_registry
+from odradek.schemas.registry import HttpRegistry, open_registry
 from odradek.schemas.values import RegistryError, SchemaError, ValueDecoder
 
 MAX_RESULT_BYTES = 1 << 20
 MAX_RESULT_VALUES = 100_000
+MAX_CATALOG_BYTES = 8 << 20
 
 RESPONSE = struct.Struct(">BII")
 """The outcome, the number of JSON values in the body, and its length."""
@@ -67,6 +68,16 @@ def _decode(decoder: ValueDecoder, data: bytes) -> bytes:
     return _response(Outcome.DONE, body, values)
 
 
+def _look_up(registry: HttpRegistry, request: bytes) -> bytes:
+    from odradek.broker.console._schemas.catalog import Catalog
+
+    response = Catalog(registry.url, registry.user, registry.password, registry.ca_pem).respond(json.loads(request))
+    body = json.dumps(response, separators=(",", ":")).encode()
+    if len(body) > MAX_CATALOG_BYTES:
+        return _response(Outcome.BAD_RECORD, f"the result is larger than {MAX_CATALOG_BYTES >> 20} MiB".encode())
+    return _response(Outcome.DONE, body)
+
+
 def _serve(requests: BinaryIO, responses: BinaryIO) -> None:
     settings = Settings(*json.loads(read_request(requests)))
     set_alarm(settings.record_ms)
@@ -80,7 +91,10 @@ def _serve(requests: BinaryIO, responses: BinaryIO) -> None:
     while True:
         data = read_request(requests)
         set_alarm(settings.record_ms)
-        respond(responses, _decode(decoder, data))
+        if data.startswith(b"{") and isinstance(registry, HttpRegistry):
+            respond(responses, _look_up(registry, data))
+        else:
+            respond(responses, _decode(decoder, data))
 
 
 def main() -> None:

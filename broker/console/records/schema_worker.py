@@ -10,8 +10,10 @@ import threading
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from typing import Any
 
 from odradek.broker.console.records.schema_process import (
+    MAX_CATALOG_BYTES,
     MAX_RESULT_BYTES,
     MEMORY_BYTES,
     OUT_OF_MEMORY,
@@ -37,10 +39,11 @@ _BUSY = "the schema decoder is busy with another request"
 _NO_TIME = "not decoded: the request reached its time limit"
 _NO_SPACE = "not decoded: the request reached its size limit"
 _TIMED_OUT = "decoding timed out: the registry does not respond, or the record is too expensive to decode"
+_NO_RESPONSE = "the request timed out: the schema registry does not respond, or the schema is too expensive"
 
 
 class _ChildError(Exception):
-    """The child process has been ended. The message is the reason."""
+    """The child process has been ended, or has no result. The message is the reason."""
 
 
 @dataclass
@@ -96,6 +99,28 @@ class SchemaWorker:
             finally:
                 self._lock.release()
         return [done.get(index, refusal or reason) for index, refusal in enumerate(refusals)]
+
+    def ask(self, request: dict[str, Any]) -> dict[str, Any]:
+        """The child's `Catalog.respond`. A failure of the child has the same form as one of the registry."""
+        call, reason = _Call(self._clock.monotonic_ms() + self._deadline_ms), _BUSY
+        if self._lock.acquire(timeout=self._deadline_ms / 1000):
+            try:
+                return self._ask(request, call)
+            except _ChildError as error:
+                reason = _NO_RESPONSE if str(error) == _TIMED_OUT else str(error)
+            finally:
+                self._lock.release()
+        return {"error": reason, "kind": "process", "revealed": []}
+
+    def _ask(self, request: dict[str, Any], call: _Call) -> dict[str, Any]:
+        connection = None if self._is_closed else self._connection(call)
+        if connection is None or self._is_closed:
+            raise _ChildError(_CLOSED)
+        deadline_ms = min(call.deadline_ms, self._clock.monotonic_ms() + self._settings.record_ms)
+        outcome, _, body = self._exchange(connection, json.dumps(request).encode(), deadline_ms, MAX_CATALOG_BYTES)
+        if outcome != Outcome.DONE:
+            raise _ChildError(body.decode())
+        return dict(json.loads(body))
 
     def close(self) -> None:
         """End the child process. A call in progress and all later calls return reasons."""
@@ -166,16 +191,18 @@ class SchemaWorker:
             raise _ChildError(body.decode())
         return ours
 
-    def _exchange(self, connection: socket.socket, request: bytes, deadline_ms: int) -> tuple[int, int, bytes]:
+    def _exchange(
+        self, connection: socket.socket, request: bytes, deadline_ms: int, max_bytes: int = MAX_RESULT_BYTES
+    ) -> tuple[int, int, bytes]:
         """The outcome, the number of values and the body of the response. Raises _ChildError."""
         try:
             self._set_timeout(connection, deadline_ms)
             connection.sendall(REQUEST.pack(len(request)) + request)
             outcome, values, size = RESPONSE.unpack(self._receive(connection, RESPONSE.size, deadline_ms))
-            if size > MAX_RESULT_BYTES:
+            if size > max_bytes:
                 raise OSError(
                     f"the response is too large: the decoding process returned {size} bytes, and the limit is "
-                    f"{MAX_RESULT_BYTES}"
+                    f"{max_bytes}"
                 )
             return outcome, values, self._receive(connection, size, deadline_ms)
         except TimeoutError:

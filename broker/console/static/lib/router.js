@@ -37,6 +37,7 @@ export function address(path, parameters) {
 }
 
 export const topicAddress = (name, parameters) => address(`/topics/${encodeURIComponent(name)}`, parameters);
+export const subjectAddress = (name, parameters) => address(`/schemas/${encodeURIComponent(name)}`, parameters);
 export const groupAddress = (id) => address(`/groups/${encodeURIComponent(id)}`);
 
 // Parameters of the view that is shown, without a new entry in the history.

@@ -11,6 +11,7 @@ const ICONS = {
   topics: "M3 5h14M3 10h14M3 15h9",
   groups: "M7 9a3 3 0 1 0 0-6 3 3 0 0 0 0 6zM2 17c0-3 2-5 5-5s5 2 5 5M13 9.2a2.6 2.6 0 1 0-1-5M14.500 12.300c2.100.5 3.500 2.200 3.500 4.700",
   records: "M4 3h12v14H4zM7 7h6M7 10h6M7 13h4",
+  schemas: "M7 3C5 3 5 4 5 6s0 4-2 4c2 0 2 2 2 4s0 3 2 3M13 3c2 0 2 1 2 3s0 4 2 4c-2 0-2 2-2 4s0 3-2 3",
   internals: "M10 3v3M10 14v3M3 10h3M14 10h3M5 5l2 2M13 13l2 2M15 5l-2 2M7 13l-2 2M10 12a2 2 0 1 0 0-4 2 2 0 0 0 0 4z",
   access: "M5 9h10v8H5zM7 9V6a3 3 0 0 1 6 0v3M10 12v2",
   transactions: "M4 7h11l-3-3M16 13H5l3 3",
@@ -21,6 +22,7 @@ const NAV = [
   ["groups", "Groups", "#/groups"],
   ["transactions", "Transactions", "#/transactions"],
   ["records", "Records", "#/records"],
+  ["schemas", "Schemas", "#/schemas"],
   ["access", "Access", "#/acls"],
   ["internals", "Internals", "#/internals"],
 ];
@@ -53,7 +55,7 @@ export function brand() {
 
 export function shell(session) {
   const main = h("main", { id: "main", tabindex: "-1" });
-  const links = NAV.map(([key, label, address]) => h("a", { href: address, "data-key": key }, icon(key), h("span", null, label)));
+  const links = NAV.filter(([key]) => key !== "schemas" || session.schema_registry).map(([key, label, address]) => h("a", { href: address, "data-key": key }, icon(key), h("span", null, label)));
   const rail = h("div", { class: "rail" }, brand(), h("nav", { "aria-label": "Views" }, links),
     h("div", { class: "rail-end" },
       h("div", { class: "row wide" }, h("span", null, `Served by broker ${session.broker}`), h("span", { class: "faint" }, session.version)),

@@ -54,7 +54,7 @@ function headers(record) {
 const shown = ({ form, text, cut }) => (["json", "msgpack", "avro", "protobuf"].includes(form) && !cut ? indented(text) : text);
 
 // The browser lays out only the blocks in sight; a megabyte in hex would otherwise freeze the page.
-function inBlocks(text) {
+export function inBlocks(text) {
   const lines = text.split(/(?<=\n)/);
   if (lines.length <= BLOCK_LINES) return text;
   return Array.from({ length: Math.ceil(lines.length / BLOCK_LINES) }, (_, block) => h("span", { class: "lines" }, lines.slice(block * BLOCK_LINES, (block + 1) * BLOCK_LINES).join("")));

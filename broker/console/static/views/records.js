@@ -58,7 +58,7 @@ export async function show({ page, main, life, facts }) {
 
   async function openProduce() {
     const { topic, partition } = question();
-    (await import("./produce.js")).produceRecord({ topic, partition, maxBytes: facts.max_record_bytes, done: () => isLive() || ask("anew") });
+    (await import("./produce.js")).produceRecord({ topic, partition, maxBytes: facts.max_record_bytes, schemas: facts.schema_registry, done: () => isLive() || ask("anew") });
   }
 
   async function exportRows() {

@@ -38,7 +38,7 @@ export async function show({ page, life, args, facts }) {
   const configs = configTable(life, () => latest?.configs, facts.write ? async (row) => (await import("./actions.js")).alterConfig(name, row, load) : null);
   const consumers = tab === "consumers" ? consumerTable(life, name) : null;
   const rates = throughput();
-  const produce = facts.write ? h("button", { type: "button", onclick: async () => (await import("./produce.js")).produceRecord({ topic: name, maxBytes: facts.max_record_bytes, done: load }) }, "Produce record") : null;
+  const produce = facts.write ? h("button", { type: "button", onclick: async () => (await import("./produce.js")).produceRecord({ topic: name, maxBytes: facts.max_record_bytes, schemas: facts.schema_registry, done: load }) }, "Produce record") : null;
   const tools = [
     h("a", { class: "button", href: address("/records", { topic: name, start: "end" }) }, "Records"),
     produce,

@@ -1,0 +1,48 @@
+// The subjects of the schema registry.
+
+import { get } from "../lib/api.js";
+import { h, replace } from "../lib/dom.js";
+import { count, NONE, plural } from "../lib/format.js";
+import { current, subjectAddress, topicAddress } from "../lib/router.js";
+import { Table } from "../lib/table.js";
+import { empty, filter, head, Notices } from "../lib/widgets.js";
+
+export const title = "Schemas";
+
+export async function show({ page, main, life, facts }) {
+  if (!facts.schema_registry) {
+    replace(page, head({ title }), empty("No schema registry is configured", "Set odradek.console.schema.registry.url on this broker."));
+    return;
+  }
+  main.className = "fixed";
+  const notices = new Notices();
+  const loading = h("p", { class: "loading" }, "Loading …");
+  let all = [];
+  const table = new Table({
+    label: "Subjects", life, key: (row) => row.name, open: (row) => subjectAddress(row.name), all: () => all.length,
+    foot: (rows) => (rows.length === all.length ? plural(rows.length, "subject") : `${count(rows.length)} of ${plural(all.length, "subject")}`),
+    columns: [
+      { key: "name", label: "Subject", width: "minmax(0, 3fr)", cell: ({ name }) => h("a", { class: "name", href: subjectAddress(name), title: name }, name) },
+      { key: "topic", label: "Topic", width: "minmax(0, 2fr)", phone: false, cell: ({ topic }) => (topic ? h("a", { href: topicAddress(topic), title: topic }, topic) : NONE) },
+    ],
+    empty: empty("No subjects", facts.authorizer ? "The registry has none that you may describe." : "A serializer or odradek schemas register adds one."),
+  });
+  const draw = () => {
+    const word = (current().parameters.get("q") ?? "").toLowerCase();
+    table.setRows(all.filter((row) => row.name.toLowerCase().includes(word)));
+  };
+  table.element.hidden = true;
+  replace(page, head({ title, tools: [filter(life, "Filter subjects", draw)] }), notices.element, loading, table.element);
+  await life.every(15000, async () => {
+    try {
+      all = (await get("subjects", null, life.signal)).subjects.map(([name, topic]) => ({ name, topic }));
+      notices.show([]);
+      table.element.hidden = false;
+      draw();
+    } catch (error) {
+      notices.failed(error);
+    } finally {
+      loading.remove();
+    }
+  });
+}
