@@ -24,14 +24,13 @@ from odradek.cli.reassignments import (
     wait_until_done,
 )
 from odradek.cli.replica_sizes import largest_sizes
-from odradek.client._placements import Placements, replicas_of
 from odradek.client._placements import placements as read_placements
+from odradek.client._placements import visible_placements
 from odradek.client.cluster_balance import Broker, Placement, PlanError, make_plan
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
 
@@ -92,7 +91,7 @@ def generate(
     with cluster(bootstrap_server) as client:
         for name in wanted:
             client.topic(name)  # fails for one that is not there
-        metadata, running, current = _visible_placements(client, None if all_topics else wanted)
+        metadata, running, current = visible_placements(client, None if all_topics else wanted, warn)
         sizes = largest_sizes(client)
     missing = (allowed or set()) - metadata.brokers.keys()
     if missing:
@@ -365,18 +364,6 @@ def _check_presence(client: ClusterClient, wanted: dict[TopicPartition, list[int
         problems.append(missing)
     if problems:
         raise CommandError("; ".join(problems))
-
-
-def _visible_placements(client: ClusterClient, topics: list[str] | None) -> Placements:
-    """A user who may not list reassignments gets a plan from the metadata, with a warning."""
-    try:
-        return read_placements(client, topics)
-    except ApiError as error:
-        if error.code is not ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
-            raise
-    warn("listing reassignments needs Describe on the cluster; the plan is wrong for a partition that is moving now")
-    metadata = client.metadata(topics)
-    return Placements(metadata, {}, replicas_of(metadata))
 
 
 def _broker_ids(text: str) -> set[int]:

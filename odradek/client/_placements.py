@@ -7,7 +7,7 @@ some time after the controller. A plan therefore starts from `placements`, not f
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 from operator import attrgetter
@@ -116,6 +116,20 @@ def placements(
             raise CommandError(f"the brokers disagree about the replicas of {min(disputed)}; run the command again")
         previous = views
         pause(client.clock, _INTERVAL_MS)
+
+
+def visible_placements(
+    client: ClusterClient, topics: Collection[str] | None, warn: Callable[[str], None]
+) -> Placements:
+    """As `placements`, but a user who may not list reassignments gets those of the metadata, with a warning."""
+    try:
+        return placements(client, topics)
+    except ApiError as error:
+        if error.code is not ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            raise
+    warn("listing reassignments needs Describe on the cluster; the plan is wrong for a partition that is moving now")
+    metadata = client.metadata(topics)
+    return Placements(metadata, {}, replicas_of(metadata))
 
 
 def _views(client: ClusterClient, brokers: Iterable[int], topics: Collection[str] | None) -> list[Replicas]:

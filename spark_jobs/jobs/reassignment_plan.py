@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 import click
 
-from odradek.client._placements import placements as read_placements
+from odradek.client._placements import visible_placements
 from odradek.client.cluster_balance import Broker, Placement, Plan, PlanError, make_plan
 from odradek.log.topic_partition import TopicPartition
 from odradek.network._input_limits import load_json
@@ -47,7 +47,7 @@ def read_cluster(
     client: ClusterClient, traffic: Mapping[str, float], topics: set[str] | None
 ) -> tuple[list[Broker], list[Placement]]:
     """Brokers and placements of a running cluster; ``traffic`` is bytes/s by ``topic-partition``."""
-    metadata, _, targets = read_placements(client)
+    metadata, _, targets = visible_placements(client, None, say)
     by_partition: Sizes = {}
     for sizes in replica_sizes(client).values():
         for partition, size in sizes.items():
