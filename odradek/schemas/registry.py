@@ -38,6 +38,7 @@ _TRIES = 4
 # The registry's error codes for an unknown subject, version and schema. A 404 without one says nothing about a schema.
 _NOT_FOUND = (40401, 40402, 40403)
 _CONTEXT = re.compile(r":\.[^:]*:")
+_LOGIN = re.compile(r"://(?:(?!://).)*@")
 _GUIDS = "schemas/guids/"
 _GUID = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 
@@ -186,7 +187,8 @@ class HttpRegistry:
                     failure = error
             if attempt + 1 < _TRIES:
                 pause(SystemClock(), _BACKOFF_MS << attempt)
-        raise RegistryError(f"the request for {path} to the schema registry at {self.url} failed: {failure}")
+        shown = _LOGIN.sub("://", self.url)
+        raise RegistryError(f"the request for {path} to the schema registry at {shown} failed: {failure}")
 
     def _ask(self, base: str, path: str) -> dict[str, Any]:
         """Raises OSError and ValueError for what is worth another try."""

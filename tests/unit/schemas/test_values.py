@@ -341,3 +341,11 @@ def test_the_extra_is_imported_only_when_needed_and_named_when_missing():
     lines = subprocess.check_output(command, env=python_environment(), text=True, timeout=120).splitlines()
     assert [line.split()[0] for line in lines] == ["fastavro", "protobuf", "fastjsonschema"]
     assert all("pip install '.[schemas]'" in line for line in lines)
+
+
+def test_an_outage_is_reported_without_the_login_in_a_url(monkeypatch):
+    monkeypatch.setattr("odradek.schemas.registry.pause", lambda *_: None)
+    monkeypatch.setattr("odradek.network.http_client.get", lambda *_: (503, b""))
+    with pytest.raises(RegistryError) as raised:
+        open_registry("http://127.0.0.1:1,http://me:hun@ter2@127.0.0.1:2/a").by_id(1)
+    assert "at http://127.0.0.1:1,http://127.0.0.1:2/a failed: HTTP Error 503" in str(raised.value)
