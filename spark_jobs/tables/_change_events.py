@@ -19,7 +19,7 @@ from odradek.schemas.errors import MissingPackageError, RecordError, UnknownSche
 from odradek.schemas.registry import AVRO, JSON, Registry, Schema
 from odradek.spark_jobs.tables._connect_columns import Column, Type, column, column_name, inferred
 from odradek.spark_jobs.tables._connect_schemas import ConnectSchema, from_avro, from_json_converter, from_json_schema
-from odradek.spark_jobs.tables._keys import NO_KEY, identity_text
+from odradek.spark_jobs.tables._keys import NO_KEY, Lookups, identity_text
 
 SNAPSHOT, CREATE, UPDATE, DELETE, TRUNCATE = "r", "c", "u", "d", "t"
 PLACEHOLDER = "__debezium_unavailable_value"
@@ -79,7 +79,7 @@ class EventReader:
     """`id_columns` replace the key's fields as the identity. `placeholder` is ``unavailable.value.placeholder``."""
 
     def __init__(self, registry: Registry | None, id_columns: tuple[str, ...] = (), placeholder: str = PLACEHOLDER):
-        self._registry = registry
+        self._registry = None if registry is None else Lookups(registry)
         self._id_columns = id_columns
         self._placeholders = _placeholders(placeholder)
         self._registered: dict[int, tuple[_Struct, Callable[[bytes], Any]]] = {}
@@ -115,7 +115,7 @@ class EventReader:
         identity = self._row_identity(struct, envelope) if key is None else self._key_identity(key, headers)
         if op == DELETE:
             return Event(op, identity, table, position, time_ms)
-        unavailable = tuple(name for name, each in after.items() if each in self._placeholders)
+        unavailable = tuple(_name(name) for name, each in after.items() if each in self._placeholders)
         after = after | dict.fromkeys(unavailable)
         columns = struct.after.columns(after)
         row = {name: _in_column(name, each, after.get(name)) for name, each in columns.items()}

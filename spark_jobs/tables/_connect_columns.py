@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import decimal
 import json
+import math
 import struct
 from collections.abc import Callable
 from datetime import UTC, date, datetime, timedelta
@@ -128,7 +129,8 @@ def _float(value: Any) -> float:
 
 
 def _exact_double(value: Any) -> float:
-    if len("".join(map(str, decimal.Decimal(value).as_tuple().digits)).rstrip("0")) > _DOUBLE_DIGITS:
+    is_out_of_range = abs(float(value)) in (0, math.inf) and float(value) != value
+    if is_out_of_range or len("".join(map(str, decimal.Decimal(value).as_tuple().digits)).rstrip("0")) > _DOUBLE_DIGITS:
         raise ValueError("a double cannot hold all digits of the number; set decimal.handling.mode=string")
     return float(value)
 

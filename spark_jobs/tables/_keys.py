@@ -16,7 +16,7 @@ from odradek.schemas.avro import parse_avro
 from odradek.schemas.avro_scalars import scalar_from_json, scalar_to_json
 from odradek.schemas.avro_tree import NO_DEFAULT, SCALARS, AvroType, avro_type
 from odradek.schemas.cache import remembered
-from odradek.schemas.errors import MissingPackageError, RecordError, UnsupportedSchemaError
+from odradek.schemas.errors import MissingPackageError, RecordError, UnknownSchemaError, UnsupportedSchemaError
 from odradek.schemas.framing import message_path
 from odradek.schemas.protobuf import compile_schema, message_paths
 from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema
@@ -49,6 +49,26 @@ class Key(NamedTuple):
     json: str | None
 
 
+class Lookups:
+    """A registry for one task, which asks for an unknown id once and not for each record that has it."""
+
+    def __init__(self, registry: Registry) -> None:
+        self.place = registry.place
+        self._registry = registry
+        self._unknown: dict[int, str] = {}
+
+    def by_id(self, number: int) -> Schema:
+        if number not in self._unknown:
+            try:
+                return self._registry.by_id(number)
+            except UnknownSchemaError as error:
+                self._unknown[number] = str(error)
+        raise UnknownSchemaError(self._unknown[number])
+
+    def by_subject(self, subject: str, version: str) -> Schema:
+        return self._registry.by_subject(subject, version)
+
+
 class KeyReader:
     """`defaults` has, for each field of an Avro key, the default that it had when the table first saw it.
 
@@ -59,7 +79,7 @@ class KeyReader:
     def __init__(self, rule: KeyRule, defaults: Mapping[str, Any]) -> None:
         self._rule = rule
         self._defaults = defaults
-        self._decoder = None if rule.registry is None else ValueDecoder(rule.registry)
+        self._decoder = None if rule.registry is None else ValueDecoder(Lookups(rule.registry))
         self._compiled: dict[int, Any] = {}
         self.unseen: dict[str, Any] = {}
 

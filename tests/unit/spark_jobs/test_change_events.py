@@ -8,6 +8,7 @@ import random
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from pathlib import Path
+from unittest import mock
 
 import fastavro
 import pyarrow as pa
@@ -265,3 +266,25 @@ def test_unavailable_values_through_key_changes_and_a_restart_of_the_connector(s
     found = origins([Version(*each[:3], ["body"] if each[3] == PLACEHOLDER else []) for each in events])["body"]
     last = {each[0]: (each[1], at) for each, at in zip(events, found, strict=True)}
     assert {key: at is not None and events[at][3] for key, (op, at) in last.items() if op != "d"} == database
+
+
+def test_an_unknown_schema_id_costs_one_lookup(tmp_path):
+    registry = mock.Mock(wraps=open_registry(folder(tmp_path, {})))
+    reader = EventReader(registry)
+    for _ in range(3):
+        with pytest.raises(RecordError, match="has no schema 5"):
+            reader.read(KEY, framed(5, b""))
+    registry.by_id.assert_called_once_with(5)
+
+
+@pytest.mark.parametrize("name", ["\ud800", "", "a\0"])
+def test_an_unavailable_column_needs_a_valid_name_too(name):
+    with pytest.raises(RecordError, match="column"):
+        EventReader(None).read(KEY, encoded({"op": "u", "source": SOURCE, "after": {"id": 7, name: PLACEHOLDER}}))
+
+
+@pytest.mark.parametrize("number", [b"1e999", b"-1e999", b"1e-999"])
+def test_a_number_beyond_the_range_of_a_double_is_rejected(number):
+    event = encoded({"op": "u", "source": SOURCE, "after": {"id": 7, "x": "?"}}).replace(b'"?"', number)
+    with pytest.raises(RecordError, match="column x: a double cannot hold"):
+        EventReader(None).read(KEY, event)

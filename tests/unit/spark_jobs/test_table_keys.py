@@ -2,6 +2,7 @@
 
 import io
 import json
+from unittest import mock
 
 import fastavro
 import pytest
@@ -139,3 +140,11 @@ def test_options_that_cannot_work_are_refused_before_spark_starts(options, error
     done = CliRunner().invoke(table.main, f"t --format delta --topics a -b 127.0.0.1:1 {options}".split())
     assert done.exit_code == 2
     assert error in done.output
+
+
+def test_binary_keys_that_begin_like_a_schema_id_cost_one_lookup(registry):
+    counting = mock.Mock(wraps=registry)
+    keys = [number.to_bytes(8) for number in range(100)]
+    reader = KeyReader(KeyRule(registry=counting), {})
+    assert [reader.read(key, None).identity for key in keys] == [f"0x{key.hex()}" for key in keys]
+    counting.by_id.assert_called_once_with(0)
