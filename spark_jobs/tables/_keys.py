@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import decimal
+import functools
 import json
 import re
 from collections.abc import Mapping
@@ -20,11 +21,12 @@ from odradek.schemas.errors import MissingPackageError, RecordError, UnknownSche
 from odradek.schemas.framing import message_path
 from odradek.schemas.protobuf import compile_schema, message_paths
 from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema
-from odradek.schemas.values import ValueDecoder
+from odradek.schemas.values import ValueDecoder, ValueEncoder
 
 AUTO, BYTES, STRING, JSON, REGISTRY = KEY_FORMATS = ("auto", "bytes", "string", "json", "registry")
 NO_KEY = "the record has no key, which --upsert needs"
 _INTEGER = re.compile(r"0|-?[1-9][0-9]{0,19}")
+_LONG_BYTES = 8
 
 
 @dataclass(frozen=True)
@@ -81,6 +83,7 @@ class KeyReader:
         self._defaults = defaults
         self._decoder = None if rule.registry is None else ValueDecoder(Lookups(rule.registry))
         self._compiled: dict[int, Any] = {}
+        self._encoders: dict[int, ValueEncoder] = {}
         self.unseen: dict[str, Any] = {}
 
     def read(self, key: bytes | None, value: bytes | None, headers: Headers = ()) -> Key:
@@ -104,13 +107,23 @@ class KeyReader:
         try:
             if form in (STRING, JSON):
                 return _Decoded(key.decode() if form == STRING else parse_json(key))
-            return None if is_guess and not head(key) else self._registered(framed(key, headers, "key"))
+            return self._guessed(key) if is_guess else self._registered(framed(key, headers, "key"))
         except MissingPackageError:
             raise
         except (ValueError, UnsupportedSchemaError) as error:
             if is_guess:
                 return None
             raise RecordError(f"the key cannot be decoded: {error}") from None
+
+    def _guessed(self, key: bytes) -> _Decoded | None:
+        """A 64-bit number begins like a schema id, and a decoder may ignore the bytes that tell two numbers apart."""
+        found = self._registered(key) if head(key) else None
+        if found is None or len(key) != _LONG_BYTES:
+            return found
+        assert found.schema is not None
+        assert self._rule.registry is not None
+        encoder = remembered(self._encoders, found.schema, functools.partial(ValueEncoder, self._rule.registry))
+        return found if encoder.encode(found.value) == key else None
 
     def _registered(self, data: bytes) -> _Decoded:
         assert self._decoder is not None

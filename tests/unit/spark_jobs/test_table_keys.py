@@ -148,3 +148,17 @@ def test_binary_keys_that_begin_like_a_schema_id_cost_one_lookup(registry):
     reader = KeyReader(KeyRule(registry=counting), {})
     assert [reader.read(key, None).identity for key in keys] == [f"0x{key.hex()}" for key in keys]
     counting.by_id.assert_called_once_with(0)
+
+
+@pytest.mark.parametrize(("number", "rest"), [(6, b"\0"), (4, b"\x80"), (8, b"{")])
+def test_numbers_that_one_schema_happens_to_decode_remain_different_keys(tmp_path, number, rest):
+    schemas = {**SCHEMAS, "4.avsc": key_schema(ID, {"name": "flag", "type": "boolean"})}
+    reader = KeyReader(KeyRule(registry=open_registry(folder(tmp_path, schemas))), {})
+    keys = [framed(number, rest + bytes([a, b])) for a in range(128) for b in (0, 1, 2, *b" }")]
+    assert len({reader.read(key, None).identity for key in keys}) == len(keys)
+
+
+def test_a_serialized_key_may_be_as_long_as_a_number(registry):
+    keys = [avro(1, id=100_000), ValueEncoder(registry, 6).encode({"id": 7})]
+    assert list(map(len, keys)) == [8, 8]
+    assert identities(KeyRule(registry=registry), keys) == ['{"Key":{"id":100000}}', '{"Key":{"id":7}}']
