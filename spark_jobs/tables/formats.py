@@ -131,11 +131,14 @@ class Table(ABC):
 
     def partition(self) -> None:
         """Replace a table that has the awaited columns now with a partitioned one. Its rows are only tombstones."""
-        schema = self.read().schema
+        rows = self.read()
         properties = {key: value for key, value in self.properties().items() if self._is_restated(key)}
-        clauses = self._clauses(self.partitioning, schema, {**properties, _UNPARTITIONED: "false"})
-        added = "".join(f", CAST(NULL AS string) AS {quoted(name)}" for name in self._derived(self.partitioning))
-        execute(self._spark, f"REPLACE TABLE {self.name} {clauses} AS SELECT *{added} FROM {self.name}")
+        clauses = self._clauses(self.partitioning, rows.schema, {**properties, _UNPARTITIONED: "false"})
+        periods = [f.lit(None).alias(name) for name in self._derived(self.partitioning)]
+        view = "odradek_unpartitioned"
+        self.with_periods(rows.select("*", *periods)).createOrReplaceTempView(view)
+        execute(self._spark, f"REPLACE TABLE {self.name} {clauses} AS SELECT * FROM {view}")
+        self._spark.catalog.dropTempView(view)
 
     def with_periods(self, rows: Any) -> Any:
         """The rows with values in those of their columns that hold the hour, day or month of a partition."""
