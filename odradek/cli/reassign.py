@@ -25,6 +25,7 @@ from odradek.cli.reassignments import (
 )
 from odradek.cli.replica_sizes import largest_sizes
 from odradek.client._placements import placements as read_placements
+from odradek.client._placements import visible_placements
 from odradek.client.cluster_balance import Broker, Placement, PlanError, make_plan
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
@@ -90,7 +91,7 @@ def generate(
     with cluster(bootstrap_server) as client:
         for name in wanted:
             client.topic(name)  # fails for one that is not there
-        metadata, running, current = read_placements(client, None if all_topics else wanted)
+        metadata, running, current = visible_placements(client, None if all_topics else wanted, warn)
         sizes = largest_sizes(client)
     missing = (allowed or set()) - metadata.brokers.keys()
     if missing:
