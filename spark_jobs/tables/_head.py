@@ -21,6 +21,8 @@ class Head:
     position: Position | None = None
     state: Mapping[str, Any] = field(default_factory=dict)
     """Whatever else the job has to remember with the offsets."""
+    is_rolled_back: bool = False
+    """Whether the offsets are missing because the table was rolled back to a version without any."""
 
 
 def marker(position: Position, state: Mapping[str, Any]) -> str:
@@ -40,17 +42,18 @@ def delta_head(latest: Callable[[int], Sequence[Any]]) -> Head:
     limit = _FIRST_PAGE
     while True:
         commits = latest(limit)
-        wanted = commits[0]["version"]
+        wanted, is_restored = commits[0]["version"], False
         for commit in commits:
             if commit["version"] > wanted:
                 continue
             if commit["version"] < wanted:
-                return Head(commits[0]["version"])
+                return Head(commits[0]["version"], is_rolled_back=is_restored)
             if head := _marked(commits[0]["version"], commit["userMetadata"]):
                 return head
+            is_restored |= commit["operation"] == "RESTORE"
             wanted = _restored(commit, commits) if commit["operation"] == "RESTORE" else wanted - 1
         if len(commits) < limit:
-            return Head(commits[0]["version"])
+            return Head(commits[0]["version"], is_rolled_back=is_restored)
         limit *= _PAGE_GROWTH
 
 
@@ -66,9 +69,12 @@ def _restored(restore: Any, commits: Sequence[Any]) -> int:
 def iceberg_head(current: int | None, snapshots: Iterable[Sequence[Any]]) -> Head:
     """The head of an Iceberg table, from the id, parent id and marker of each snapshot. Only ancestors count."""
     by_id = {number: (parent, text) for number, parent, text in snapshots}
-    ancestor = current
+    ancestor, ancestors = current, set()
     while ancestor in by_id:
-        ancestor, text = by_id[ancestor]
+        ancestors.add(ancestor)
+        ancestor, text = by_id.pop(ancestor)
         if head := _marked(current, text):
             return head
-    return Head(current)
+    # A tag may keep an older commit of the job, but only a rollback leaves later ones behind.
+    has_fork = any(parent in ancestors for parent, _ in by_id.values())
+    return Head(current, is_rolled_back=has_fork and any(_marked(current, text) for _, text in by_id.values()))

@@ -86,6 +86,11 @@ def locate(
     text = table.note()  # before the head: a running job writes in the same order
     noted = Note() if text is None else Note.parse(text)
     head = table.head()
+    if head.is_rolled_back and noted.position is not None:  # the note and the checkpoint are of an abandoned version
+        with ClusterMetadata(options) as metadata:
+            first, end = log_edges(metadata, options)
+            position = _by_rows(spark, metadata, options, table.read_at(head), None, first, end)
+        return head, Note(position or first, letters=Letters(NOWHERE, end))
     note = replace(noted, position=head.position, state=head.state) if head.position else noted
     # An earlier release wrote the table or has written to it since, or the table was rolled back.
     is_stale = text is None or any(is_ahead(each, note.position or NOWHERE) for each in (checkpoint, noted.position))

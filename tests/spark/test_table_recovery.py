@@ -128,6 +128,10 @@ def test_a_table_that_was_rolled_back_catches_up(job, kind, cluster, tmp_path):
     job.sql(back)
     assert job.run(*pipeline.command)["records"] == 1
     pipeline.check()
+    if kind == "delta":  # an empty Iceberg table has no snapshot to return to
+        job.sql(f"RESTORE {name} TO VERSION AS OF 0")
+        assert job.run(*pipeline.command)["records"] == 2
+        pipeline.check()
 
 
 def test_tables_and_checkpoints_of_the_last_release_continue(job, kind, cluster, tmp_path):

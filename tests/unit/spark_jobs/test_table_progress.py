@@ -37,12 +37,24 @@ def delta(*operations, first=0):
         ([None, 5, 9, {"version": "1"}, None], 0, 5),
         ([None, 5, 9, {"version": None, "millis": 1500}], 0, 5),
         ([None, 5, 9, {"version": "1"}, {"version": "2"}], 0, 9),
-        ([9, {"version": "1"}], 7, None),
         ([None, None], 7, None),
     ],
 )
 def test_the_offsets_of_a_delta_table(operations, first, offset):
     assert delta(*operations, first=first) == Head(first + len(operations) - 1, offset and at(offset))
+
+
+@pytest.mark.parametrize(
+    ("operations", "first"), [([9, {"version": "1"}], 7), ([None, None, 9, {"version": "1"}, *[None] * 5], 0)]
+)
+def test_a_restore_to_a_version_without_offsets_is_told_from_maintenance(operations, first):
+    assert delta(*operations, first=first) == Head(first + len(operations) - 1, is_rolled_back=True)
+
+
+def test_a_rollback_to_a_snapshot_without_offsets_is_told_from_maintenance():
+    snapshots = [(1, None, None), (2, 1, None), (3, 2, marker(at(9), {})), (4, 1, None)]
+    assert iceberg_head(1, snapshots) == Head(1, is_rolled_back=True)
+    assert iceberg_head(4, snapshots) == Head(4, is_rolled_back=True)
 
 
 def test_only_an_unbroken_line_of_iceberg_ancestors_counts():
