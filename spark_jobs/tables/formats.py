@@ -132,8 +132,7 @@ class Table(ABC):
     def partition(self) -> None:
         """Replace a table that has the awaited columns now with a partitioned one. Its rows are only tombstones."""
         rows = self.read()
-        properties = {key: value for key, value in self.properties().items() if self._is_restated(key)}
-        clauses = self._clauses(self.partitioning, rows.schema, {**properties, _UNPARTITIONED: "false"})
+        clauses = self._clauses(self.partitioning, rows.schema, {**self._restated(), _UNPARTITIONED: "false"})
         periods = [f.lit(None).alias(name) for name in self._derived(self.partitioning)]
         view = "odradek_unpartitioned"
         self.with_periods(rows.select("*", *periods)).createOrReplaceTempView(view)
@@ -166,9 +165,9 @@ class Table(ABC):
     def _derived(self, parts: Sequence[Part]) -> dict[str, Part]:
         return {} if self.has_hidden_partitioning else {each.derived: each for each in parts if each.derived}
 
-    def _is_restated(self, key: str) -> bool:
-        """Whether a property has to be given again when the table is replaced."""
-        return False
+    def _restated(self) -> dict[str, str]:
+        """The properties that have to be given again when the table is replaced."""
+        return {}
 
     def _clauses(self, parts: Sequence[Part], schema: Any, properties: Mapping[str, str]) -> str:
         named = [Part(each.transform, source_field(schema, each).name) for each in parts]
@@ -272,8 +271,10 @@ class DeltaTable(Table):
     def _note_numbers(self) -> list[int]:
         return sorted(int(name) for name in self._files.children(_NOTES) if name.isdigit())
 
-    def _is_restated(self, key: str) -> bool:
-        return key != "delta.columnMapping.maxColumnId"
+    def _restated(self) -> dict[str, str]:
+        (detail,) = execute(self._spark, f"DESCRIBE DETAIL {self.name}")  # unlike SHOW TBLPROPERTIES, not redacted
+        found = self.properties() | {key: value for key, value in detail["properties"].items() if not _is_encoded(key)}
+        return {key: value for key, value in found.items() if key != "delta.columnMapping.maxColumnId"}
 
 
 class IcebergTable(Table):

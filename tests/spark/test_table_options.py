@@ -72,7 +72,7 @@ def test_partitioning_by_columns_that_arrive_after_the_first_rows(job, kind, clu
     levels = ["--partition-by", "month", "--partition-by", "hour(at)", "--partition-by", "country"]
     order = schemas.register(1, at=INSTANT, Country="string")
     send(cluster, topic, [Record(b"gone", None)])
-    job.run(*plain, *levels, "--table-property", "team=it's ours")
+    job.run(*plain, *levels, "--table-property", "team=it's ours", "--table-property", "source.url=a token")
     rows = [{"at": JANUARY_2, "Country": "de"}, {"at": datetime(1969, 12, 31, 23, 30, tzinfo=UTC), "Country": "fr"}]
     unfit = order(at=JANUARY_2, Country="x" * 300)
     send(cluster, topic, [*(Record(each["Country"].encode(), order(**each)) for each in rows), Record(b"long", unfit)])
@@ -85,6 +85,9 @@ def test_partitioning_by_columns_that_arrive_after_the_first_rows(job, kind, clu
     }
     if kind == "delta":
         assert set(read_table(kind, path)["_kafka_timestamp_month"].to_pylist()) == {"2023-11"}
+        from deltalake import DeltaTable
+
+        assert DeltaTable(path).metadata().configuration["source.url"] == "a token"  # Spark shows it redacted
     (letter,) = committed_records(cluster, f"{topic}-dead")
     assert dict(letter.headers())["error"].startswith(b"field Country cannot be a partition value")
     assert "created with --partition-by 'month(_kafka_timestamp)'" in job.fail(*plain, "--partition-by", "day")
