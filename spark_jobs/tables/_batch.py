@@ -147,8 +147,9 @@ def _summaries(groups: list[Group]) -> list[Any]:
 def _fitted(table: Table, schema: Any, group: Group, upsert: bool) -> Any:
     """The table's schema with the group's new fields. Raises SchemaConflictError."""
     columns = c.value_columns(group.records.schema[DECODED].dataType)
+    taken = c.RESERVED.intersection(group.records.columns) | {each.derived for each in table.partitioning}
     for name in columns.names:
-        if name.lower() in (each.derived for each in table.partitioning):
+        if name.lower() in taken:
             raise c.SchemaConflictError(f"the field name {name!r} is reserved")
         if upsert and not table.can_upsert(name):
             raise c.SchemaConflictError(f"this table format cannot upsert a column named {name!r}")

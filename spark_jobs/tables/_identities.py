@@ -19,7 +19,7 @@ from odradek.schemas._identity import Headers
 from odradek.schemas.errors import RecordError
 from odradek.spark_jobs.schemas.apply import ERROR, spark_type
 from odradek.spark_jobs.tables import columns as c
-from odradek.spark_jobs.tables._keys import KeyReader, KeyRule
+from odradek.spark_jobs.tables._keys import AUTO, LONG_BYTES, KeyReader, KeyRule
 from odradek.spark_jobs.tables._upsert import Matching, detached, latest, merge_view
 from odradek.spark_jobs.tables.decoding import Group, undecoded
 from odradek.spark_jobs.tables.formats import Table
@@ -77,7 +77,8 @@ class Keyed:
         if unidentified.isEmpty():
             extend()
         else:
-            self._identify_rows(table, unidentified, extend)
+            with table.writing():
+                self._identify_rows(table, unidentified, extend)
 
     def groups(self, records: Any, table: Table, keep: Keep, decode: Callable[[Any], list[Group]]) -> list[Group]:
         """Every record in exactly one group. `decode` makes the groups of those that have an identity."""
@@ -122,6 +123,11 @@ class Keyed:
                     f"{failed[c.TOPIC]}-{failed[c.PARTITION]} offset {failed[c.OFFSET]}: {failed[ERROR]}. "
                     "Run the command as before, or use a new table"
                 )
+            if self.rule.key_format == AUTO and _may_be_numbers(found):
+                raise click.ClickException(
+                    "the table's keys look like 64-bit numbers, of which only some decode with the registry; choose "
+                    "with --key-format bytes or --key-format registry"
+                )
             extend()
             names = [*own, ID, KEY_JSON]
             rows = found.select(names).union(table.read().where(f.isnotnull(ID)).select(names))
@@ -138,6 +144,12 @@ class Keyed:
         finally:
             for each in kept:
                 each.unpersist()
+
+
+def _may_be_numbers(identified: Any) -> bool:
+    """Whether, of the 8-byte keys that begin like a schema id, some were decoded and others were not."""
+    suspects = identified.where((f.octet_length(c.KEY) == LONG_BYTES) & f.hex(c.KEY).startswith("00"))
+    return bool(suspects.select(f.isnull(KEY_JSON)).distinct().count() > 1)
 
 
 def _same(names: Sequence[str], first: str, second: str) -> str:

@@ -26,7 +26,7 @@ from odradek.schemas.values import ValueDecoder, ValueEncoder
 AUTO, BYTES, STRING, JSON, REGISTRY = KEY_FORMATS = ("auto", "bytes", "string", "json", "registry")
 NO_KEY = "the record has no key, which --upsert needs"
 _INTEGER = re.compile(r"0|-?[1-9][0-9]{0,19}")
-_LONG_BYTES = 8
+LONG_BYTES = 8
 
 
 @dataclass(frozen=True)
@@ -118,7 +118,7 @@ class KeyReader:
     def _guessed(self, key: bytes) -> _Decoded | None:
         """A 64-bit number begins like a schema id, and a decoder may ignore the bytes that tell two numbers apart."""
         found = self._registered(key) if head(key) else None
-        if found is None or len(key) != _LONG_BYTES:
+        if found is None or len(key) != LONG_BYTES:
             return found
         assert found.schema is not None
         assert self._rule.registry is not None

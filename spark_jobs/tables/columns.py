@@ -28,6 +28,7 @@ RECORD = t.StructType(
 )
 """The columns that every table starts with."""
 RESERVED = frozenset({*RECORD.names, f"{PREFIX}id", f"{PREFIX}key_json", f"{PREFIX}change"})
+"""The last three are the job's only in an upsert that adds them to its records."""
 
 
 class SchemaConflictError(Exception):
@@ -38,7 +39,7 @@ def value_columns(decoded: Any) -> Any:
     """The columns for values of a type: a struct's fields, else one named ``value``. Raises SchemaConflictError."""
     columns = _stored(decoded if _has_fields(decoded) else t.StructType([t.StructField("value", decoded)]))
     for name in columns.names:
-        if name.lower() in RESERVED:
+        if name.lower() in RECORD.names:
             raise SchemaConflictError(f"the field name {name!r} is reserved")
     return columns
 

@@ -38,7 +38,10 @@ _NEEDS_MAPPING = frozenset(" ,;{}()\n\t=")
 
 
 class Table(ABC):
-    """The operations that are the same SQL in both formats. ``name`` is the table's identifier in SQL."""
+    """The operations that are the same SQL in both formats. ``name`` is the table's identifier in SQL.
+
+    The methods from `head` to `expire` are not abstract, so that subclasses without them can be instantiated.
+    """
 
     has_hidden_partitioning = False
     _USING: str
@@ -61,29 +64,29 @@ class Table(ABC):
     def append(self, rows: Any, query: str, batch: int) -> None:
         """Add a micro-batch in one commit, unless that query has committed it before."""
 
-    @abstractmethod
     def head(self) -> Head:
         """Its current version, with the offsets of the latest commit made in `marked`."""
+        raise NotImplementedError
 
-    @abstractmethod
     def read_at(self, head: Head) -> Any:
         """The rows of one version."""
+        raise NotImplementedError
 
-    @abstractmethod
     def add_rows(self, rows: Any, head: Head) -> None:
         """Add rows in one commit, which is made even if there are none."""
+        raise NotImplementedError
 
-    @abstractmethod
     def note(self) -> str | None:
         """The text that `save_note` stored last. Maintenance does not remove it."""
+        raise NotImplementedError
 
-    @abstractmethod
     def save_note(self, text: str) -> None:
         """Replace the note atomically."""
+        raise NotImplementedError
 
-    @abstractmethod
     def expire(self) -> None:
         """Delete the files that only versions older than the retention in the table's properties need."""
+        raise NotImplementedError
 
     @abstractmethod
     def compact(self) -> int:
@@ -145,6 +148,10 @@ class Table(ABC):
             if name in rows.columns:
                 rows = rows.withColumn(name, part.period(source_field(rows.schema, part).dataType))
         return rows
+
+    def writing(self) -> AbstractContextManager[None]:
+        """A block in which the session writes data files that every reader of the format accepts."""
+        return configured(self._spark, self._WRITE_SETTINGS)
 
     def marked(self, position: Position, state: Mapping[str, Any]) -> AbstractContextManager[None]:
         """A block in which every commit of the session carries these offsets and this state."""
@@ -259,7 +266,7 @@ class DeltaTable(Table):
         self._files.change([], [f"{_NOTES}/{each}" for each in numbers[:-3]])  # a reader may have listed the others
 
     def compact(self) -> int:
-        with configured(self._spark, self._WRITE_SETTINGS):
+        with self.writing():
             return optimize(self._spark, self._files.uri)
 
     def expire(self) -> None:

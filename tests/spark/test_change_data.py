@@ -47,6 +47,28 @@ def test_one_row_for_a_key_in_every_schema_and_framing(job, kind, cluster, tmp_p
     assert "rows are identified by --key-format auto" in job.fail(*upsert, "--key-format", "bytes")
 
 
+def test_the_rows_of_numeric_keys_are_not_merged_by_a_guess(job, kind, cluster, tmp_path):
+    topic, path, schemas = make_topic(cluster, 1), tmp_path / "t", AvroFolder(tmp_path / "schemas")
+    old, new = schemas.register(1, id="int"), schemas.register(2, id="long")
+    value = schemas.register(3, n="int")
+    keys = [old(id=10_000), new(id=10_000), (5).to_bytes(8)]
+    assert {len(each) for each in keys} == {8}
+    send(cluster, topic, [Record(key, value(n=n)) for n, key in enumerate(keys)])
+    upsert = command(cluster, kind, path, topic, "--registry", schemas.path, "--upsert")
+    job.run(*upsert, "--key-format", "bytes")
+    assert "look like 64-bit numbers" in job.fail(*upsert)
+    assert read_table(kind, path).num_rows == 3
+
+
+def test_a_field_may_have_the_name_of_a_column_that_the_table_does_not_use(job, kind, cluster, tmp_path):
+    topic, path, schemas = make_topic(cluster, 1), tmp_path / "t", AvroFolder(tmp_path / "schemas")
+    value = schemas.register(1, _kafka_id="int")
+    for number in range(2):
+        send(cluster, topic, [Record(b"k", value(_kafka_id=number))])
+        job.run(*command(cluster, kind, path, topic, "--registry", schemas.path))
+    assert sorted(read_table(kind, path).column("_kafka_id").to_pylist()) == [0, 1]
+
+
 def test_id_columns_of_plain_json(job, kind, cluster, tmp_path):
     topic, path, schema = make_topic(cluster, 1), tmp_path / "t", tmp_path / "schema.json"
     schema.write_text(json.dumps({"type": "object", "properties": {name: {"type": "integer"} for name in ("id", "n")}}))
