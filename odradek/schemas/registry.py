@@ -38,6 +38,7 @@ _BACKOFF_MS = 200
 _TRIES = 4
 # The registry's error codes for an unknown subject, version and schema. A 404 without one says nothing about a schema.
 _NOT_FOUND = (40401, 40402, 40403)
+_LOGIN = re.compile(r"://(?:(?!://).)*@")
 _GUIDS = "schemas/guids/"
 _MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"
 _T = TypeVar("_T")
@@ -191,7 +192,8 @@ class HttpRegistry:
                     failure = error
             if attempt + 1 < _TRIES:
                 pause(SystemClock(), _BACKOFF_MS << attempt)
-        raise RegistryError(f"the request for {path} to the schema registry at {self.url} failed: {failure}")
+        shown = _LOGIN.sub("://", self.url)
+        raise RegistryError(f"the request for {path} to the schema registry at {shown} failed: {failure}")
 
     def _send(self, method: str, base: str, path: str, body: bytes | None = None) -> http_client.Answer:
         """Raises OSError and ValueError for what is worth another try."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import decimal
+import functools
 import json
 import re
 from collections.abc import Mapping
@@ -16,15 +17,16 @@ from odradek.schemas.avro import parse_avro
 from odradek.schemas.avro_scalars import scalar_from_json, scalar_to_json
 from odradek.schemas.avro_tree import NO_DEFAULT, SCALARS, AvroType, avro_type
 from odradek.schemas.cache import remembered
-from odradek.schemas.errors import MissingPackageError, RecordError, UnsupportedSchemaError
+from odradek.schemas.errors import MissingPackageError, RecordError, UnknownSchemaError, UnsupportedSchemaError
 from odradek.schemas.framing import message_path
 from odradek.schemas.protobuf import compile_schema, messages_by_path
 from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema
-from odradek.schemas.values import ValueDecoder
+from odradek.schemas.values import ValueDecoder, ValueEncoder
 
 AUTO, BYTES, STRING, JSON, REGISTRY = KEY_FORMATS = ("auto", "bytes", "string", "json", "registry")
 NO_KEY = "the record has no key, which --upsert needs"
 _INTEGER = re.compile(r"0|-?[1-9][0-9]{0,19}")
+LONG_BYTES = 8
 
 
 @dataclass(frozen=True)
@@ -49,6 +51,26 @@ class Key(NamedTuple):
     json: str | None
 
 
+class Lookups:
+    """A registry for one task, which asks for an unknown id once and not for each record that has it."""
+
+    def __init__(self, registry: Registry) -> None:
+        self.place = registry.place
+        self._registry = registry
+        self._unknown: dict[int, str] = {}
+
+    def by_id(self, number: int) -> Schema:
+        if number not in self._unknown:
+            try:
+                return self._registry.by_id(number)
+            except UnknownSchemaError as error:
+                self._unknown[number] = str(error)
+        raise UnknownSchemaError(self._unknown[number])
+
+    def by_subject(self, subject: str, version: str) -> Schema:
+        return self._registry.by_subject(subject, version)
+
+
 class KeyReader:
     """`defaults` has, for each field of an Avro key, the default that it had when the table first saw it.
 
@@ -59,8 +81,9 @@ class KeyReader:
     def __init__(self, rule: KeyRule, defaults: Mapping[str, Any]) -> None:
         self._rule = rule
         self._defaults = defaults
-        self._decoder = None if rule.registry is None else ValueDecoder(rule.registry)
+        self._decoder = None if rule.registry is None else ValueDecoder(Lookups(rule.registry))
         self._compiled: dict[int, Any] = {}
+        self._encoders: dict[int, ValueEncoder] = {}
         self.unseen: dict[str, Any] = {}
 
     def read(self, key: bytes | None, value: bytes | None, headers: Headers = ()) -> Key:
@@ -84,13 +107,23 @@ class KeyReader:
         try:
             if form in (STRING, JSON):
                 return _Decoded(key.decode() if form == STRING else parse_json(key))
-            return None if is_guess and not head(key) else self._registered(framed(key, headers, "key"))
+            return self._guessed(key) if is_guess else self._registered(framed(key, headers, "key"))
         except MissingPackageError:
             raise
         except (ValueError, UnsupportedSchemaError) as error:
             if is_guess:
                 return None
             raise RecordError(f"the key cannot be decoded: {error}") from None
+
+    def _guessed(self, key: bytes) -> _Decoded | None:
+        """A 64-bit number begins like a schema id, and a decoder may ignore the bytes that tell two numbers apart."""
+        found = self._registered(key) if head(key) else None
+        if found is None or len(key) != LONG_BYTES:
+            return found
+        assert found.schema is not None
+        assert self._rule.registry is not None
+        encoder = remembered(self._encoders, found.schema, functools.partial(ValueEncoder, self._rule.registry))
+        return found if encoder.encode(found.value) == key else None
 
     def _registered(self, data: bytes) -> _Decoded:
         assert self._decoder is not None

@@ -38,7 +38,10 @@ _NEEDS_MAPPING = frozenset(" ,;{}()\n\t=")
 
 
 class Table(ABC):
-    """The operations that are the same SQL in both formats. ``name`` is the table's identifier in SQL."""
+    """The operations that are the same SQL in both formats. ``name`` is the table's identifier in SQL.
+
+    The methods from `head` to `expire` are not abstract, so that subclasses without them can be instantiated.
+    """
 
     has_hidden_partitioning = False
     _USING: str
@@ -61,29 +64,29 @@ class Table(ABC):
     def append(self, rows: Any, query: str, batch: int) -> None:
         """Add a micro-batch in one commit, unless that query has committed it before."""
 
-    @abstractmethod
     def head(self) -> Head:
         """Its current version, with the offsets of the latest commit made in `marked`."""
+        raise NotImplementedError
 
-    @abstractmethod
     def read_at(self, head: Head) -> Any:
         """The rows of one version."""
+        raise NotImplementedError
 
-    @abstractmethod
     def add_rows(self, rows: Any, head: Head) -> None:
         """Add rows in one commit, which is made even if there are none."""
+        raise NotImplementedError
 
-    @abstractmethod
     def note(self) -> str | None:
         """The text that `save_note` stored last. Maintenance does not remove it."""
+        raise NotImplementedError
 
-    @abstractmethod
     def save_note(self, text: str) -> None:
         """Replace the note atomically."""
+        raise NotImplementedError
 
-    @abstractmethod
     def expire(self) -> None:
         """Delete the files that only versions older than the retention in the table's properties need."""
+        raise NotImplementedError
 
     @abstractmethod
     def compact(self) -> int:
@@ -131,11 +134,13 @@ class Table(ABC):
 
     def partition(self) -> None:
         """Replace a table that has the awaited columns now with a partitioned one. Its rows are only tombstones."""
-        schema = self.read().schema
-        properties = {key: value for key, value in self.properties().items() if self._is_restated(key)}
-        clauses = self._clauses(self.partitioning, schema, {**properties, _UNPARTITIONED: "false"})
-        added = "".join(f", CAST(NULL AS string) AS {quoted(name)}" for name in self._derived(self.partitioning))
-        execute(self._spark, f"REPLACE TABLE {self.name} {clauses} AS SELECT *{added} FROM {self.name}")
+        rows = self.read()
+        clauses = self._clauses(self.partitioning, rows.schema, {**self._restated(), _UNPARTITIONED: "false"})
+        periods = [f.lit(None).alias(name) for name in self._derived(self.partitioning)]
+        view = "odradek_unpartitioned"
+        self.with_periods(rows.select("*", *periods)).createOrReplaceTempView(view)
+        execute(self._spark, f"REPLACE TABLE {self.name} {clauses} AS SELECT * FROM {view}")
+        self._spark.catalog.dropTempView(view)
 
     def with_periods(self, rows: Any) -> Any:
         """The rows with values in those of their columns that hold the hour, day or month of a partition."""
@@ -143,6 +148,10 @@ class Table(ABC):
             if name in rows.columns:
                 rows = rows.withColumn(name, part.period(source_field(rows.schema, part).dataType))
         return rows
+
+    def writing(self) -> AbstractContextManager[None]:
+        """A block in which the session writes data files that every reader of the format accepts."""
+        return configured(self._spark, self._WRITE_SETTINGS)
 
     def marked(self, position: Position, state: Mapping[str, Any]) -> AbstractContextManager[None]:
         """A block in which every commit of the session carries these offsets and this state."""
@@ -163,9 +172,9 @@ class Table(ABC):
     def _derived(self, parts: Sequence[Part]) -> dict[str, Part]:
         return {} if self.has_hidden_partitioning else {each.derived: each for each in parts if each.derived}
 
-    def _is_restated(self, key: str) -> bool:
-        """Whether a property has to be given again when the table is replaced."""
-        return False
+    def _restated(self) -> dict[str, str]:
+        """The properties that have to be given again when the table is replaced."""
+        return {}
 
     def _clauses(self, parts: Sequence[Part], schema: Any, properties: Mapping[str, str]) -> str:
         named = [Part(each.transform, source_field(schema, each).name) for each in parts]
@@ -257,7 +266,7 @@ class DeltaTable(Table):
         self._files.change([], [f"{_NOTES}/{each}" for each in numbers[:-3]])  # a reader may have listed the others
 
     def compact(self) -> int:
-        with configured(self._spark, self._WRITE_SETTINGS):
+        with self.writing():
             return optimize(self._spark, self._files.uri)
 
     def expire(self) -> None:
@@ -269,8 +278,10 @@ class DeltaTable(Table):
     def _note_numbers(self) -> list[int]:
         return sorted(int(name) for name in self._files.children(_NOTES) if name.isdigit())
 
-    def _is_restated(self, key: str) -> bool:
-        return key != "delta.columnMapping.maxColumnId"
+    def _restated(self) -> dict[str, str]:
+        (detail,) = execute(self._spark, f"DESCRIBE DETAIL {self.name}")  # unlike SHOW TBLPROPERTIES, not redacted
+        found = self.properties() | {key: value for key, value in detail["properties"].items() if not _is_encoded(key)}
+        return {key: value for key, value in found.items() if key != "delta.columnMapping.maxColumnId"}
 
 
 class IcebergTable(Table):
