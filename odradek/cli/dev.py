@@ -144,10 +144,7 @@ def _start(
 ) -> None:
     if zookeeper and java:
         raise CommandError("--zookeeper cannot be combined with --java", exit_code=2)
-    if secure and security not in (PLAINTEXT, SECURE):
-        raise CommandError(
-            f"--secure means {SECURE}, which conflicts with {security}; omit it to use {security}", exit_code=2
-        )
+    security = _protocol(security, secure=secure)
     _check_ports(port, brokers, registry_port, no_registry=no_registry)
     settings, topics = _settings(override), [InitialTopic.parse(each, brokers) for each in topic]
     running_clusters()  # what others have left behind is removed
@@ -172,7 +169,7 @@ def _start(
             restarts=restart,
             settings=settings,
             log_level=log_level.upper(),
-            security=SECURE if secure else security,
+            security=security,
             ready_timeout_ms=ready_timeout_ms,
             consoles=[stack.enter_context(each) for each in consoles],
             topics=topics,
@@ -189,6 +186,14 @@ def _start(
                 warn(f"--override {line}")
             output = stack.enter_context(DetachedOutput()) if detached else None
             _run(plan, temporary, outermost, output, registry_by_default=by_default)
+
+
+def _protocol(security: str, *, secure: bool) -> str:
+    if secure and security not in (PLAINTEXT, SECURE):
+        raise CommandError(
+            f"--secure means {SECURE}, which conflicts with {security}; omit it to use {security}", exit_code=2
+        )
+    return SECURE if secure else security
 
 
 def _check_ports(port: int, brokers: int, registry_port: int | None, *, no_registry: bool) -> None:
