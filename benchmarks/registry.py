@@ -20,11 +20,11 @@ from pathlib import Path
 
 from benchmarks.targets import CLOCK, children, cpu_seconds, resident_mb
 from odradek._registry.records import Schema, Version, compact, version_record
-from odradek.cli._registry import READY
 from odradek.client._outgoing import Batch
 from odradek.client._producer import Producer, ProducerSettings
 from odradek.client._topics import create_topic
 from odradek.cluster import Cluster
+from odradek.dev._registry import READY
 from odradek.dev.polling import wait_until
 from odradek.dev.processes import ODRADEK, ManagedProcess
 from odradek.network.client.cluster_client import ClusterClient

@@ -119,8 +119,8 @@ class DevRegistry:
         self._authority = plan.security.authority if plan.security else None
         sockets, scheme = plan.sockets, "https" if self._authority else "http"
         self.url = f"{scheme}://{HOST}:{sockets.port}"
-        self.container_url = plan.containers and (
-            f"{scheme}://{plan.containers.host}:{sockets.all[-1].getsockname()[1]}"
+        self.container_url = (
+            (f"{scheme}://{plan.containers.host}:{sockets.all[-1].getsockname()[1]}") if plan.containers else None
         )
         registry_directory(plan.directory).mkdir(exist_ok=True)
         self._enter(IDLE)

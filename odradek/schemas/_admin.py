@@ -90,7 +90,7 @@ class RegistryAdmin(HttpRegistry):
         return self._version_in(subject, self._call("GET", path, dict, deleted=deleted))
 
     def content(self, schema_id: int) -> Json:
-        context = {"subject": self.subject} if self.subject else {}
+        context: dict[str, Any] = {"subject": self.subject} if self.subject else {}
         return self._content_in(self._call("GET", f"schemas/ids/{schema_id}", dict, **context))
 
     def look_up(self, subject: str, content: Json, *, deleted: bool = False, normalize: bool = False) -> Version | None:

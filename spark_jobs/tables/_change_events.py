@@ -109,7 +109,7 @@ class EventReader:
             return Event(op, None, table, position, time_ms)
         if op not in (SNAPSHOT, CREATE, UPDATE, DELETE):
             raise RecordError(f"the operation {op!r} is not a change of a table")
-        after = envelope.get("after")
+        after: Any = envelope.get("after")
         if op != DELETE and not isinstance(after, dict):
             raise RecordError("the event has no row in `after`; only relational databases are supported")
         identity = self._row_identity(struct, envelope) if key is None else self._key_identity(key, headers)
@@ -176,7 +176,7 @@ class EventReader:
             return _Struct(None), value
         if value["schema"] is not None and not isinstance(value["schema"], dict):
             return _Struct(None), value  # a key whose columns have these names
-        struct = _Struct(value["schema"] and from_json_converter(value["schema"]))
+        struct = _Struct(from_json_converter(value["schema"]) if value["schema"] else None)
         if text.startswith(_SCHEMA_START):
             end = _DECODER.raw_decode(text, text.index("{", 1))[1] if value["schema"] else 0
             if text.startswith(_PAYLOAD_START, end):

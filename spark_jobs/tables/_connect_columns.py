@@ -8,8 +8,9 @@ import json
 import math
 import struct
 from collections.abc import Callable
+from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
-from typing import Any, NamedTuple
+from typing import Any
 
 import pyarrow as pa
 
@@ -41,7 +42,8 @@ _ARROW = {
 }
 
 
-class Column(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Column:
     """`convert` takes a value other than null from JSON or Avro. It raises ValueError if the column cannot hold it."""
 
     type: Type

@@ -115,8 +115,13 @@ class Keyed:
             f.col(c.HEADERS).alias("headers"),
         )
         kept: list[Any] = []
+
+        def keep(rows: Any) -> Any:
+            kept.append(rows.persist())
+            return rows
+
         try:
-            found = self._identified(records, table, lambda rows: kept.append(rows.persist()) or rows)
+            found = self._identified(records, table, keep)
             if (failed := found.where(f.isnotnull(ERROR)).select(*own, ERROR).first()) is not None:
                 raise click.ClickException(
                     f"the table has rows that {self.options} cannot identify by their keys, such as that of "
