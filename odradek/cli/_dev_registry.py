@@ -29,9 +29,15 @@ def dev_registry(
     without a connection to the brokers (None) the admin's. Raises CommandError.
     """
     cluster = _cluster_at(servers)
-    note = None if cluster is None else RegistryNote.of(cluster)
-    if cluster is None or note is None:
+    if cluster is None:
         return None
+    note = RegistryNote.of(cluster)
+    if note is None:
+        raise CommandError(
+            "the cluster of `odradek dev` has no schema registry: start it with the `schemas` extra installed and "
+            "without --no-registry, or pass --schema-registry",
+            exit_code=2,
+        )
     if note.state == DOWN:
         raise CommandError("the schema registry of `odradek dev` has exited; see `odradek dev logs`")
     click.echo(f"odradek: using the schema registry of `odradek dev` at {note.url}", err=True)

@@ -1,6 +1,7 @@
 """Which registry and login a command chooses from the files of a secured dev cluster."""
 
 import os
+import shutil
 from dataclasses import replace
 
 import pytest
@@ -71,6 +72,14 @@ def test_the_login_is_that_of_the_command(cluster, chosen, arguments, environmen
 def test_another_cluster_never_gets_the_registry_of_the_dev_cluster(cluster, chosen, arguments):
     done = run(*arguments, environment={"ODRADEK_BOOTSTRAP_SERVERS": "127.0.0.1:1,127.0.0.1:5"})
     assert (done.code, "needs --schema-registry" in done.err, chosen) == (2, True, [])
+
+
+@pytest.mark.parametrize("arguments", [["schemas", "list"], TABLE, ["consume", "t", "--decode=value"]])
+def test_a_dev_cluster_without_a_registry_says_how_to_get_one(cluster, chosen, tmp_path, arguments):
+    shutil.rmtree(registry_directory(tmp_path))
+    done = run(*arguments)
+    assert (done.code, chosen) == (2, [])
+    assert "has no schema registry: start it with the `schemas` extra installed and without --no-registry" in done.err
 
 
 def test_several_dev_clusters_need_a_choice(cluster, chosen):
