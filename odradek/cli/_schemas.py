@@ -266,5 +266,6 @@ def _copy(source: str, from_user: str | None, from_ca: str | None, dry_run: bool
             raise CommandError(f"{error}; subjects may stay in IMPORT mode until the copy is run again") from None
     counts = {"versions": len(plan.imports), "soft_deletions": len(plan.deletions), "configs": len(plan.configs)}
     changes = ", ".join(counted(count, name[:-1].replace("_", " ")) for name, count in counts.items())
-    text = f"{'Would copy' if dry_run else 'Copied'} {changes}. The target had {counted(plan.present, 'version')}."
+    present = f"The target already had {counted(plan.present, 'version')} of the source."
+    text = f"{'Would copy' if dry_run else 'Copied'} {changes}. {present}"
     document(counts | {"present": plan.present, "dry_run": dry_run}, lambda: line(text))

@@ -137,6 +137,7 @@ def test_a_copy_leaves_out_the_configs_that_are_not_supported(cluster, topic, ma
     fill(cluster, topic, [(key, {"id": 1, "schema": '"int"'}), config])
     done = schemas("copy", "--from", make_registry().start().url)
     assert done.code == 0, done.err
+    assert done.out.endswith("The target already had 0 versions of the source.\n")
     assert registry.get("/config/:.valid:s") == {"compatibilityLevel": "FULL"}
 
 
