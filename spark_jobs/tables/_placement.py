@@ -60,6 +60,8 @@ class _Site:
         if slots and self.shape.is_json and self._at(slots[0].path).holds == _JSON:
             self._put(slots[0].path, self._at(slots[0].path))
             return routed([(slots[0], Conversion(as_text))])
+        if slots and not self.shape.branches and self._at(slots[0].path).holds == _NULL:
+            self._put(slots[0].path, self._at(slots[0].path))  # no branch marks the column as used
         self._by_name(slots)
         self._by_adoption(slots)
         self._by_type(slots)

@@ -313,3 +313,10 @@ def test_entries_of_columns_that_were_never_added_are_ignored():
     table.schema = schema
     assert table.field([PAID, "string"], "x") == [{"f": {"member2": "x"}}]
     assert table.field([CANCELLED, PAID], event("Cancelled", why="y")) == [{"f": {"member3": {"id": 1, "why": "y"}}}]
+
+
+def test_a_field_of_the_null_type_has_a_column():
+    table = Table(AVRO)
+    schema = record("R", n="int", nothing="null", inner=record("Inner", n="int", nothing="null"))
+    table.write(schema, {"n": 1, "nothing": None, "inner": {"n": 2, "nothing": None}})
+    assert table.schema.simpleString() == "struct<n:bigint,nothing:string,inner:struct<n:bigint,nothing:string>>"
