@@ -174,9 +174,12 @@ def add_acls(cluster: Cluster, *acls: tuple[str, int, int, int, str, int]) -> No
 
 @pytest.mark.parametrize(
     ("user", "password", "outcome"),
-    [("alice", USERS["alice"], "TOPIC_AUTHORIZATION_FAILED"), ("admin", "admin-secret", "partition 0 at offset 0")],
+    [("alice", USERS["alice"], "TOPIC_AUTHORIZATION_FAILED"), ("admin", "admin-secret", "partition 0 at offset {}.")],
 )
-def test_a_record_is_produced_as_the_user(guarded_visit: Visit, user: str, password: str, outcome: str) -> None:
+def test_a_record_is_produced_as_the_user(
+    guarded_visit: Visit, guarded: Cluster, user: str, password: str, outcome: str
+) -> None:
+    outcome = outcome.format(wire.fetch(guarded.brokers[0], "seen", 0).high_watermark)
     page = logged_in(guarded_visit, user, password)
     guarded_visit.open("/topics/seen")
     page.get_by_role("button", name="Produce record").click()

@@ -12,6 +12,7 @@ from kafka.record import MemoryRecords
 
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import ControlType, control_type_of, iter_records
+from odradek.schemas._identity import Guid
 from odradek.spark_jobs.decode.columns import HEADERS_TYPE
 from odradek.spark_jobs.decode.decoder import Decoder
 from odradek.spark_jobs.encode.encoder import Columns, Headers, Slices, encode_batches
@@ -102,7 +103,8 @@ def expected_rows(data):
 
 def frame(draw):
     path = draw.several(lambda: draw.zigzag(draw.randrange(200)))
-    return draw.damaged(draw.fixed(0, 1) + draw.fixed(42, 4) + draw.zigzag(len(path)) + b"".join(path) + draw.blob())
+    head = draw.choice([draw.fixed(0, 1) + draw.fixed(42, 4), draw.fixed(1, 1) + draw.randbytes(16)])
+    return draw.damaged(head + draw.zigzag(len(path)) + b"".join(path) + draw.blob())
 
 
 def read_frame(data):
@@ -116,4 +118,5 @@ def read_frame(data):
 def confluent_frame(data):
     schema = SchemaId("PROTOBUF")
     rest = schema.from_bytes(io.BytesIO(data)).read()
-    return schema.id and schema.id % 2**32, schema.message_indexes, rest
+    named = schema.id % 2**32 if schema.guid is None else Guid.of(schema.guid.bytes)
+    return named, schema.message_indexes, rest

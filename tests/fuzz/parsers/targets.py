@@ -81,8 +81,8 @@ TARGETS = {
         spark.read_frame,
         FrameError,
         spark.confluent_frame,
-        # We limit varints to five bytes and paths to 64 numbers, and do not support schema GUIDs.
-        stricter="path is truncated|path has an invalid length|begins with byte 1;",
+        # We limit varints to five bytes and paths to 64 numbers.
+        stricter="path is truncated|path has an invalid length",
     ),
     "requests": _messages(wire.REQUESTS),
     "responses": _messages(wire.RESPONSES),

@@ -228,7 +228,7 @@ def test_what_is_no_file_or_too_large_is_not_read(tmp_path: Path, key: str) -> N
     reasons = {
         "/dev/zero": "it is not a regular file",
         str(pipe): "it is not a regular file",
-        str(large): "it is larger than 4194304 bytes",
+        str(large): "it is larger than 4 MiB",
     }
     for location, reason in reasons.items():
         with pytest.raises(TlsConfigError, match=f"ssl.{key}.location: {location} cannot be read: {reason}"):
