@@ -15,6 +15,7 @@ from odradek.log.records.record import BatchBuilder
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
 from odradek.network.http_client import basic_credentials
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from tests.support import commands, wire
 from tests.support.polling import eventually
@@ -58,6 +59,9 @@ def delete(cluster, topic):
         request = DeleteTopicsRequest(topic_names=[topic], timeout_ms=30_000)
         assert client.call_controller(request, max_version=5).responses[0].error_code == 0
         eventually(lambda: topic not in client.metadata().topics, "the deletion")
+        wanted = CreatableTopic(name=topic, num_partitions=1, replication_factor=1)
+        again = CreateTopicsRequest(topics=[wanted], validate_only=True)
+        eventually(lambda: client.call_controller(again).topics[0].error_code == 0, "the end of the deletion")
 
 
 @pytest.fixture(scope="module")
@@ -71,7 +75,7 @@ def minutes(cluster):
 
 @pytest.fixture(scope="module")
 def odd(cluster):
-    topic, builder = wire.create_topic(cluster), BatchBuilder()
+    topic, builder = wire.create_topic(cluster, configs={"retention.ms": "-1"}), BatchBuilder()
     builder.append(1_769_860_800_250, b"k\xff", b"\x1b]0;title\x07 100%", [("a\x1b", b"1"), ("b", None)])
     builder.append(1_769_860_800_251, None, None)
     assert wire.produce(cluster.brokers[0], topic, builder.build()).error_code == 0
@@ -171,8 +175,7 @@ class TestTopics:
             output = Output(process.stdout)
             output.wait_for(1)
             delete(cluster, topic)
-            eventually(lambda: commands.run("topics", "create", topic, "-b", cluster.bootstrap).code == 0, "the topic")
-            wire.wait_for_leaders(cluster, topic, 1)
+            wire.create_topic(cluster, topic)
             write(cluster, topic, ["first", "second"])
             eventually(lambda: output.lines()[-2:] == ["first", "second"], output.lines)
 

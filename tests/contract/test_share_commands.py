@@ -26,7 +26,7 @@ class Queue:
 
     def __init__(self, cluster):
         self.cluster, broker = cluster, cluster.brokers[0]
-        self.topic, self.group = wire.create_topic(cluster), wire.fresh_name("queue")
+        self.topic, self.group = wire.create_topic(cluster, configs={"retention.ms": "-1"}), wire.fresh_name("queue")
         wire.produce(broker, self.topic, wire.batch([b"job"] * RECORDS, timestamps=range(1000, 1000 + RECORDS)))
         self.groups("reset-offsets", self.group, "--share", "--topic", self.topic, "--to-offset", "3", "--execute")
         self.member = ShareMember(broker, self.group, self.topic)
@@ -126,10 +126,13 @@ def test_export_and_import_keep_the_types_apart(queue):
 def test_delete_offsets_and_the_group(queue):
     queue.member.leave()
     other = wire.create_topic(queue.cluster, partitions=2)
+    # Kafka's group coordinator learns of a topic later than its Metadata responses do.
+    reset = ("groups", "reset-offsets", queue.group + "-other", "--share", "--topic", other, "--to-offset", "0")
+    eventually(lambda: queue.run(*reset, "--execute").code == 0, "the coordinator to know the topic")
     done = queue.run("groups", "delete-offsets", queue.group, "--topic", f"{other}:0")
     assert (done.code, "deleted by topic" in done.err) == (2, True)
     done = queue.run("groups", "delete-offsets", queue.group, "--topic", other)
-    assert (done.code, "no offset information" in done.out) == (1, True)
+    assert (done.code, "no offset information" in done.out) == (1, True), done
     assert queue.groups("delete-offsets", queue.group, "--topic", queue.topic)[0]["status"] == "deleted"
     assert queue.progress() == []
     assert queue.groups("delete", queue.group) == [{"group": queue.group, "deleted": True}]
