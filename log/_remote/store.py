@@ -1,0 +1,60 @@
+"""What tiered storage needs of an object store."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple, Protocol
+
+
+class StoreError(Exception):
+    """A request failed. A write that failed may still have happened, or may happen later."""
+
+
+class NotFound(StoreError):
+    """The store works and has no such object."""
+
+
+class Conflict(StoreError):
+    """A conditional write found another version, which may be the result of its own first attempt."""
+
+
+class Damaged(StoreError):
+    """An object is not what was written, or has a format that this release cannot read."""
+
+
+class Stored(NamedTuple):
+    """An object, and the version with which it can be replaced."""
+
+    data: bytes
+    version: str
+
+
+class Store(Protocol):
+    """Objects by key. Every call blocks until a deadline at most, may come from any thread, and raises `StoreError`."""
+
+    def get(self, key: str) -> Stored:
+        """A whole object. Raises `NotFound`."""
+
+    def get_range(self, key: str, start: int, length: int) -> bytes | memoryview:
+        """Part of an object, shorter than `length` only at the object's end. Raises `NotFound`."""
+
+    def put(self, key: str, data: bytes | bytearray | memoryview) -> None:
+        """Write an object durably, whole or not at all, in one request."""
+
+    def replace(self, key: str, data: bytes, version: str | None) -> str:
+        """Write an object if it has `version`, or with None if it does not exist. Returns the new version.
+
+        Raises `Conflict`, also if the object has been deleted.
+        """
+
+    def delete(self, keys: Sequence[str]) -> None:
+        """Delete the objects that exist."""
+
+    def keys(self, prefix: str) -> Iterator[str]:
+        """The keys that start with `prefix`, which ends with a slash."""
+
+    def folders(self, prefix: str) -> list[str]:
+        """The names directly below `prefix` that have objects below them."""
+
+    def close(self) -> None:
+        """Release connections."""
