@@ -1,0 +1,89 @@
+"""Writes the objects of one remote segment. They count only once a manifest names the segment.
+
+Each part is an object of its own, so no request is large, and an interrupted upload leaves only objects that a listing
+finds. A multipart upload would leave parts that it does not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from odradek.log._remote.batches import batches_in
+from odradek.log._remote.layout import INDEX_FILE, SNAPSHOT_FILE, Place, new_name, part_file
+from odradek.log._remote.manifest import NO_ABORT, Segment
+from odradek.log._remote.segment_index import Chunk, SegmentIndex, encode_index
+from odradek.log._remote.store import Store
+from odradek.log.errors import CorruptRecordError
+from odradek.log.files.producer_snapshot import decode_snapshot
+from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.records.batch import NO_TIMESTAMP, Buffer
+from odradek.log.records.checksum import crc32c
+from odradek.timer.chance import Chance
+
+PART_BYTES = 8 << 20
+CHUNK_BYTES = 1 << 20
+
+
+class Upload:
+    """Call `add` for each part, then `finish`. Both raise `StoreError`."""
+
+    def __init__(self, store: Store, place: Place, base_offset: int, leader_epoch: int, chance: Chance) -> None:
+        self._store = store
+        self._place = place
+        self._base_offset = self._next_offset = base_offset
+        self._chunks: list[Chunk] = []
+        self._name = new_name(base_offset, leader_epoch, chance)
+
+    def add(self, data: Buffer) -> int:
+        """Upload the whole batches at the start of `data`, about `PART_BYTES`, and return their size.
+
+        Raises `CorruptRecordError`: followers would delete their good copies of a damaged batch that was uploaded.
+        """
+        view = memoryview(data)
+        chunks = self._chunks_of(view, self._chunks[-1].part + 1 if self._chunks else 0)
+        if not chunks:
+            return 0
+        size = chunks[-1].position + chunks[-1].size
+        self._store.put(self._place.key(self._name, part_file(chunks[0].part)), view[:size])
+        self._chunks += chunks
+        self._next_offset = chunks[-1].last_offset + 1
+        return size
+
+    def _chunks_of(self, view: memoryview, part: int) -> list[Chunk]:
+        chunks: list[Chunk] = []
+        start = end = 0
+        last, timestamp = self._next_offset - 1, NO_TIMESTAMP
+        for position, batch in batches_in(view):
+            batch.ensure_valid()
+            end = position + batch.size_in_bytes
+            if end - start > CHUNK_BYTES and position > start:
+                chunks.append(Chunk(last, timestamp, part, start, position - start, crc32c(view[start:position])))
+                start, timestamp = position, NO_TIMESTAMP
+            if batch.last_offset <= last:
+                raise CorruptRecordError(f"offset {batch.last_offset} does not follow offset {last}")
+            last, timestamp = batch.last_offset, max(timestamp, batch.max_timestamp)
+        if end > start:
+            chunks.append(Chunk(last, timestamp, part, start, end - start, crc32c(view[start:end])))
+        return chunks
+
+    def finish(self, end_offset: int, aborted: Iterable[AbortedTxn], snapshot: bytes, now_ms: int) -> Segment:
+        """`snapshot` is the producer snapshot at `end_offset`. Of `aborted`, those with a marker here are kept."""
+        if end_offset < self._next_offset:
+            raise CorruptRecordError(f"offset {self._next_offset - 1} lies in a segment that ends before {end_offset}")
+        kept = tuple(txn for txn in aborted if self._base_offset <= txn.last_offset < end_offset)
+        open_from = (entry.current_txn_first_offset for entry in decode_snapshot(snapshot))
+        index = encode_index(SegmentIndex(tuple(self._chunks), kept))
+        self._store.put(self._place.key(self._name, INDEX_FILE), index)
+        self._store.put(self._place.key(self._name, SNAPSHOT_FILE), snapshot)
+        return Segment(
+            name=self._name,
+            base_offset=self._base_offset,
+            end_offset=end_offset,
+            size=sum(chunk.size for chunk in self._chunks),
+            max_timestamp=max((chunk.max_timestamp for chunk in self._chunks), default=NO_TIMESTAMP),
+            uploaded_ms=now_ms,
+            stable_offset=min((offset for offset in open_from if offset is not None), default=end_offset),
+            first_aborted=min((txn.first_offset for txn in kept), default=NO_ABORT),
+            index_checksum=crc32c(index),
+            snapshot_checksum=crc32c(snapshot),
+        )
