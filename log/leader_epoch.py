@@ -143,6 +143,12 @@ class LeaderEpochCache:
             self.is_dirty, self.is_durable = True, False
             return True
 
+    def epoch_at(self, offset: int) -> int | None:
+        """The epoch in which `offset` was written; None if it lies before all known epochs."""
+        with self._lock:
+            at = bisect_right(self._starts, offset)
+            return self._epochs[at - 1] if at else None
+
     def next_start(self, offset: int) -> int | None:
         """The first offset above `offset` at which an epoch begins."""
         with self._lock:

@@ -28,6 +28,8 @@ def fetch_offset_by_timestamp(log: PartitionLog, timestamp: int) -> TimestampAnd
 
 
 def _by_timestamp(log: PartitionLog, timestamp: int) -> TimestampAndOffset | None:
+    if timestamp == EARLIEST_LOCAL_TIMESTAMP and (start := log.local_log_start_offset) > log.log_start_offset:
+        return TimestampAndOffset(-1, start, log.leader_epoch_cache.epoch_at(start))
     if timestamp in (EARLIEST_TIMESTAMP, EARLIEST_LOCAL_TIMESTAMP):
         start = log.log_start_offset
         entry = log.leader_epoch_cache.earliest_entry

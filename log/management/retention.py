@@ -19,10 +19,11 @@ def delete_old_segments(log: PartitionLog) -> int:
     (compaction only) the log start offset. Raises `StorageError`.
     """
     with log.io(f"applying retention to {log.topic_partition}"):
+        config = log.config
         deleted = _delete(log, _below_log_start(log), "below the log start offset")
-        if log.config.delete:
-            deleted += _delete(log, _over_size(log), f"retention.bytes={log.config.retention_bytes}")
-            deleted += _delete(log, _too_old(log), f"retention.ms={log.config.retention_ms}")
+        if config.delete:
+            deleted += _delete(log, over_size(log, config.retention_bytes), f"retention.bytes={config.retention_bytes}")
+            deleted += _delete(log, too_old(log, config.retention_ms), f"retention.ms={config.retention_ms}")
         return deleted
 
 
@@ -30,8 +31,8 @@ def _below_log_start(log: PartitionLog) -> Breach:
     return lambda _, following: following is not None and following.base_offset <= log.log_start_offset
 
 
-def _over_size(log: PartitionLog) -> Breach:
-    limit = log.config.retention_bytes
+def over_size(log: PartitionLog, limit: int) -> Breach:
+    """For one pass from the oldest segment on: those without which `limit` bytes are left. Negative is no limit."""
     excess = log.size - limit
     if limit < 0 or excess < 0:
         return _never
@@ -46,8 +47,8 @@ def _over_size(log: PartitionLog) -> Breach:
     return breach
 
 
-def _too_old(log: PartitionLog) -> Breach:
-    limit = log.config.retention_ms
+def too_old(log: PartitionLog, limit: int) -> Breach:
+    """Segments whose newest record is older than `limit` ms. Negative is no limit."""
     if limit < 0:
         return _never
     now = log.env.clock.wall_ms()
@@ -59,9 +60,22 @@ def _never(segment: LogSegment, following: LogSegment | None) -> bool:
 
 
 def _delete(log: PartitionLog, breach: Breach, reason: str) -> int:
+    def advance(offset: int) -> None:
+        log.maybe_increment_log_start_offset(offset, "segments are deleted by retention")
+
+    return delete_oldest(log, lambda: deletable(log, breach), advance, reason)
+
+
+def delete_oldest(
+    log: PartitionLog, choose: Callable[[], list[LogSegment]], advance: Callable[[int], object], reason: str
+) -> int:
+    """Delete the oldest segments that `choose` names, after telling `advance` the new local log start offset.
+
+    Both are called under the log's lock. Returns the number of segments deleted.
+    """
     with ExitStack() as until_renamed:
         with log.lock:
-            doomed = _deletable(log, breach)
+            doomed = choose()
             if not doomed:
                 return 0
             until_renamed.enter_context(log.files_lock)
@@ -72,7 +86,7 @@ def _delete(log: PartitionLog, breach: Breach, reason: str) -> int:
             first_kept = segments.higher(doomed[-1].base_offset)
             assert first_kept is not None
             # The offset first: a crash between the two leaves segments below it, which go at the next run.
-            log.maybe_increment_log_start_offset(first_kept.base_offset, "segments are deleted by retention")
+            advance(first_kept.base_offset)
             segments.remove_below(first_kept.base_offset)
             snapshots = log.producers.forget_snapshots(segment.base_offset for segment in doomed)
         # There may be thousands of files to rename, so appends go on meanwhile.
@@ -81,7 +95,7 @@ def _delete(log: PartitionLog, breach: Breach, reason: str) -> int:
         return len(doomed)
 
 
-def _deletable(log: PartitionLog, breach: Breach) -> list[LogSegment]:
+def deletable(log: PartitionLog, breach: Breach) -> list[LogSegment]:
     """The oldest segments up to the first that is kept. Nothing above the high watermark goes."""
     found: list[LogSegment] = []
     segments = list(log.local.segments)

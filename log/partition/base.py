@@ -76,7 +76,7 @@ class LogBase:
         self.gap_offset: int | None = None
         """Where recovery found offsets missing between segments that were not flushed: a loss of power may have kept a
         segment without the end of the one before. Only a replica that can fetch them again truncates there."""
-        self._high_watermark = LogOffsetMetadata(log_start_offset)
+        self._high_watermark = LogOffsetMetadata(self.local_log_start_offset)
         self._first_unstable: LogOffsetMetadata | None = None
         self._kind = parse_dir_name(local.name)[1]
         self.offline = False
@@ -125,6 +125,11 @@ class LogBase:
     def size(self) -> int:
         """Bytes of all `.log` files."""
         return self.local.segments.size_in_bytes
+
+    @property
+    def local_log_start_offset(self) -> int:
+        """The first offset that can be read from this broker's disk."""
+        return self.log_start_offset
 
     @property
     def log_end_offset(self) -> int:

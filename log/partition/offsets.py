@@ -1,6 +1,7 @@
 """The offsets that bound what readers of a partition log may see:
 
 log start offset <= last stable offset <= high watermark <= log end offset
+log start offset <= local log start offset <= high watermark
 """
 
 from __future__ import annotations
@@ -44,14 +45,16 @@ class LogOffsets(LogBase):
         return mark
 
     def update_high_watermark(self, offset: int | LogOffsetMetadata) -> int:
-        """Set the high watermark, clamped to [log start offset, log end offset]; returns what it is now."""
+        """Set the high watermark, clamped to [local log start offset, log end offset]; returns what it is now."""
         with self.lock:
             mark = LogOffsetMetadata(offset) if isinstance(offset, int) else offset
             end = self.local.end
-            if mark.message_offset < self.log_start_offset:
-                mark = LogOffsetMetadata(self.log_start_offset)
-            elif mark.message_offset >= end.message_offset:
+            if mark.message_offset >= end.message_offset:
                 mark = end
+            elif mark.message_offset < self._high_watermark.message_offset:
+                start = self.local_log_start_offset
+                if mark.message_offset < start:
+                    mark = LogOffsetMetadata(start)
             self._set_high_watermark(mark)
             return mark.message_offset
 
