@@ -38,6 +38,7 @@ SUITE = {
     "jsonschema": [_JSON_SCHEMAS],
     "referencing": [_JSON_SCHEMAS],
     "aiohttp": ["tests/registry/test_rest.py"],
+    "obstore": ["tests/unit/log/remote/test_s3_requests.py"],
     "pyspark": [_SMOKE],
     "pandas": [_SMOKE],
     "pyarrow": [_COLUMNS, _SCHEMAS, _SMOKE],

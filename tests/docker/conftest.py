@@ -44,7 +44,7 @@ def bare_docker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
 @pytest.fixture(scope="session")
 def docker(bare_docker: Engine, tmp_path_factory: pytest.TempPathFactory) -> Engine:
     """An engine with the base image and a wheelhouse on the host."""
-    build_wheelhouse(sys.executable, extra="security,oauth,zookeeper-sasl,schemas")
+    build_wheelhouse(sys.executable, extra="security,oauth,zookeeper-sasl,s3,schemas")
     directory = tmp_path_factory.mktemp("z")
     build_java_image(bare_docker, directory, "odradek-test-zookeeper:1", zookeeper_jars(), ZOOKEEPER_SCRIPT)
     return bare_docker

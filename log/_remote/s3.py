@@ -1,0 +1,203 @@
+"""A store in an S3 bucket, through obstore (the extra `odradek[s3]`).
+
+obstore starts from the `AWS_` variables of the environment, so everything that decides where requests go and whose they
+are is set here. Its errors quote the server's response, which can hold credentials, and are not passed on.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from datetime import timedelta
+from typing import Any, TypeVar
+
+from odradek.log._remote.keys import is_name, names_of, names_of_prefix
+from odradek.log._remote.probe import Unsupported
+from odradek.log._remote.store import Conflict, NotFound, Stored, StoreError
+
+T = TypeVar("T")
+
+_RETRIES = 2
+_RETRY_WINDOW_MS = 3000
+"""No retry starts later than this after the first attempt. The callers repeat their work anyway."""
+_CONNECT_TIMEOUT_MS = 5000
+_PAGE = 1000
+_STATUS = re.compile(r"status code: (\d{3})")
+_CODE = re.compile(r"<Code>([A-Za-z0-9.]{1,64})</Code>|\(code: ([A-Za-z0-9.]{1,64})\)")
+_CAUSES = {
+    "timed out": "the request timed out",
+    "timedout": "the request timed out",
+    "connection refused": "the connection was refused",
+    "dns error": "the host name could not be resolved",
+    "certificate": "the server's certificate was not accepted",
+    "connection reset": "the connection was reset",
+    "incomplete": "the connection was closed during the response",
+    "etag": "the response has no ETag",
+}
+
+
+@dataclass(frozen=True)
+class Keys:
+    """The credentials of an account."""
+
+    access_key_id: str = field(repr=False)
+    secret_access_key: str = field(repr=False)
+    token: str | None = field(repr=False)
+
+    def __call__(self) -> dict[str, Any]:
+        """As a credential provider of obstore, which would add the environment's session token to plain keys."""
+        return {**vars(self), "expires_at": None}
+
+
+class _Failure(Exception):
+    """What may be said of an error of obstore."""
+
+    def __init__(self, error: Exception) -> None:
+        text = str(error)
+        status, code = _STATUS.search(text), _CODE.search(text)
+        self.status = int(status[1]) if status else None
+        self.code = (code[1] or code[2]) if code else None
+        if self.status or self.code:
+            reason = " ".join(map(str, filter(None, ["the server answered", self.status, self.code])))
+        else:
+            causes = (cause for sign, cause in _CAUSES.items() if sign in text.lower())
+            reason = next(causes, f"the request failed ({type(error).__name__})")
+        super().__init__(reason)
+
+    @property
+    def is_missing_key(self) -> bool:
+        """A missing bucket and a proxy without a route also answer 404."""
+        return self.code == "NoSuchKey"
+
+
+class S3Store:
+    """See `Store`. Without `keys`, the role of the machine, container or pod is used. Raises `ValueError`."""
+
+    def __init__(
+        self, bucket: str, prefix: str, *, endpoint: str, region: str, keys: Keys | None, timeout_ms: int
+    ) -> None:
+        self._name = f"s3://{bucket}/{prefix}".rstrip("/")
+        if keys is None and not os.environ.keys().isdisjoint(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")):
+            raise ValueError(
+                "instance.role is true, but AWS_ACCESS_KEY_ID or AWS_SECRET_ACCESS_KEY in the environment would be "
+                "used instead of the role: unset them"
+            )
+        try:
+            from obstore import store
+        except ImportError:
+            raise ValueError(f"{self} needs the extra s3: pip install 'odradek[s3]'") from None
+        settings: dict[str, Any] = {
+            "prefix": prefix or None,
+            "config": {
+                "endpoint": endpoint,
+                "aws_endpoint_url_s3": endpoint,
+                "region": region,
+                "conditional_put": "etag",
+                **dict.fromkeys(("virtual_hosted_style_request", "s3_express", "imdsv1_fallback"), False),
+                **dict.fromkeys(("skip_signature", "unsigned_payload", "request_payer"), False),
+            },
+            "client_options": {
+                "allow_http": endpoint.startswith("http://"),
+                "timeout": timedelta(milliseconds=timeout_ms),
+                "connect_timeout": timedelta(milliseconds=min(timeout_ms, _CONNECT_TIMEOUT_MS)),
+            },
+            "retry_config": {
+                "max_retries": _RETRIES,
+                "retry_timeout": timedelta(milliseconds=min(timeout_ms, _RETRY_WINDOW_MS)),
+                "backoff": {"init_backoff": timedelta(milliseconds=50), "max_backoff": timedelta(milliseconds=500)},
+            },
+            "credential_provider": keys,
+        }
+        self._client: Any = None
+        try:
+            self._client = store.S3Store(bucket, **settings)
+        except Exception as error:
+            raise ValueError(f"cannot set up {self} ({type(error).__name__}): check the AWS_ variables") from None
+
+    def __repr__(self) -> str:
+        return self._name
+
+    def get(self, key: str) -> Stored:
+        def whole(client: Any) -> tuple[bytes, str | None]:
+            response = client.get(key)
+            version = response.meta["e_tag"]
+            return bytes(response.bytes()), version
+
+        names_of(key)
+        try:
+            data, version = self._request(whole)
+        except _Failure as failure:
+            raise self._read_error(key, failure) from None
+        return Stored(data, version or "")
+
+    def get_range(self, key: str, start: int, length: int) -> bytes | memoryview:
+        names_of(key)
+        try:
+            # An empty range cannot be requested.
+            data = self._request(lambda client: client.get_range(key, start=start, length=max(length, 1)))
+        except _Failure as failure:
+            if failure.status == 416:
+                return b""
+            raise self._read_error(key, failure) from None
+        return memoryview(data)[:length]
+
+    def put(self, key: str, data: bytes | bytearray | memoryview) -> None:
+        names_of(key)
+        self._do(f"write {key}", lambda client: client.put(key, data, use_multipart=False))
+
+    def replace(self, key: str, data: bytes, version: str | None) -> str:
+        names_of(key)
+        mode = "create" if version is None else {"e_tag": version}
+        try:
+            result = self._request(lambda client: client.put(key, data, mode=mode, use_multipart=False))
+        except _Failure as failure:
+            if failure.status in (304, 409, 412) or failure.is_missing_key:
+                raise Conflict(f"{key} in {self} was changed by another write") from None
+            kind = Unsupported if failure.status == 501 or failure.code == "NotImplemented" else StoreError
+            raise kind(f"cannot write {key} in {self}: {failure}") from None
+        return str(result["e_tag"] or "")
+
+    def delete(self, keys: Sequence[str]) -> None:
+        for key in keys:
+            names_of(key)
+        if keys:
+            self._do(f"delete {keys[0]}", lambda client: client.delete(list(keys)))
+
+    def keys(self, prefix: str) -> Iterator[str]:
+        names_of_prefix(prefix)
+        pages = self._do(f"list {prefix}", lambda client: client.list(prefix or None, chunk_size=_PAGE))
+        while page := self._do(f"list {prefix}", lambda _: next(pages, None)):
+            # Some servers and consoles store a folder as an empty object, whose final slash obstore removes.
+            paths = (entry["path"] for entry in page)
+            yield from (path for path in paths if path.startswith(prefix) and all(map(is_name, path.split("/"))))
+
+    def folders(self, prefix: str) -> list[str]:
+        names_of_prefix(prefix)
+        listing = self._do(f"list {prefix}", lambda client: client.list_with_delimiter(prefix or None))
+        return sorted(filter(is_name, (path.rpartition("/")[2] for path in listing["common_prefixes"])))
+
+    def close(self) -> None:
+        self._client = None
+
+    def _read_error(self, key: str, failure: _Failure) -> StoreError:
+        if failure.is_missing_key:
+            return NotFound(f"{key} does not exist in {self}")
+        return StoreError(f"cannot read {key} in {self}: {failure}")
+
+    def _do(self, action: str, request: Callable[[Any], T]) -> T:
+        try:
+            return self._request(request)
+        except _Failure as failure:
+            raise StoreError(f"cannot {action} in {self}: {failure}") from None
+
+    def _request(self, request: Callable[[Any], T]) -> T:
+        client = self._client  # lock-free: `close` only replaces the reference
+        if client is None:
+            raise StoreError(f"{self} is closed")
+        try:
+            return request(client)
+        except Exception as error:  # its own classes, and built-in ones such as FileNotFoundError and ValueError
+            failure = _Failure(error)
+        raise failure  # outside the handler, so that it keeps no reference to the error
