@@ -46,6 +46,7 @@ BY_PATH = {
     "spark/": SYSTEM,
     "spark/test_batch.py": DEFAULT,
     "spark/test_sink.py": DEFAULT,
+    "tiering/": SYSTEM,
     "zookeeper/": SYSTEM,
 }
 """Below `tests/`; the longest match decides, and a path without one is in the default tier."""
@@ -83,6 +84,7 @@ SYSTEM_OR_LONG = {
     "spark/histories/": SYSTEM,
     "spark/test_stream.py": SYSTEM,
     "spark/test_stream.py::test_a_kill_in_the_first_batches": LONG,
+    "tiering/": LONG,
     "zookeeper/": LONG,
 }
 """For tests outside the default tier, by the start of `file::test`. The longest match decides; without one, system."""

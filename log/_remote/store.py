@@ -54,7 +54,7 @@ class Store(Protocol):
         """The keys that start with `prefix`, which ends with a slash."""
 
     def folders(self, prefix: str) -> list[str]:
-        """The names directly below `prefix` that have objects below them."""
+        """The names directly below `prefix` that have objects below them. Some servers add those that had."""
 
     def close(self) -> None:
         """Release connections."""

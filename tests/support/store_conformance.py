@@ -26,6 +26,7 @@ BAD_KEYS = [
 class StoreConformance:
     racing_rounds = 10
     many = 20
+    lists_emptied_folders = False
 
     @pytest.mark.parametrize(
         "data", [b"", b"abc", bytearray(b"abc"), memoryview(b"xabcx")[1:4]], ids=["empty", "bytes", "array", "view"]
@@ -110,7 +111,7 @@ class StoreConformance:
         store.put("t/z/0", b"x")
         store.delete(["t/a/b/c/0"])
         assert list(store.keys("t/")) == ["t/z/0"]
-        assert store.folders("t/") == ["z"]
+        assert store.folders("t/") in ([["z"], ["a", "z"]] if self.lists_emptied_folders else [["z"]])
 
     def test_more_keys_than_one_page(self, store):
         keys = [f"many/{number:04}" for number in range(self.many)]

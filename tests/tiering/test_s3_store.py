@@ -1,0 +1,43 @@
+"""The S3 store on SeaweedFS."""
+
+import itertools
+
+import pytest
+
+from odradek.log._remote.opening import open_store
+from odradek.log._remote.store import NotFound, StoreError
+from tests.spark.s3 import ACCESS_KEY, BUCKET, REGION, SECRET_KEY, s3_server
+from tests.support.store_conformance import StoreConformance
+
+_prefixes = itertools.count()
+
+
+@pytest.fixture(scope="module")
+def options():
+    with s3_server() as s3:
+        yield {"endpoint": s3.endpoint, "region": REGION, "access.key.id": ACCESS_KEY, "secret.access.key": SECRET_KEY}
+
+
+class TestSeaweedFs(StoreConformance):
+    racing_rounds = 2
+    many = 1005
+    lists_emptied_folders = True
+
+    @pytest.fixture
+    def store(self, options):
+        return open_store(f"s3://{BUCKET}/stores/{next(_prefixes)}", options)
+
+
+def test_a_missing_bucket_is_an_outage(options):
+    store = open_store("s3://no-such-bucket/prefix", options)
+    for request in (lambda: store.get("a"), lambda: store.get_range("a", 0, 1), lambda: list(store.keys("a/"))):
+        with pytest.raises(StoreError, match="NoSuchBucket") as raised:
+            request()
+        assert not isinstance(raised.value, NotFound)
+
+
+def test_a_wrong_key_is_reported_without_the_key(options):
+    store = open_store(f"s3://{BUCKET}", {**options, "secret.access.key": "mistyped"})
+    with pytest.raises(StoreError) as raised:
+        store.get("a")
+    assert str(raised.value) == f"cannot read a in s3://{BUCKET}: the server answered 403 SignatureDoesNotMatch"
