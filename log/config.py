@@ -11,13 +11,14 @@ from odradek.log.java_values import parse_double, parse_integer, trim
 
 MAX_INT64 = 2**63 - 1
 _TIME_INDEX_ENTRY_BYTES = 12
+_AS_TOTAL_RETENTION = -2
 
 
 @dataclass(frozen=True, slots=True)
 class LogConfig:
     """Settings of one topic, in Kafka's units (bytes, milliseconds), with Kafka's defaults.
 
-    Keys that no log reads (replication throttles, tiered storage) are not here.
+    Keys that no log reads (replication throttles) are not here.
     """
 
     cleanup_policy: frozenset[str] = frozenset({"delete"})
@@ -48,6 +49,11 @@ class LogConfig:
     segment_jitter_ms: int = 0
     segment_ms: int = 604_800_000
     unclean_leader_election_enable: bool = False
+    local_retention_bytes: int = _AS_TOTAL_RETENTION
+    local_retention_ms: int = _AS_TOTAL_RETENTION
+    remote_log_copy_disable: bool = False
+    remote_log_delete_on_disable: bool = False
+    remote_storage_enable: bool = False
 
     # What follows from the settings, worked out once because every append asks for it.
     compact: bool = field(init=False, repr=False, compare=False)
@@ -68,7 +74,8 @@ class LogConfig:
 
     def __post_init__(self) -> None:
         derive = partial(object.__setattr__, self)
-        compact = "compact" in self.cleanup_policy
+        # A topic cannot be given both, but the broker's default policy may change under a tiered one.
+        compact = "compact" in self.cleanup_policy and not self.remote_storage_enable
         any_timestamp = (
             self.message_timestamp_difference_max_ms
             == self.message_timestamp_before_max_ms
@@ -95,6 +102,17 @@ class LogConfig:
             "shares_writes",
             self.flush_messages == MAX_INT64 and most_entries * _TIME_INDEX_ENTRY_BYTES <= self.segment_index_bytes,
         )
+
+    @property
+    def local_size_limit(self) -> int:
+        """`local.retention.bytes`, or `retention.bytes` in place of -2."""
+        limit = self.local_retention_bytes
+        return self.retention_bytes if limit == _AS_TOTAL_RETENTION else limit
+
+    @property
+    def local_age_limit_ms(self) -> int:
+        """`local.retention.ms`, or `retention.ms` in place of -2."""
+        return self.retention_ms if self.local_retention_ms == _AS_TOTAL_RETENTION else self.local_retention_ms
 
     @property
     def timestamp_before_max_ms(self) -> int:
@@ -155,6 +173,9 @@ _SPECIAL: dict[str, Callable[[str], Any]] = {
     "message.timestamp.type": _one_of("CreateTime", "LogAppendTime"),
     "message.downconversion.enable": _boolean,
     "preallocate": _boolean,
+    "remote.log.copy.disable": _boolean,
+    "remote.log.delete.on.disable": _boolean,
+    "remote.storage.enable": _boolean,
     "unclean.leader.election.enable": _boolean,
     "min.cleanable.dirty.ratio": parse_double,
 }

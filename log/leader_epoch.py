@@ -6,7 +6,7 @@ import logging
 import os
 import threading
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
 from odradek.log.files.checkpoint import CheckpointFile, parse_integer
@@ -227,6 +227,15 @@ class LeaderEpochCache:
             self._starts.clear()
             self.is_dirty = True
             self.is_durable = False
+        self.flush()
+
+    def replace(self, entries: Iterable[EpochEntry], start_offset: int) -> None:
+        """Takes `entries` from `start_offset` on in place of all others, durably."""
+        with self._lock:
+            self._epochs, self._starts = [], []
+            for epoch, offset in entries:
+                self._put(epoch, max(offset, start_offset))
+            self.is_dirty, self.is_durable = True, False
         self.flush()
 
     def flush(self) -> None:

@@ -10,12 +10,17 @@ Changes happen under `lock`; reads do not take it. An `OSError` anywhere takes t
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from odradek.log._offset_moved import OffsetMovedError
+from odradek.log.config import LogConfig
 from odradek.log.errors import (
     OffsetOutOfRangeError,
+    StorageError,
 )
 from odradek.log.fetch_data import FetchDataInfo, FetchIsolation
+from odradek.log.files._start_checkpoint import remove_start
 from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.leader_epoch import EpochEntry, LeaderEpochCache
@@ -55,6 +60,17 @@ class PartitionLog(LogOffsets, LogDurability):
         super().__init__(local, log_start_offset, epochs, epoch_checkpoint, producers, topic_id)
         epochs.defer = self._flush_leader_epochs_later
         self.update_first_unstable_offset()
+
+    def update_config(self, config: LogConfig) -> None:
+        """Use new topic settings from the next operation on. A log that is no longer tiered starts on the disk."""
+        with self.lock:
+            if self.config.remote_storage_enable and not config.remote_storage_enable and not self.offline:
+                # A failing disk is reported, and must not keep the topic's other logs from their settings.
+                with suppress(StorageError), self.io("disabling tiered storage"), self.files_lock:
+                    self.maybe_increment_log_start_offset(self.local_log_start_offset, "tiered storage is disabled")
+                    self.local.truncations += 1  # local retention, if it is under way, relies on the file
+                    remove_start(self.directory)
+            super().update_config(config)
 
     # ---- appending
 
@@ -136,7 +152,8 @@ class PartitionLog(LogOffsets, LogDurability):
         """A range of at most `max_length` bytes of one segment from the batch holding `start_offset`, to be released.
 
         The range ends at the bound that `isolation` sets. With `min_one_message` the first batch is whole whatever its
-        size. Raises `OffsetOutOfRangeError` below the log start and above the log end, and `StorageError`.
+        size. Raises `OffsetOutOfRangeError` below the log start and above the log end, `OffsetMovedError` below the
+        local log start, and `StorageError`.
         """
         if self.offline:
             raise self.offline_error()
@@ -151,13 +168,27 @@ class PartitionLog(LogOffsets, LogDurability):
                 start_offset, max_length, limit, min_one_message=min_one_message, include_aborted=committed
             )
         except FileNotFoundError:
-            return self.reading(
-                lambda: self.local.read(
-                    start_offset, max_length, limit, min_one_message=min_one_message, include_aborted=committed
+            try:
+                return self.reading(
+                    lambda: self.local.read(
+                        start_offset, max_length, limit, min_one_message=min_one_message, include_aborted=committed
+                    )
                 )
-            )
+            except OffsetOutOfRangeError:
+                self._check_is_local(start_offset)
+                raise
+        except OffsetOutOfRangeError:
+            self._check_is_local(start_offset)
+            raise
         except OSError as error:
             raise self.access_error(f"reading {self.topic_partition} from offset {start_offset}", error) from error
+
+    def _check_is_local(self, offset: int) -> None:
+        local_start = self.local_log_start_offset
+        if self.log_start_offset <= offset < local_start:
+            raise OffsetMovedError(
+                f"{self.topic_partition}: offset {offset} is below the local log start offset {local_start}"
+            ) from None
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
         """(epoch, end offset) of the greatest known epoch <= `epoch`; (-1, -1) if unknown."""

@@ -16,7 +16,13 @@ from operator import itemgetter
 from typing import NamedTuple, TypeVar
 
 from odradek.log.errors import CorruptSnapshotError, LogError
-from odradek.log.files.producer_snapshot import list_snapshots, read_snapshot, snapshot_name, write_snapshot
+from odradek.log.files.producer_snapshot import (
+    decode_snapshot,
+    list_snapshots,
+    read_snapshot,
+    snapshot_name,
+    write_snapshot,
+)
 from odradek.log.files.spare_descriptors import open_with_spare
 from odradek.log.producer_entry import (
     BatchMetadata,
@@ -348,6 +354,17 @@ class ProducerStateManager:
             insort(self._snapshots, offset)
         self._last_snapshot_offset = offset
         return offset
+
+    def keep_snapshot(self, offset: int, data: bytes) -> None:
+        """Has the snapshot at an earlier `offset` hold `data`; `sync_snapshot` makes it durable."""
+        path = self.snapshot_path(offset)
+        with contextlib.suppress(FileNotFoundError, CorruptSnapshotError):
+            if offset in self._snapshots:
+                read_snapshot(path)
+                return
+        write_snapshot(path, decode_snapshot(data), sync=False)
+        if offset not in self._snapshots:
+            insort(self._snapshots, offset)
 
     def sync_snapshot(self, offset: int) -> None:
         """Makes a snapshot durable; one that has been removed meanwhile needs it no more. Needs no lock."""

@@ -6,6 +6,7 @@ import logging
 from collections.abc import Iterable
 
 from odradek.log._snapshot_removal import discard_snapshots
+from odradek.log.files._start_checkpoint import remove_start
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.segment import LogSegment
 from odradek.log.management.recovery import rebuild_producer_state
@@ -17,8 +18,8 @@ logger = logging.getLogger("log.truncation")
 def truncate_to(log: PartitionLog, offset: int) -> bool:
     """Drop everything from `offset` on; False if the log ends there or before.
 
-    The whole batch that holds `offset` goes, so the log may end below it. Raises `ValueError` on a negative offset, and
-    `StorageError`.
+    The whole batch that holds `offset` goes, so the log may end below it. Below the local log start offset everything
+    goes. Raises `ValueError` on a negative offset, and `StorageError`.
     """
     if offset < 0:
         raise ValueError(f"cannot truncate {log.topic_partition} to the negative offset {offset}")
@@ -31,7 +32,8 @@ def truncate_to(log: PartitionLog, offset: int) -> bool:
         logger.info("%s: truncating to %d", log.topic_partition, offset)
         first = local.segments.first_base_offset
         if first is None or first > offset:
-            _start_over(log, offset, None)
+            # A tiered log cannot end among remote segments. Empty, it is rebuilt from them by its next fetch.
+            _start_over(log, min(offset, log.log_start_offset) if log.config.remote_storage_enable else offset, None)
             return True
         doomed = local.truncate_to(offset)
         delete_producer_snapshots(log, doomed)
@@ -61,6 +63,8 @@ def _start_over(log: PartitionLog, offset: int, log_start_offset: int | None) ->
     log.producers.truncate_fully_and_start_at(offset)
     _sync_cut(log)
     log.leader_epoch_cache.clear()
+    if log.config.remote_storage_enable:
+        remove_start(log.directory)
     log.log_start_offset = offset if log_start_offset is None else log_start_offset
     if log_start_offset is not None:
         rebuild_producer_state(log.producers, log.local.segments, log_start_offset, offset, log.env.clock.wall_ms())

@@ -52,6 +52,10 @@ class LogSegments:
         at = bisect_left(bases, base_offset)
         self._publish(bases[at:], segments[at:])
 
+    def replace_all(self, segment: LogSegment) -> None:
+        """Make `segment` the only one, in one step; the files of the others stay."""
+        self._publish((segment.base_offset,), (segment,))
+
     def clear(self) -> None:
         self._publish((), ())
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import zip_longest
 from typing import TypeVar
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptIndexError, OffsetsOutOfOrderError
+from odradek.log.files._start_checkpoint import START_CHECKPOINT, read_start, remove_start
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import file_names, unlink_if_exists
@@ -134,10 +135,14 @@ class _Loader:
         self.producer_config = producer_config
         self.deleting = False
         self.rebuilt_segment = False
+        self.was_tiered = False
         self.gap_offset: int | None = None
 
     def load(self) -> tuple[int, int, LogOffsetMetadata]:
         """(log start offset, recovery point, log end offset)."""
+        stored_start = read_start(self.directory) if self.config.remote_storage_enable and not self.deleting else None
+        if stored_start is not None and stored_start > self.options.log_start_offset:
+            self.options = replace(self.options, log_start_offset=stored_start)
         swap_files = self._remove_leftovers()
         self._finish_swaps(swap_files)
         self._load_with_splits(self._load_segments)
@@ -155,12 +160,22 @@ class _Loader:
         self.epochs.truncate_from_start(start_checkpoint)
         first = self.segments.first_base_offset
         assert first is not None
-        log_start = max(start_checkpoint, first)
+        local_start = max(start_checkpoint, first)
+        log_start = local_start
+        if self.config.remote_storage_enable:
+            log_start = max(start_checkpoint, self._start_by_epochs(first) if stored_start is None else stored_start)
+        if self.was_tiered:
+            self.epochs.truncate_from_start(log_start)
         self.producers.remove_stray_snapshots(self.segments.base_offsets())
         # Rebuilding a segment drops the snapshots after it; then "no snapshot" no longer means "no producers".
         clean = self.options.clean and not self.rebuilt_segment
         rebuild_producer_state(self.producers, self.segments, log_start, end, self.env.clock.wall_ms(), clean=clean)
-        return log_start, max(recovery_point, log_start), LogOffsetMetadata(end, active.base_offset, active.size)
+        return log_start, max(recovery_point, local_start), LogOffsetMetadata(end, active.base_offset, active.size)
+
+    def _start_by_epochs(self, first_base_offset: int) -> int:
+        """For a tiered log without its own checkpoint. Either it has all its segments, or that file was lost."""
+        earliest = self.epochs.earliest_entry
+        return first_base_offset if earliest is None else min(first_base_offset, earliest.start_offset)
 
     # ---- leftovers of deletions, cleanings and splits
 
@@ -175,6 +190,10 @@ class _Loader:
                 cleaned.append(name)
             elif name.endswith(SWAP_SUFFIX):
                 swaps.append(name)
+            elif name == START_CHECKPOINT and not self.config.remote_storage_enable:
+                logger.info("%s: tiered storage was disabled, so the log starts at its first segment", self.tp)
+                remove_start(self.directory)
+                self.was_tiered = True
         # Renaming from .cleaned to .swap goes from the highest offset down: from the lowest .cleaned on, the swap
         # was not complete.
         limit = min((offset_of(name) for name in cleaned), default=None)

@@ -124,12 +124,13 @@ class LogMaintenance:
                 checkpoint.write({log.topic_partition: log.recovery_point for log in logs})
 
     def checkpoint_log_start_offsets(self, path: str | None = None) -> None:
-        """Write the log start offsets that are above their first segment's base, of one directory or of all."""
+        """Write the log start offsets that the first segment's base does not tell, of one directory or of all."""
         for log_dir, logs in self._by_dir(path):
             offsets = {
                 log.topic_partition: log.log_start_offset
                 for log in logs
                 if log.log_start_offset > (log.local.segments.first_base_offset or 0)
+                or (log.config.remote_storage_enable and log.log_start_offset > 0)
             }
             with self._writing(log_dir.path, log_dir.log_start_offsets):
                 log_dir.log_start_offsets.write(offsets)

@@ -402,6 +402,7 @@ class LogManager:
             with self._cleaning_stopped(log, offset):
                 if truncation.truncate_to(log, offset):
                     touched.add(log.parent_dir)
+                    self._checkpoint_start(log)
         for path in touched:
             self.maintenance.checkpoint_recovery_points(path)
 
@@ -414,6 +415,12 @@ class LogManager:
             with self._cleaning_stopped(log, -1):
                 truncation.truncate_fully_and_start_at(log, offset, log_start_offset)
             self.maintenance.checkpoint_recovery_points(log.parent_dir)
+            self._checkpoint_start(log)
+
+    def _checkpoint_start(self, log: PartitionLog) -> None:
+        """A truncation may have lowered the start of a tiered log, and a restart must not raise it again."""
+        if log.config.remote_storage_enable and log.log_start_offset == log.log_end_offset:
+            self.maintenance.checkpoint_log_start_offsets(log.parent_dir)
 
     def _cleaning_stopped(self, log: PartitionLog, offset: int) -> AbstractContextManager[None]:
         """Keeps the cleaner off a log that is cut to `offset`."""

@@ -16,12 +16,13 @@ def delete_old_segments(log: PartitionLog) -> int:
     """Apply all rules of the topic's policy; returns the number of segments deleted.
 
     With `delete` in `cleanup.policy`: log start offset, `retention.bytes`, `retention.ms`, in this order; otherwise
-    (compaction only) the log start offset. Raises `StorageError`.
+    (compaction only) the log start offset. So too for a tiered log, whose retention covers the store. Raises
+    `StorageError`.
     """
     with log.io(f"applying retention to {log.topic_partition}"):
         config = log.config
         deleted = _delete(log, _below_log_start(log), "below the log start offset")
-        if config.delete:
+        if config.delete and not config.remote_storage_enable:
             deleted += _delete(log, over_size(log, config.retention_bytes), f"retention.bytes={config.retention_bytes}")
             deleted += _delete(log, too_old(log, config.retention_ms), f"retention.ms={config.retention_ms}")
         return deleted

@@ -129,7 +129,10 @@ class LogBase:
     @property
     def local_log_start_offset(self) -> int:
         """The first offset that can be read from this broker's disk."""
-        return self.log_start_offset
+        local = self.local
+        if not local.config.remote_storage_enable:
+            return self.log_start_offset
+        return max(self.log_start_offset, local.segments.first_base_offset or 0)
 
     @property
     def log_end_offset(self) -> int:

@@ -11,6 +11,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from odradek.log.errors import CorruptSnapshotError, LogError
+from odradek.log.files._start_checkpoint import START_CHECKPOINT, read_start
 from odradek.log.files.checkpoint import OFFSET_CHECKPOINTS, OffsetCheckpoint
 from odradek.log.files.handles import file_names
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
@@ -190,7 +191,7 @@ class Verifier:
 
     def _what_is_no_file_of_it(self, directory: Path, logs: list[Path]) -> Iterator[Finding]:
         own = {log.with_suffix(suffix).name for log in logs for suffix in INDEX_SUFFIXES}
-        own |= {LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA}
+        own |= {LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA, START_CHECKPOINT}
         for path in sorted(directory.iterdir()):
             if path.is_dir() and path.name in own:
                 yield Finding(
@@ -366,6 +367,10 @@ class Verifier:
                     yield Finding(Severity.WARNING, str(directory / LEADER_EPOCH_CHECKPOINT), text)
         except LogError as error:
             yield Finding(Severity.ERROR, str(directory / LEADER_EPOCH_CHECKPOINT), str(error))
+        try:
+            read_start(str(directory))
+        except LogError as error:
+            yield Finding(Severity.ERROR, str(directory / START_CHECKPOINT), str(error))
         metadata = PartitionMetadataFile(directory)
         try:
             metadata.read()
