@@ -58,12 +58,17 @@ def _id_of(text: str) -> bytes:
     return urlsafe_b64decode(text + "==")
 
 
+def _escaped(cluster_id: str) -> str:
+    """An operator may have chosen any text. Percent-encoding with `=` leaves only characters that keys may have."""
+    return quote(cluster_id, safe="").replace("~", "%7E").replace("%", "=")
+
+
 def manifests_prefix(cluster_id: str, topic: str | None = None) -> str:
-    return f"manifests/{quote(cluster_id, safe='')}/" + ("" if topic is None else f"{topic}/")
+    return f"manifests/{_escaped(cluster_id)}/" + ("" if topic is None else f"{topic}/")
 
 
 def data_prefix(cluster_id: str, topic_id: bytes | None = None) -> str:
-    return f"data/{quote(cluster_id, safe='')}/" + ("" if topic_id is None else f"{id_text(topic_id)}/")
+    return f"data/{_escaped(cluster_id)}/" + ("" if topic_id is None else f"{id_text(topic_id)}/")
 
 
 def part_file(number: int) -> str:
@@ -84,7 +89,7 @@ def writer_epoch(name: str) -> int | None:
 
 def clusters(store: Store) -> list[str]:
     """The ids of the clusters that have manifests."""
-    return sorted(map(unquote, store.folders("manifests/")))
+    return sorted(unquote(name.replace("=", "%")) for name in store.folders("manifests/"))
 
 
 def places(store: Store, cluster_id: str, topic: str | None = None) -> list[Place]:

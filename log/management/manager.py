@@ -467,6 +467,10 @@ class LogManager:
         """The broker's defaults, for topics without overrides."""
         return self._configs.defaults
 
+    def topic_overrides(self, topic: str) -> Mapping[str, str]:
+        """The configs that are set for a topic with a log here."""
+        return self._configs.overrides(topic)
+
     def update_topic_config(self, topic: str, overrides: Mapping[str, str]) -> None:
         """Use new overrides for all logs of `topic`."""
         # Under the lock, so that no log is being made with the overrides from before.

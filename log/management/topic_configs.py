@@ -33,6 +33,10 @@ class TopicConfigs:
         with self._lock:
             return self._keep(topic, self._overrides.get(topic, overrides))
 
+    def overrides(self, topic: str) -> Mapping[str, str]:
+        """The known overrides of a topic that has a log here."""
+        return self._overrides.get(topic, {})
+
     def update(self, topic: str, overrides: Mapping[str, str]) -> LogConfig:
         """Take new overrides; they are kept only for a topic that was asked for."""
         with self._lock:

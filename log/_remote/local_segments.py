@@ -1,0 +1,64 @@
+"""Reads a leader's closed segments for upload. Retention may delete one meanwhile, so its file is held open."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+
+from odradek.log._remote import upload
+from odradek.log._remote.writer import Leadership
+from odradek.log.errors import CorruptRecordError
+from odradek.log.files.file_range import LogFileRange
+from odradek.log.files.handles import pread_fully
+from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.records.batch import MIN_SIZE_FOR_MAGIC, peek
+
+
+@dataclass(frozen=True, slots=True)
+class ClosedSegment:
+    """A local segment from some offset on."""
+
+    leadership: Leadership
+    end_offset: int
+    records: LogFileRange
+    aborted: list[AbortedTxn]
+
+    def read(self, position: int) -> bytes:
+        """About `PART_BYTES` from the batch at `position` on, which is whole."""
+        records = self.records
+        start, left = records.position + position, records.size - position
+        with _reading(self.leadership):
+            head = peek(pread_fully(records.fd, min(MIN_SIZE_FOR_MAGIC, left), start))
+            if head is None or head[1] > left:
+                raise CorruptRecordError(f"the segment before offset {self.end_offset} ends inside a batch")
+            return pread_fully(records.fd, min(max(upload.PART_BYTES, head[1]), left), start)
+
+
+def closed_segment(leadership: Leadership, offset: int) -> ClosedSegment | None:
+    """The rest of the segment that holds `offset`, if it is closed and lies below the last stable offset."""
+    log = leadership.log
+    with _reading(leadership), ExitStack() as while_names_stay:
+        with log.lock:
+            leadership.check()
+            segment, following = log.local.segments.floor(offset), log.local.segments.higher(offset)
+            if segment is None or following is None or following.base_offset > log.last_stable_offset:
+                return None
+            while_names_stay.enter_context(log.files_lock)
+            position = 0 if offset == segment.base_offset else segment.position_of(offset)
+            position = segment.size if position is None else position
+            records = segment.records.range(position, segment.size - position)
+        return ClosedSegment(leadership, following.base_offset, records, segment.txn_index.entries())
+
+
+@contextmanager
+def _reading(leadership: Leadership) -> Iterator[None]:
+    """A log that was truncated or deleted after the leadership ended must not take its directory offline."""
+    try:
+        yield
+    except (EOFError, CorruptRecordError) as error:
+        leadership.check()
+        raise CorruptRecordError(str(error)) from error
+    except OSError as error:
+        leadership.check()
+        raise leadership.log.access_error(f"uploading {leadership.log.topic_partition}", error) from error

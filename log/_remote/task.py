@@ -1,0 +1,168 @@
+"""What a leader does in the store: claim the manifest, drop expired segments, sweep, and upload."""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from odradek.log._remote.alignment import align, refuse_wrong_store
+from odradek.log._remote.local_segments import closed_segment
+from odradek.log._remote.manifest import UNCLAIMED, Manifest
+from odradek.log._remote.reader import Reader
+from odradek.log._remote.remote_logs import RemoteLog
+from odradek.log._remote.store import StoreError
+from odradek.log._remote.sweep import DISPLACED_RETENTION_MS, Grace, delete_keys, unlisted
+from odradek.log._remote.upload import Upload
+from odradek.log._remote.writer import Leadership, ManifestWriter
+from odradek.log._remote_start import producer_snapshot_at
+from odradek.log.errors import LogError
+from odradek.timer.chance import Chance
+
+logger = logging.getLogger("log.remote")
+
+SWEEP_EVERY = 20
+"""Runs between sweeps without a known reason. They find what a deposed leader wrote late."""
+
+
+class LeaderTask:
+    """The work of one `Leadership`. A partition runs one task at a time.
+
+    `count` takes the name of one of Kafka's meters and an amount.
+    """
+
+    def __init__(
+        self,
+        remote: RemoteLog,
+        reader: Reader,
+        leadership: Leadership,
+        chance: Chance,
+        count: Callable[[str, int], None] = lambda name, amount: None,
+    ) -> None:
+        self.leadership = leadership
+        self.has_more = False
+        """Whether the last run has uploaded a segment, so that another may be waiting."""
+        self._remote = remote
+        self._reader = reader
+        self._count = count
+        self._writer = ManifestWriter(remote, leadership, chance)
+        self._is_aligned = False
+        self._grace = Grace()
+        self._runs_until_sweep = 0
+
+    def run(self, delete_delay_ms: int) -> Iterator[int]:
+        """Upload at most one segment. Yields the bytes uploaded after each request, where it may be paused or closed.
+
+        Raises `Deposed`, `StoreError` and `LogError`; the next run continues safely.
+        """
+        self.has_more = False
+        config = self.leadership.log.config
+        if not config.remote_storage_enable:
+            yield from self._run_disabled(delete_delay_ms)
+            return
+        if not (self._is_aligned and self._writer.is_claimed):
+            with self._counted("Copy", is_request=False):
+                self._claim()
+        self._synchronize()
+        try:
+            yield from self._sweep(delete_delay_ms, self._now_ms() - DISPLACED_RETENTION_MS)
+            failure = None
+        except StoreError as error:
+            failure = error  # a store that refuses to delete must not fill the disks
+        if not config.remote_log_copy_disable:
+            yield from self._copy()
+        if failure is not None:
+            raise failure
+
+    def _claim(self) -> None:
+        self._is_aligned, self._runs_until_sweep = False, 0
+        loaded = self._writer.read()
+        refuse_wrong_store(None if loaded is None else loaded.manifest, self.leadership.log)
+        self._writer.claim(loaded)
+        align(self._writer, self._reader)
+        self._is_aligned = True
+
+    def _synchronize(self) -> None:
+        """The higher log start offset wins; a new leader may not have heard of its predecessor's."""
+        log, manifest = self.leadership.log, self._writer.manifest
+        with log.lock:
+            self.leadership.check()
+            offset = min(manifest.log_start_offset, log.high_watermark)
+            log.maybe_increment_log_start_offset(offset, "the remote manifest starts there")
+        updated = manifest.starting_at(log.log_start_offset)
+        if updated is not manifest or self.leadership.describe() != (manifest.partition_count, manifest.configs):
+            self._runs_until_sweep = 0
+            with self._counted("Delete", is_request=False):
+                self._writer.commit(updated)
+
+    def _run_disabled(self, delete_delay_ms: int) -> Iterator[int]:
+        """The manifest stays, empty, since it fences earlier leaders."""
+        writer = self._writer
+        if self._is_aligned or not writer.is_claimed:
+            self._is_aligned = False
+            with self._counted("Delete", is_request=False):
+                loaded = writer.read()
+                if loaded is None or loaded.manifest.leader_epoch == UNCLAIMED:
+                    return
+                start, revision = self.leadership.log.log_start_offset, loaded.manifest.revision
+                writer.claim(loaded._replace(manifest=Manifest(revision, log_start_offset=start, was_cut=True)))
+            self._runs_until_sweep = 0
+        yield from self._sweep(delete_delay_ms, math.inf)
+
+    def _sweep(self, delay_ms: int, displaced_since_ms: float) -> Iterator[int]:
+        if self._runs_until_sweep > 0:
+            self._runs_until_sweep -= 1
+            return
+        store, place = self._remote.store, self._remote.place
+        with self._counted("Delete", is_request=False):
+            names = unlisted(store, place, self._writer.manifest, displaced_since_ms)
+        expired = self._grace.expired(names, self.leadership.log.env.clock.monotonic_ms(), delay_ms)
+        for name in expired:
+            with self._counted("Delete"):
+                yield from (0 for _ in delete_keys(store, store.keys(place.key(name))))
+        if len(expired) == len(names):
+            self._runs_until_sweep = SWEEP_EVERY
+
+    def _copy(self) -> Iterator[int]:
+        log, manifest = self.leadership.log, self._writer.manifest
+        closed = closed_segment(self.leadership, manifest.end_offset)
+        if closed is None:
+            return
+        runs_until_sweep, self._runs_until_sweep = self._runs_until_sweep, 0  # an upload that fails leaves objects
+        with self._counted("Copy"):
+            # After a power failure, this leader could otherwise write other records at these offsets in this epoch.
+            log.flush_up_to(closed.end_offset)
+            remote, epoch = self._remote, self.leadership.epoch
+            upload = Upload(remote.store, remote.place, manifest.end_offset, epoch, self._writer.chance)
+            position = 0
+            while position < closed.records.size:
+                size = upload.add(closed.read(position))
+                position += size
+                self._count("RemoteCopyBytesPerSec", size)
+                yield size
+                self.leadership.check()
+                if log.config.remote_log_copy_disable or not log.config.remote_storage_enable:
+                    return
+            snapshot = producer_snapshot_at(log, closed.end_offset)
+            segment = upload.finish(closed.end_offset, closed.aborted, snapshot, self._now_ms())
+            with log.lock:
+                start, epochs = log.log_start_offset, log.leader_epoch_cache.entries
+            self._writer.commit(manifest.with_segment(segment, epochs).starting_at(start))
+        logger.info("%s: uploaded offsets %d to %d", remote.place, segment.base_offset, segment.end_offset - 1)
+        self.has_more = True
+        if start <= manifest.log_start_offset:
+            self._runs_until_sweep = runs_until_sweep
+
+    @contextmanager
+    def _counted(self, kind: str, *, is_request: bool = True) -> Iterator[None]:
+        if is_request:
+            self._count(f"Remote{kind}RequestsPerSec", 1)
+        try:
+            yield
+        except (StoreError, LogError):
+            self._count(f"Remote{kind}ErrorsPerSec", 1)
+            raise
+
+    def _now_ms(self) -> int:
+        return self.leadership.log.env.clock.wall_ms()
