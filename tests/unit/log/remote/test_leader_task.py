@@ -1,0 +1,246 @@
+"""Uploads, fencing, elections, sweeps and retention, on real logs."""
+
+import os
+from contextlib import suppress
+
+import pytest
+
+from odradek.log._remote.layout import places
+from odradek.log._remote.manifest_format import load_displaced
+from odradek.log._remote.store import Conflict, StoreError
+from odradek.log._remote.sweep import DISPLACED_RETENTION_MS
+from odradek.log._remote.task import SWEEP_EVERY
+from odradek.log._remote.writer import Deposed
+from odradek.log.errors import CorruptRecordError
+from odradek.log.files.producer_snapshot import decode_snapshot
+from odradek.log.management.retention import delete_old_segments
+from tests.unit.log.remote.replicas import values
+from tests.unit.log.test_tiered_log import abort, in_transaction
+
+BATCH = 72
+
+
+def sweep(leader):
+    for _ in range(SWEEP_EVERY + 1):
+        leader.upload()
+
+
+def test_closed_segments_are_uploaded_and_only_then_deleted(replica):
+    a = replica().lead(0).write(7, 1, 9)
+    assert a.trim() == 0
+    a.upload()
+    assert (a.bounds(), a.remote_values()) == ([(0, 7), (7, 8), (8, 17)], values(0, 0, 17))
+    assert (a.trim(), a.log.log_start_offset, places(a.store, "cluster")) == (17, 0, [a.place])
+    assert a.counts.count("RemoteCopyRequestsPerSec") == 3
+
+
+def test_a_segment_is_durable_before_it_is_uploaded(replica):
+    a = replica().lead(0)
+    a.harness.scheduler.schedule_once = lambda *_: None  # the flush after a roll is late
+    assert a.write(2).log.recovery_point == 0
+    assert a.upload().log.recovery_point == 2
+
+
+def test_a_segment_waits_for_its_transactions(replica):
+    a = replica().lead(0).write(2)
+    in_transaction(a.log, 5)
+    assert a.write(2, 2).upload().bounds() == [(0, 2)]
+    abort(a.log, 5)
+    a.log.update_high_watermark(a.log.log_end_offset)
+    assert (a.upload().bounds(), a.stored.stable_offset) == ([(0, 2), (2, 5), (5, 7)], 2)
+    a.roll()
+    assert a.upload().stored.stable_offset == 8
+    assert [txn[:3] for txn in a.logs.reader.aborted(a.place, a.stored, 0, 3)] == [(5, 2, 7)]
+    assert a.logs.reader.aborted(a.place, a.stored, 0, 2) == []
+
+
+def test_a_damaged_local_batch_is_not_uploaded(replica):
+    a = replica().lead(0).write(3, 3)
+    with open(a.log.segments[1].path, "r+b") as file:
+        file.seek(-2, os.SEEK_END)
+        file.write(b"!")
+    with pytest.raises(CorruptRecordError):
+        a.upload()
+    assert (a.bounds(), a.trim(), a.harness.failures) == ([(0, 3)], 3, [])
+
+
+def test_a_new_leader_continues_inside_its_own_segment(replica):
+    a = replica().lead(0).write(4).upload().write(6)
+    b = replica().follow(a, 3, 8, 10)
+    assert b.trim() == 3
+    b.lead(1).write(2).upload()
+    assert (b.bounds(), b.remote_values()) == (
+        [(0, 4), (4, 8), (8, 10), (10, 12)],
+        values(0, 0, 10) + values(1, 10, 12),
+    )
+
+
+def test_a_deposed_leader_cannot_commit_and_its_objects_go(replica):
+    a = replica().lead(0).write(4).upload().write(4)
+    b = replica().follow(a, 4).lead(1).write(2).upload()
+    with pytest.raises(Conflict):
+        a.upload()
+    with pytest.raises(Deposed):
+        a.upload()
+    assert (a.trim(), b.remote_values()) == (4, values(0, 0, 4) + values(1, 4, 6))
+    assert b.unlisted()
+    sweep(b)
+    assert b.unlisted() == []
+
+
+def test_a_deposed_leader_does_not_sweep_its_successors_upload(replica):
+    a = replica().lead(0).write(4).upload()
+    b = replica().follow(a, 4).lead(1).write(9)
+    running = b.task.run(0)
+    next(running)
+    sweep(a)
+    list(running)
+    assert b.remote_values() == values(0, 0, 4) + values(1, 4, 13)
+
+
+@pytest.mark.parametrize("fault", ["fail", "lose_response", "delay"])
+def test_a_fault_at_any_request_loses_nothing_and_leaves_nothing(replica, fault):
+    a = replica().lead(0)
+    for number in range(14):
+        a.write(7, 1)
+        a.log.maybe_increment_log_start_offset(8 * number // 2, "test")
+        first = len(a.store.requests)
+        a.store.before = lambda *_, at=first + number: len(a.store.requests) == at + 1 and getattr(a.store, fault)()
+        with suppress(StoreError):
+            a.upload()
+        a.store.before = lambda *_: None
+        sweep(a)
+        a.store.land()
+        sweep(a)
+        start, end = a.stored.segments[0].base_offset, a.log.log_end_offset
+        assert (a.remote_values(), a.unlisted(), a.trim()) == (values(0, start, end), [], end)
+
+
+def test_a_store_that_refuses_deletions_still_gets_uploads(replica):
+    a = replica().lead(0).write(2).upload().write(2)
+    a.log.maybe_increment_log_start_offset(2, "test")
+    a.store.fail("delete")
+    with pytest.raises(StoreError):
+        a.upload()
+    assert (a.bounds(), a.counts[-1:], a.counts.count("RemoteDeleteErrorsPerSec")) == (
+        [(2, 4)],
+        ["RemoteCopyBytesPerSec"],
+        1,
+    )
+
+
+def test_expired_segments_stay_for_the_delay(replica):
+    a = replica().lead(0).write(2, 2).upload()
+    before = a.stored
+    a.log.maybe_increment_log_start_offset(3, "test")
+    a.upload(100).harness.tick(99)
+    assert (a.upload(100).bounds(), a.remote_values(before)) == ([(2, 4)], values(0, 0, 4))
+    a.harness.tick(1)
+    assert a.upload(100).unlisted() == []
+
+
+def test_an_unclean_leader_cuts_inside_a_segment_and_keeps_what_it_displaces(replica):
+    a = replica().lead(0).write(2)
+    in_transaction(a.log, 5)
+    a.write(2)
+    abort(a.log, 5)
+    a.write(1, 2).upload()
+    b = replica().follow(a, 2, 4)
+    assert b.trim() == 4
+    b.lead(1).upload()
+    assert (b.bounds(), b.remote_values()) == ([(0, 2), (2, 4)], [*values(0, 0, 2), b"t", b"0@3"])
+    assert (b.stored.stable_offset, b.logs.reader.aborted(b.place, b.stored, 0, 4)) == (2, [])
+    [producer] = decode_snapshot(b.logs.reader.snapshot(b.place, b.stored.segments[-1]))
+    assert producer.current_txn_first_offset == 2
+    assert a.trim() == 2
+    sweep(b)
+    [displaced] = load_displaced(b.store, b.place).values()
+    assert b.remote_values(displaced) == [b"t", *values(0, 3, 5), *values(0, 6, 9)]
+    b.harness.tick(DISPLACED_RETENTION_MS + 1)
+    sweep(b)
+    assert b.unlisted() == []
+
+
+def test_offsets_that_two_unclean_elections_lost_are_skipped(replica):
+    a = replica().lead(0).write(2, 2, 2).upload()
+    b = replica().follow(a, 2)
+    assert a.trim() == 6
+    b.lead(1).upload()
+    a.lead(2).write(2).upload()
+    assert (a.bounds(), a.remote_values()) == ([(0, 2), (2, 6), (6, 8)], values(0, 0, 2) + values(2, 6, 8))
+
+
+def test_an_empty_leader_continues_the_store(replica):
+    replica().lead(0).write(2, 3).upload()
+    b = replica().lead(1).upload().write(1).upload()
+    assert (b.log.log_start_offset, b.remote_values()) == (0, values(0, 0, 5) + values(1, 5, 6))
+
+
+def test_a_leader_takes_over_its_predecessors_log_start_offset(replica):
+    a = replica().lead(0).write(2, 2, 2).upload()
+    b = replica().follow(a, 6)
+    a.log.maybe_increment_log_start_offset(3, "test")
+    a.upload()
+    assert b.lead(1).upload().log.log_start_offset == 3
+
+
+def test_but_not_over_records_of_another_history(replica):
+    a = replica().lead(0).write(2, 4, 2).upload()
+    b = replica().follow(a, 2)
+    a.log.maybe_increment_log_start_offset(6, "test")
+    a.upload()
+    b.lead(1).write(5).upload()
+    assert b.remote_values() == values(0, 0, 2) + values(1, 2, 7)
+
+
+@pytest.mark.parametrize("older_copy", [False, True])
+def test_a_store_that_lacks_the_history_is_refused_until_that_is_accepted(replica, older_copy):
+    a = replica().lead(0).write(2).upload()
+    other = dict(a.store.objects) if older_copy else {}
+    assert a.write(2).upload().trim() == 4
+    a.store.objects = dict(other)
+    assert a.write(2).trim() == 4
+    with pytest.raises(StoreError, match=f"lacks offsets {2 * older_copy} to 3"):
+        a.upload()
+    assert (a.store.objects, a.log.log_start_offset) == (other, 0)
+    a.log.maybe_increment_log_start_offset(4, "test")
+    assert a.upload().remote_values() == values(0, 4, 6)
+
+
+def test_disabling_copies_keeps_the_history(replica):
+    a = replica().lead(0).write(2).upload()
+    a.configure(remote_log_copy_disable=True)
+    assert a.write(2).upload().bounds() == [(0, 2)]
+
+
+def test_disabling_deletes_the_objects_and_enabling_starts_again(replica):
+    a = replica().lead(0).write(2, 2).upload()
+    assert a.trim() == 4
+    a.configure(remote_storage_enable=False, remote_log_delete_on_disable=True)
+    delete_old_segments(a.log)
+    a.write(2).upload()
+    assert list(a.store.objects) == [a.place.manifest_key]
+    a.configure(remote_storage_enable=True)
+    assert a.upload().remote_values() == values(0, 4, 6)
+
+
+@pytest.mark.parametrize(("batches", "start"), [(9, 0), (7, 0), (6, 2), (4, 4), (2, 6), (0, 8)])
+def test_retention_by_size_counts_each_record_once(replica, batches, start):
+    a = replica().lead(0).write(2, 2).upload().write(2, 2)
+    assert a.log.size == 8 * BATCH
+    a.configure(retention_bytes=batches * BATCH)
+    assert a.expire() == start
+
+
+def test_retention_by_time_needs_no_store_but_needs_the_manifest(replica):
+    a = replica().lead(0).write(2)
+    a.harness.tick(10)
+    assert a.write(2).upload().trim() == 4
+    a.store.is_down = True
+    a.configure(retention_ms=10)
+    assert a.expire() == 0
+    a.harness.tick(1)
+    manifest, a.remote.manifest = a.remote.manifest, None
+    assert a.expire() == 0
+    a.remote.manifest = manifest
+    assert a.expire() == 2
