@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 from enum import IntEnum
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from odradek.broker.assembly._administration import follow_configs, start_administration
 from odradek.broker.assembly._cluster import hand_over_leadership, make_controller, register, start_controller_channel
@@ -66,6 +67,9 @@ from odradek.timer.news import News
 from odradek.timer.scheduler import BackgroundScheduler
 from odradek.timer.worker import Workers
 
+if TYPE_CHECKING:
+    from odradek.log._remote.store import Store
+
 logger = logging.getLogger("broker.server")
 
 _ZOOKEEPER = "ZooKeeper client"
@@ -93,11 +97,14 @@ class BrokerServer:
         make_session: Callable[..., KazooSession] = KazooSession,
         make_socket_server: Callable[..., SocketServer] = SocketServer,
         prepare_zookeeper: Callable[[ZkClient], None] = lambda _: None,
+        remote_store: Store | None = None,
     ) -> None:
         """`must_stop` is asked while the start waits for others. The factories take the arguments of their defaults.
 
         `prepare_zookeeper` is called once connected, before the cluster id is written or a dynamic config is read.
+        `remote_store` takes the place of the one that `odradek.remote.store` names.
         """
+        self._remote_store = remote_store
         self.config = config
         self._prepare_zookeeper = prepare_zookeeper
         self.zookeeper_directory: Path | None = None
@@ -146,6 +153,7 @@ class BrokerServer:
         self._read_identity_and_configs()
         scheduler.startup()
         scheduler.schedule("metrics-tick", self.metrics.tick, TICK_MS, TICK_MS)
+        self._open_remote_store()
 
         self.state = BrokerState.RECOVERY
         self._recover_logs()
@@ -162,6 +170,7 @@ class BrokerServer:
         context.add(start_shares(context, scheduler, started))
         context.add(start_coordinators(context, scheduler, started))
         context.add(start_authorization(context, started, self.dispatcher))
+        self._start_tiering()
         follow_configs(self, started, self.dynamic_config, self.scram_credentials, self.dispatcher)
         started.add("background scheduler", scheduler.shutdown)
 
@@ -243,6 +252,18 @@ class BrokerServer:
         self.passwords = StoredPasswords(config, self.chance)
         self.dynamic_config = DynamicBrokerConfig(config, self.passwords)
         self.dynamic_config.load(zk)
+
+    def _open_remote_store(self) -> None:
+        if self.config.get_bool("remote.log.storage.system.enable"):
+            from odradek.broker.assembly._tiering import open_tiering  # only a broker that uses it loads it
+
+            self.context.tiering = open_tiering(self.context, self.scheduler, self._parts, self._remote_store)
+
+    def _start_tiering(self) -> None:
+        if self.context.tiering is not None:
+            from odradek.broker.assembly._tiering import start_tiering
+
+            start_tiering(self.context, self.context.tiering, self.scheduler, self._parts, self.health)
 
     def _recover_logs(self) -> None:
         self.log_dir_failures = LogDirFailures(self._handle_log_dir_failure, self.clock, self.context.workers)

@@ -13,7 +13,7 @@ from odradek.broker.config.listeners import Endpoint
 from odradek.broker.config.topic_config import topic_defaults
 from odradek.broker.security.listeners import ListenerSecurity
 from odradek.controller.config import ControllerConfig
-from odradek.controller.feature_levels import KAFKA4
+from odradek.controller.feature_levels import KAFKA4, TIERED_STORAGE
 from odradek.controller.zk.payloads import BrokerInfo, EndPoint
 from odradek.log.cleaner.cleaner_threads import CleanerConfig
 from odradek.log.config import LogConfig
@@ -159,7 +159,8 @@ def controller_config(config: KafkaConfig) -> ControllerConfig:
 
 def supported_features(config: KafkaConfig) -> dict[str, dict[str, int]]:
     """The levels of each feature that this broker can run with, as its registration lists them."""
-    return {KAFKA4: {"min_version": 1, "max_version": 1}} if config.version.at_least("3.9-IV0") else {}
+    names = [KAFKA4, TIERED_STORAGE] if config.get_bool("remote.log.storage.system.enable") else [KAFKA4]
+    return {name: {"min_version": 1, "max_version": 1} for name in names} if config.version.at_least("3.9-IV0") else {}
 
 
 def broker_info(config: KafkaConfig, bound_ports: Mapping[str, int]) -> BrokerInfo:

@@ -92,7 +92,8 @@ def _named(text: str, properties: Mapping[str, str]) -> dict[str, str]:
 
 def _may_be_told(name: str) -> bool:
     key = BROKER_KEYS.get(name)
-    return key is not None and key.type is not ConfigType.PASSWORD and not name.endswith(".url")
+    is_address = name.endswith((".url", ".store", ".endpoint"))
+    return key is not None and key.type is not ConfigType.PASSWORD and not is_address
 
 
 def _zookeeper(config: KafkaConfig) -> str:

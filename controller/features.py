@@ -1,4 +1,4 @@
-"""`/feature`: finalized feature levels. The only one is `kafka4` (see `feature_levels`), which cannot be removed."""
+"""`/feature`: finalized feature levels. Those of `feature_levels` cannot be removed."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from odradek.controller.core import ControllerCore
-from odradek.controller.feature_levels import IMPLIED, KAFKA4, lacking_message
+from odradek.controller.feature_levels import FEATURES, IMPLIED, KAFKA4, lacking_message
 from odradek.controller.reassignment import PartitionError
 from odradek.controller.zk.payloads import FeatureZnode
 from odradek.network.protocol.errors import ErrorCode
@@ -49,7 +49,7 @@ class Features:
         config, zk = self._core.config, self._core.zk
         found = zk.feature()
         current = None if found is None else found[0]
-        if current is not None and current.enabled and KAFKA4 in current.features:
+        if current is not None and current.enabled and current.features.keys() & set(FEATURES):
             wanted = current
         elif not config.uses_features:
             wanted = FeatureZnode(config.feature_json_version, enabled=False)
@@ -71,8 +71,8 @@ class Features:
         for update in updates:
             error = self._refusal(update, finalized)
             results[update.name] = PartitionError() if error is None else PartitionError(*error)
-            if error is None and update.name == KAFKA4:
-                finalized[KAFKA4] = update.level
+            if error is None and update.name in FEATURES:
+                finalized[update.name] = update.level
             elif error is None:
                 finalized.pop(update.name, None)
         if all_or_none and not all(result.ok for result in results.values()):
@@ -98,8 +98,9 @@ class Features:
             return refuse("Feature name can not be empty.")
         if update.upgrade_type not in (UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE):
             return refuse("Received unknown upgrade type.")
-        if update.name == KAFKA4 or update.name in IMPLIED:
-            reason = self._kafka4_refusal(update, is_enabled=KAFKA4 in finalized)
+        if update.name in FEATURES or update.name in IMPLIED:
+            feature = KAFKA4 if update.name in IMPLIED else update.name
+            reason = self._own_refusal(update, feature, is_enabled=feature in finalized)
             return None if reason is None else (ErrorCode.INVALID_UPDATE_VERSION, reason)
         if update.level >= 1:
             return refuse("Could not apply finalized feature update because the provided feature is not supported.")
@@ -109,15 +110,16 @@ class Features:
             return refuse(f"Can not delete non-existing finalized feature: '{update.name}'")
         return None
 
-    def _kafka4_refusal(self, update: FeatureUpdate, *, is_enabled: bool) -> str | None:
+    def _own_refusal(self, update: FeatureUpdate, feature: str, *, is_enabled: bool) -> str | None:
         level = IMPLIED.get(update.name, 1)
         if is_enabled:
-            return None if update.level == level else f"{update.name} is fixed at {level}: {KAFKA4} cannot be disabled."
-        if update.name != KAFKA4:
+            fixed = f"{update.name} is fixed at {level}: {feature} cannot be disabled."
+            return None if update.level == level else fixed
+        if update.name != feature:
             return f"{update.name} is part of the {KAFKA4} feature; enable it with `odradek features enable {KAFKA4}`."
         if update.level != level:
-            return f"{KAFKA4} has only the level {level}."
+            return f"{feature} has only the level {level}."
         # From ZooKeeper: the controller may not have processed the latest registration yet.
         registered = self._core.zk.brokers(skip_unreadable=True)
-        lacking = sorted(broker_id for broker_id, broker in registered.items() if KAFKA4 not in broker.features)
-        return lacking_message(lacking) if lacking else None
+        lacking = sorted(broker_id for broker_id, broker in registered.items() if feature not in broker.features)
+        return lacking_message(lacking, feature) if lacking else None

@@ -67,7 +67,8 @@ class PartitionLog(LogOffsets, LogDurability):
             if self.config.remote_storage_enable and not config.remote_storage_enable and not self.offline:
                 # A failing disk is reported, and must not keep the topic's other logs from their settings.
                 with suppress(StorageError), self.io("disabling tiered storage"), self.files_lock:
-                    self.maybe_increment_log_start_offset(self.local_log_start_offset, "tiered storage is disabled")
+                    reason = f"tiered storage is disabled (delete.on.disable={config.remote_log_delete_on_disable})"
+                    self.maybe_increment_log_start_offset(self.local_log_start_offset, reason)
                     self.local.truncations += 1  # local retention, if it is under way, relies on the file
                     remove_start(self.directory)
             super().update_config(config)

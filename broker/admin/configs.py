@@ -9,6 +9,7 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from odradek.broker.config._tiering import is_tiered, refuse_internal
 from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.client_metrics_keys import check_value_types, without_empty_match
 from odradek.broker.config.dynamic_checks import CheckListener, validate_default, validate_own
@@ -55,7 +56,9 @@ class ConfigAdmin:
         admin: AdminZkClient,
         check_listener: CheckListener,
         has_kafka4: Callable[[], bool] = never,
+        has_tiering: Callable[[], bool] = never,
     ) -> None:
+        self._has_tiering = has_tiering
         self._has_kafka4 = has_kafka4
         self._config = config
         self._check_listener = check_listener
@@ -191,8 +194,13 @@ class ConfigAdmin:
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{topic}' does not exist.")
         if self._has_kafka4() and self._zk.topic_marked_for_deletion(topic):
             raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{topic}' is queued for deletion.")
+        has_tiering = self._has_tiering()
+        was_tiered = has_tiering and is_tiered(self.stored(TOPIC_RESOURCE, topic))
         try:
-            validate_topic_overrides(overrides, self._config, has_kafka4=self._has_kafka4())
+            validate_topic_overrides(
+                overrides, self._config, has_kafka4=self._has_kafka4(), has_tiering=has_tiering, was_tiered=was_tiered
+            )
+            refuse_internal(topic, overrides)
         except ForbiddenConfigError as error:
             raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from None
         except ConfigError as error:

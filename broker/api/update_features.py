@@ -1,4 +1,4 @@
-"""UpdateFeatures (key 57, versions 0-2): controller only. The one feature that can be enabled is `kafka4`.
+"""UpdateFeatures (key 57, versions 0-2): controller only. It enables `kafka4` and `tiered-storage`.
 
 Versions: 1 the kind of a downgrade, and checks without a change (KIP-584); 2 one result for all features.
 """

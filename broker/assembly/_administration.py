@@ -42,7 +42,9 @@ def start_administration(
     topics = make_topic_admin(context, scheduler)
     started.add("topic administration", topics.shutdown)
     creation = AutoTopicCreation(config, topics, context.clock, lambda: context.is_controller)
-    configs = ConfigAdmin(config, passwords, zk, zk_admin, ListenerTrial(security), context.has_kafka4)
+    configs = ConfigAdmin(
+        config, passwords, zk, zk_admin, ListenerTrial(security), context.has_kafka4, context.has_tiering
+    )
     own = f"brokers/{config.broker_id}"
     PasswordRotation(passwords, partial(zk.config, own), partial(zk_admin.change_configs, own), scheduler).start()
     view = ConfigView(config, context.has_kafka4)

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 
 from odradek.broker.assembly.replication import make_replica_manager
 from odradek.broker.cluster.controller_channel import ControllerChannel
+from odradek.broker.config._tiering import is_tiered, refuse_start, report_missing_store
 from odradek.broker.fetching.conversion_queue import ConversionQueue
 from odradek.broker.fetching.fetch_contexts import FetchManager
 from odradek.broker.fetching.fetch_session import FetchSessionCache
@@ -28,10 +29,19 @@ def make_log_manager(
     config, zk = context.config, context.zk
     topics = sorted(zk.topic_names())
     known = zk.topic_configs(topics)  # in one go, for the logs found on disk
+    if context.tiering is None:
+        refuse_start(name for name in known if is_tiered(known[name]) and not zk.topic_marked_for_deletion(name))
+
+    def read_overrides(topic: str) -> Mapping[str, str]:
+        overrides = known[topic] if topic in known else zk.topic_config(topic)
+        if context.tiering is None:
+            report_missing_store(topic, overrides)
+        return overrides
+
     manager = LogManager(
         config.log_dirs,
         default_config=log_config(config),
-        topic_configs=lambda topic: known[topic] if topic in known else zk.topic_config(topic),
+        topic_configs=read_overrides,
         broker_id=config.broker_id,
         cluster_id=context.cluster_id,
         clock=context.clock,

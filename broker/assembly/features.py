@@ -1,4 +1,4 @@
-"""The `kafka4` feature in a broker: how a new cluster starts with it, and what changes when it is enabled."""
+"""The features in a broker: how a new cluster starts with them, and what changes when `kafka4` is enabled."""
 
 from __future__ import annotations
 
@@ -13,11 +13,13 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.dispatcher import Dispatcher
 from odradek.broker.requests.registry import handlers_for
 from odradek.broker.server_settings import controller_config, supported_features
-from odradek.controller.feature_levels import KAFKA4
+from odradek.controller.feature_levels import FEATURES, KAFKA4, TIERED_STORAGE
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.payloads import FeatureZnode, PayloadError
 
 logger = logging.getLogger("broker.assembly.features")
+
+_NEEDS = {KAFKA4: "inter.broker.protocol.version 3.9", TIERED_STORAGE: "remote.log.storage.system.enable=true"}
 
 
 def finalize_initial_features(config: KafkaConfig, zk: ZkClient) -> None:
@@ -25,26 +27,30 @@ def finalize_initial_features(config: KafkaConfig, zk: ZkClient) -> None:
 
     Every broker calls this before it creates the id, so whichever starts first, all find the feature at their start.
     """
-    if KAFKA4 not in config["odradek.initial.features"] or zk.cluster_id() is not None:
+    wanted = [name for name in FEATURES if name in config["odradek.initial.features"]]
+    if not wanted or zk.cluster_id() is not None:
         return
-    if KAFKA4 in supported_features(config):
-        zk.create_feature(FeatureZnode(controller_config(config).feature_json_version, True, {KAFKA4: 1}))
-    else:
-        logger.warning("odradek.initial.features has no effect: %s needs inter.broker.protocol.version 3.9", KAFKA4)
+    levels = {name: 1 for name in wanted if name in supported_features(config)}
+    if levels:
+        zk.create_feature(FeatureZnode(controller_config(config).feature_json_version, True, levels))
+    for name in wanted:
+        if name not in levels:
+            logger.warning("odradek.initial.features has no effect: %s needs %s", name, _NEEDS[name])
 
 
 def refuse_old_protocol(config: KafkaConfig, zk: ZkClient) -> None:
-    """Raises IncompatibleFeaturesError if the cluster has the feature and this broker is configured to lack it."""
+    """Raises IncompatibleFeaturesError if the cluster has a feature and this broker is configured to lack it."""
     if KAFKA4 in supported_features(config):
         return
     try:
         found = zk.feature()
     except PayloadError:
         return  # counts as no features, as in the listener
-    if found is not None and KAFKA4 in found[0].features:
-        raise IncompatibleFeaturesError(
-            f"the cluster has the {KAFKA4} feature, which needs inter.broker.protocol.version 3.9; remove that setting"
-        )
+    for name in FEATURES:
+        if found is not None and name in found[0].features:
+            raise IncompatibleFeaturesError(
+                f"the cluster has the {name} feature, which needs {_NEEDS[KAFKA4]}; remove that setting"
+            )
 
 
 def apply_features(

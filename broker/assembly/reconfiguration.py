@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Protocol
 
+from odradek.broker.config._tiering import report_missing_store
 from odradek.broker.config.dynamic_checks import LISTENER_KEYS, OF_BOTH, OF_LOGINS
 from odradek.broker.config.honoured import plain_name
 from odradek.broker.config.keys import ConfigError, shown
@@ -89,11 +90,22 @@ class Reconfiguration:
                 ),
                 self._throttles,
             ),
+            **dict.fromkeys(
+                (
+                    "remote.fetch.max.wait.ms",
+                    "remote.log.index.file.cache.total.size.bytes",
+                    "remote.log.manager.copy.max.bytes.per.second",
+                    "remote.log.manager.fetch.max.bytes.per.second",
+                ),
+                self._tiering,
+            ),
         }
 
     def on_topic_change(self, topic: str, overrides: Mapping[str, str]) -> None:
         """The full set of a topic's overrides."""
         parts = self._parts
+        if parts.context.tiering is None:
+            report_missing_store(topic, overrides)
         parts.log_manager.update_topic_config(topic, overrides)
         parts.replica_manager.on_topic_config(topic, overrides)
         if shown(TOPIC_KEYS[_UNCLEAN], overrides.get(_UNCLEAN, "false")) == "true":
@@ -199,6 +211,10 @@ class Reconfiguration:
             expiration_ms=config.get_int("producer.id.expiration.ms"),
             verification=config.get_bool("transaction.partition.verification.enable"),
         )
+
+    def _tiering(self) -> None:
+        if self._parts.context.tiering is not None:
+            self._parts.context.tiering.reconfigure()
 
     def _throttles(self) -> None:
         self._parts.replica_manager.on_broker_config()

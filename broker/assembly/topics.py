@@ -23,7 +23,7 @@ def make_zk_admin(context: BrokerContext) -> AdminZkClient:
         context.zk,
         chance=context.chance,
         use_topic_ids=config.version.uses_topic_ids,
-        validate_topic_config=validator(config, context.has_kafka4),
+        validate_topic_config=validator(config, context.has_kafka4, context.has_tiering),
     )
 
 

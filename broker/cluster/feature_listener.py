@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from odradek.broker.cluster.features import Features
-from odradek.controller.feature_levels import KAFKA4
+from odradek.controller.feature_levels import FEATURES
 from odradek.controller.zk import paths
 from odradek.controller.zk.payloads import PayloadError
 from odradek.controller.zk.reruns import Reruns
@@ -27,7 +27,7 @@ from odradek.timer.worker import Workers
 logger = logging.getLogger("broker.cluster.feature_listener")
 
 _NAME = "feature-listener"
-SUPPORTED: frozenset[str] = frozenset({KAFKA4})
+SUPPORTED: frozenset[str] = frozenset(FEATURES)
 
 
 class IncompatibleFeaturesError(Exception):

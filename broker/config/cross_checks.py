@@ -6,8 +6,10 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from odradek.broker.config._tiering import STORE, SWITCH
 from odradek.broker.config.broker_keys import SYNONYMS
 from odradek.broker.config.keys import ConfigError
+from odradek.broker.config.versions import MetadataVersion
 from odradek.log.java_values import parse_integer, trim
 
 _MIN_DEDUPE_BYTES = 1024 * 1024
@@ -84,6 +86,7 @@ def check_values(values: Mapping[str, Any]) -> None:
     parse_ip_overrides(values["max.connections.per.ip.overrides"])
     _check_logs(values, require)
     _check_ids(values, require)
+    _check_tiering(values, require)
 
 
 def _check_logs(values: Mapping[str, Any], require: Any) -> None:
@@ -103,6 +106,13 @@ def _check_logs(values: Mapping[str, Any], require: Any) -> None:
             values["log.cleaner.dedupe.buffer.size"] // threads > _MIN_DEDUPE_BYTES,
             "log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.",
         )
+
+
+def _check_tiering(values: Mapping[str, Any], require: Any) -> None:
+    if values[SWITCH]:
+        require(bool(values[STORE]), f"{SWITCH} needs {STORE}, as s3://BUCKET/PREFIX or file:///PATH")
+        is_current = MetadataVersion(values["inter.broker.protocol.version"]).at_least("3.9-IV0")
+        require(is_current, f"{SWITCH} needs inter.broker.protocol.version 3.9")
 
 
 def _check_ids(values: Mapping[str, Any], require: Any) -> None:

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from difflib import get_close_matches
 from typing import NamedTuple
 
+from odradek.broker.config._tiering import SWITCH, needs_switch
 from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.keys import ConfigError, parse_value
 from odradek.network.config_providers import has_placeholder, is_provider_key
@@ -74,7 +75,7 @@ _KRAFT = "this key applies only to KRaft mode and has no effect"
 _SHARE = "share groups are enabled for the whole cluster with `odradek features enable kafka4`"
 _STREAMS = "streams groups are not supported"
 _ASSIGNMENT = "assignments are computed at once, during the heartbeat that needs them"
-_TIERED = "tiered storage is not supported; all data stays in the log directories"
+_TIERED = "Java plug-ins are not loaded; odradek.remote.store selects the store, which also holds the metadata"
 _METRICS = "the broker's metrics have fixed sampling settings, and Java reporter classes are not loaded"
 
 NOT_HONOURED: dict[str, Unkept] = {
@@ -99,19 +100,11 @@ NOT_HONOURED: dict[str, Unkept] = {
     **_refused("ZooKeeper's certificate is not checked for revocation",
                "zookeeper.ssl.crl.enable zookeeper.ssl.ocsp.enable"),
     # Where data is kept.
-    **_refused(_TIERED, "remote.log.storage.system.enable"),
+    **_warned("failed tasks of tiered storage are retried without jitter", "remote.log.manager.task.retry.jitter"),
     **_warned(_TIERED, """
-        log.local.retention.bytes log.local.retention.ms remote.fetch.max.wait.ms
-        remote.log.index.file.cache.total.size.bytes remote.log.manager.copier.thread.pool.size
-        remote.log.manager.copy.max.bytes.per.second remote.log.manager.copy.quota.window.num
-        remote.log.manager.copy.quota.window.size.seconds remote.log.manager.expiration.thread.pool.size
-        remote.log.manager.fetch.max.bytes.per.second remote.log.manager.fetch.quota.window.num
-        remote.log.manager.fetch.quota.window.size.seconds remote.log.manager.task.interval.ms
-        remote.log.manager.task.retry.backoff.max.ms remote.log.manager.task.retry.backoff.ms
-        remote.log.manager.task.retry.jitter remote.log.manager.thread.pool.size
         remote.log.metadata.custom.metadata.max.bytes remote.log.metadata.manager.class.name
         remote.log.metadata.manager.class.path remote.log.metadata.manager.impl.prefix
-        remote.log.metadata.manager.listener.name remote.log.reader.max.pending.tasks remote.log.reader.threads
+        remote.log.metadata.manager.listener.name
         remote.log.storage.manager.class.name remote.log.storage.manager.class.path
         remote.log.storage.manager.impl.prefix"""),
     **_warned("records are always stored in format v2, as in Kafka 3.0 and later", "log.message.format.version"),
@@ -173,8 +166,6 @@ OF_THE_AUTHORIZER = frozenset({"super.users", "allow.everyone.if.no.acl.found"})
 """Keys that are the authorizer's, not the broker's."""
 
 TOPIC_NOT_HONOURED: dict[str, Unkept] = {
-    **_warned(_TIERED, "local.retention.bytes local.retention.ms remote.log.copy.disable remote.log.delete.on.disable"),
-    **_refused(_TIERED, "remote.storage.enable"),
     **_warned(NOT_HONOURED["log.message.format.version"].instead, "message.format.version"),
 }
 """The same for the keys of topics."""
@@ -254,6 +245,8 @@ def warnings(properties: Mapping[str, str]) -> Iterator[str]:
             unkept = _unkept(name, text)
             if unkept is not None and not unkept.refused:
                 yield f"{name} is not honoured: {unkept.instead}"
+            elif needs_switch(name) and _is_changed(name, text) and not _is_changed(SWITCH, properties.get(SWITCH)):
+                yield f"{name} has no effect without {SWITCH}=true"
 
 
 def unknown_keys(names: Iterable[str]) -> Iterator[str]:
@@ -269,7 +262,9 @@ def _lacks_mechanism(name: str) -> bool:
 def _unkept(name: str, text: str) -> Unkept | None:
     plain = plain_name(name)
     unkept = NOT_HONOURED.get(plain)
-    if unkept is None:
-        return None
-    key = BROKER_KEYS[plain]
-    return None if parse_value(key, text) == parse_value(key, key.default) else unkept
+    return unkept if unkept is not None and _is_changed(plain, text) else None
+
+
+def _is_changed(name: str, text: str | None) -> bool:
+    key = BROKER_KEYS[name]
+    return text is not None and bool(parse_value(key, text) != parse_value(key, key.default))

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from odradek.broker.config._tiering import SWITCH, check_topic
 from odradek.broker.config.broker_keys import SYNONYMS
 from odradek.broker.config.kafka4 import check_available
-from odradek.broker.config.keys import ConfigError, ForbiddenConfigError, parse_value, to_text
+from odradek.broker.config.keys import ForbiddenConfigError, parse_value, to_text
 from odradek.broker.config.topic_keys import TOPIC_KEYS
 
 if TYPE_CHECKING:
@@ -29,7 +30,14 @@ def topic_defaults(config: KafkaConfig) -> dict[str, str]:
     return defaults
 
 
-def validate_topic_overrides(overrides: Mapping[str, str], config: KafkaConfig, *, has_kafka4: bool = False) -> None:
+def validate_topic_overrides(
+    overrides: Mapping[str, str],
+    config: KafkaConfig,
+    *,
+    has_kafka4: bool = False,
+    has_tiering: bool = False,
+    was_tiered: bool = False,
+) -> None:
     """Check a topic's overrides. Raises `ConfigError` for an unknown name, a bad value or values that contradict."""
     check_available(overrides, TOPIC_KEYS, has_kafka4=has_kafka4)
     values: dict[str, Any] = {
@@ -45,12 +53,4 @@ def validate_topic_overrides(overrides: Mapping[str, str], config: KafkaConfig, 
         raise ForbiddenConfigError(
             f"conflict topic config setting min.compaction.lag.ms ({low}) > max.compaction.lag.ms ({high})"
         )
-    if values["remote.storage.enable"]:
-        raise ConfigError(
-            "Tiered Storage functionality is disabled in the broker. "
-            "Topic cannot be configured with remote log storage."
-        )
-    if values["remote.log.copy.disable"] or values["remote.log.delete.on.disable"]:
-        raise ForbiddenConfigError(
-            "It is invalid to set `remote.log.delete.on.disable` or `remote.log.copy.disable` under Zookeeper's mode."
-        )
+    check_topic(values, has_store=config.get_bool(SWITCH), has_feature=has_tiering, was_tiered=was_tiered)

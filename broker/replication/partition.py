@@ -17,9 +17,11 @@ from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import CommittedIsr, IsrState, LeaderAndIsr, LeaderRecoveryState
 from odradek.broker.replication.partition_environment import PartitionEnvironment
 from odradek.log._leader_appends import Append, check_appends, flush_appends, is_flush_due, write_appends
+from odradek.log._remote_start import start_after_remote
 from odradek.log.append_info import LogAppendInfo
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
 from odradek.log.follower_appends import append_unflushed
+from odradek.log.leader_epoch import EpochEntry
 from odradek.log.offset_metadata import LogOffsetMetadata
 from odradek.log.partition_log import PartitionLog
 from odradek.log.producer_entry import VerificationGuard
@@ -379,6 +381,25 @@ class Partition:
             if self.future_log is not None:
                 with self._future_log_errors(is_future):
                     manager.truncate_fully_and_start_at(tp, offset, is_future=True)
+
+    def start_after_remote(
+        self,
+        offset: int,
+        log_start_offset: int,
+        epochs: Sequence[EpochEntry],
+        snapshot: bytes,
+        *,
+        is_future: bool = False,
+    ) -> None:
+        """Empty a tiered log, or its future log, and continue it at `offset`. A future log follows the current one."""
+        with self.lock:
+            log = self.future_log if is_future else self.log
+            if log is None:
+                raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+            self.truncations += 1
+            start_after_remote(log, offset, log_start_offset, epochs, snapshot)
+            self.environment.log_manager.maintenance.checkpoint(log.parent_dir)
+            self.end_rests()
 
     @contextmanager
     def _future_log_errors(self, is_future: bool) -> Iterator[None]:

@@ -14,9 +14,11 @@ from odradek.broker.fetching.conversion_queue import ConversionQueue, RunConvers
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.requests._subsystems import Administration, Authorization, Coordinators, Shares, Storage
 from odradek.broker.requests.start_gate import StartGate
+from odradek.controller.feature_levels import TIERED_STORAGE
 from odradek.timer.worker import Workers
 
 if TYPE_CHECKING:
+    from odradek.broker._tiering.shared import Tiering
     from odradek.broker.cluster.metadata_cache import MetadataCache
     from odradek.broker.config.kafka_config import KafkaConfig
     from odradek.broker.metrics import MetricsRegistry
@@ -76,6 +78,8 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
         self.workers = Workers(after_step=self.action_queue.run)
         """Every thread of this broker that serves no connection; `BrokerServer` makes them visible in its metrics."""
         self.broker_epoch = -1
+        self.tiering: Tiering | None = None
+        """None without `remote.log.storage.system.enable`."""
         self.features = Features()
         self.feature_listeners: list[Callable[[], None]] = []
         """Called after `features` was read again."""
@@ -105,6 +109,10 @@ class BrokerContext(Storage, Administration, Shares, Coordinators, Authorization
     def has_kafka4(self) -> bool:
         """Whether the `kafka4` feature is enabled now; for parts that are handed a function."""
         return self.features.has_kafka4
+
+    def has_tiering(self) -> bool:
+        """The same for the `tiered-storage` feature."""
+        return TIERED_STORAGE in self.features.levels
 
     def topic_purgatory_check(self, topics: set[str]) -> None:
         self.topic_admin.check_waiting(topics)

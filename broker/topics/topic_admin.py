@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
+from odradek.broker.config._tiering import refuse_internal
 from odradek.broker.config.kafka4 import never
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.topic_config import validate_topic_overrides
@@ -41,12 +42,14 @@ def free(count: int) -> None:
     """No quota."""
 
 
-def validator(config: KafkaConfig, has_kafka4: Callable[[], bool] = never) -> Callable[[Mapping[str, str]], None]:
+def validator(
+    config: KafkaConfig, has_kafka4: Callable[[], bool] = never, has_tiering: Callable[[], bool] = never
+) -> Callable[[Mapping[str, str]], None]:
     """`validate_topic_overrides` in the form `AdminZkClient` wants: failures are INVALID_CONFIG."""
 
     def validate(overrides: Mapping[str, str]) -> None:
         try:
-            validate_topic_overrides(overrides, config, has_kafka4=has_kafka4())
+            validate_topic_overrides(overrides, config, has_kafka4=has_kafka4(), has_tiering=has_tiering())
         except ConfigError as error:
             raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from None
 
@@ -175,6 +178,7 @@ class TopicAdmin:
                 overrides[key] = value
         if nulls:
             raise ApiError(ErrorCode.INVALID_CONFIG, f"Null value not supported for topic configs: {','.join(nulls)}")
+        refuse_internal(name, overrides)
         assignment: Mapping[int, Sequence[int]]
         if assignments:
             if num_partitions != _DEFAULT or replication_factor != _DEFAULT:

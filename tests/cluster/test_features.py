@@ -58,7 +58,8 @@ def test_an_existing_cluster_gets_the_feature_by_the_command_alone(tmp_path, zoo
         assert SWITCH in update(cluster, "share.version", 1)[1]
 
         assert features(cluster, "list", "--output", "json").json == [
-            {"feature": "kafka4", "enabled": False, "unsupported_by": [1]}
+            {"feature": "kafka4", "enabled": False, "unsupported_by": [1]},
+            {"feature": "tiered-storage", "enabled": False, "unsupported_by": [0, 1]},
         ]
         lacking = features(cluster, "enable", "kafka4", "--force")
         assert (lacking.code, "do not support it: 1." in lacking.err) == (1, True)

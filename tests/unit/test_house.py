@@ -44,9 +44,9 @@ ORDERS = {
     """,
     "broker": """
         linear_regex internal_topic_names gauge_family metrics registration stopping stop_signals
-        watchdog config logging cluster security quotas replication coordinator fetching share groups transactions
-        topics http telemetry admin requests api turns server_settings server_gauges descriptor_budget start_failures
-        assembly console server server_process
+        watchdog config logging cluster security quotas replication _tiering coordinator fetching share groups
+        transactions topics http telemetry admin requests api turns server_settings server_gauges
+        descriptor_budget start_failures assembly console server server_process
     """,
 }
 """The subpackages and modules of a package: each imports only those before it."""

@@ -48,11 +48,27 @@ KEYS: dict[str, str] = {
     "odradek.metrics.group.lag.limit": "Maximum number of series in each consumer group or share group lag metric in "
     "/metrics; 0 disables these metrics.",
     "odradek.metrics.partitions": "Whether /metrics includes per-partition series, about ten per partition.",
+    "odradek.remote.delete.delay.ms": "Tiered storage: how long the objects of a segment stay in the store after it "
+    "has left the manifest, so that running reads can finish, in ms.",
+    "odradek.remote.fetch.cache.bytes": "Tiered storage: memory for records that were downloaded from the remote "
+    "store for consumers, in bytes.",
+    "odradek.remote.store": "Tiered storage: the remote store, as s3://BUCKET/PREFIX (requires the s3 extra) or "
+    "file:///PATH (an existing folder that all brokers share). Must be the same on every broker.",
+    "odradek.remote.store.access.key.id": "Tiered storage: access key id for an s3:// store.",
+    "odradek.remote.store.endpoint": "Tiered storage: URL of an S3-compatible server. Default: Amazon S3 in "
+    "odradek.remote.store.region.",
+    "odradek.remote.store.instance.role": "Tiered storage: whether an s3:// store uses the credentials of the "
+    "machine's or the container's role instead of keys.",
+    "odradek.remote.store.region": "Tiered storage: region of an s3:// store. Required for Amazon S3; us-east-1 with "
+    "an endpoint.",
+    "odradek.remote.store.request.timeout.ms": "Tiered storage: time allowed for one call to the store, in ms.",
+    "odradek.remote.store.secret.access.key": "Tiered storage: secret access key for an s3:// store.",
+    "odradek.remote.store.session.token": "Tiered storage: session token that belongs to temporary keys.",
     "odradek.sasl.login.timeout.ms": "Time allowed for a connection to complete SASL authentication, in ms. The "
     "broker closes the connection within a second after the timeout. With -1 only connections.max.idle.ms applies, as "
     "in Apache Kafka.",
-    "odradek.initial.features": "Features that a new cluster starts with: kafka4, or none. Has no effect on an "
-    "existing cluster; use `odradek features enable` there.",
+    "odradek.initial.features": "Features that a new cluster starts with: kafka4, tiered-storage, both or none. Has "
+    "no effect on an existing cluster; use `odradek features enable` there.",
     "odradek.stuck.thread.timeout.ms": "How long a ZooKeeper or controller thread may make no progress before the "
     "broker logs all stacks and fails /health/live. Waiting for an unreachable ZooKeeper does not count.",
 }

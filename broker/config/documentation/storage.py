@@ -64,7 +64,8 @@ KEYS: dict[str, str] = {
     "second.",
     "replication.quota.window.num": "Number of sample windows used to measure rates for replication quotas.",
     "replication.quota.window.size.seconds": "Length of each sample window for replication quotas, in seconds.",
-    "remote.log.storage.system.enable": "Whether closed segments can be moved to tiered storage.",
+    "remote.log.storage.system.enable": "Whether closed segments can be moved to tiered storage. Requires "
+    "odradek.remote.store; topics also require the tiered-storage feature.",
     "remote.log.storage.manager.class.name": "Tiered storage: class that stores segments.",
     "remote.log.storage.manager.class.path": "Tiered storage: class path of the remote storage manager.",
     "remote.log.storage.manager.impl.prefix": "Tiered storage: prefix of the properties passed to the remote storage "
@@ -77,7 +78,7 @@ KEYS: dict[str, str] = {
     "connects to.",
     "remote.log.metadata.custom.metadata.max.bytes": "Tiered storage: maximum size of custom metadata per segment, in "
     "bytes.",
-    "remote.log.index.file.cache.total.size.bytes": "Tiered storage: size of the local cache of remote index files, "
+    "remote.log.index.file.cache.total.size.bytes": "Tiered storage: size of the in-memory cache of remote indexes, "
     "in bytes.",
     "remote.log.manager.thread.pool.size": "Tiered storage: number of threads for background tasks.",
     "remote.log.manager.copier.thread.pool.size": "Tiered storage: number of threads that copy segments; -1 uses "
@@ -101,5 +102,7 @@ KEYS: dict[str, str] = {
     "quota, in seconds.",
     "remote.log.reader.threads": "Tiered storage: number of threads that read remote segments.",
     "remote.log.reader.max.pending.tasks": "Tiered storage: maximum number of reads queued for the reader threads.",
+    "remote.list.offsets.request.timeout.ms": "Tiered storage: maximum time that a search by timestamp waits for the "
+    "remote store, in ms, unless the request has a timeout.",
     "remote.fetch.max.wait.ms": "Tiered storage: maximum time that a fetch waits for remote data, in ms.",
 }

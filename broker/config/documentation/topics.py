@@ -48,9 +48,8 @@ TOPIC: dict[str, str] = {
     "min.insync.replicas": "Minimum number of in-sync replicas for a write with acks=all. With fewer, the write is "
     "rejected.",
     "preallocate": "Whether a new segment file is preallocated at its full size.",
-    "remote.log.copy.disable": "With tiered storage in KRaft mode, whether copying segments to remote storage is "
-    "disabled.",
-    "remote.log.delete.on.disable": "With tiered storage in KRaft mode, whether remote segments are deleted when "
+    "remote.log.copy.disable": "With tiered storage, whether copying segments to remote storage is disabled.",
+    "remote.log.delete.on.disable": "With tiered storage, whether remote segments are deleted when "
     "tiered storage is disabled for the topic.",
     "remote.storage.enable": "Whether segments of the topic are moved to tiered storage.",
     "retention.bytes": "Maximum size of each partition before its oldest segments are deleted, in bytes; -1 means no "

@@ -1,0 +1,29 @@
+"""What the parts of tiered storage in one broker share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from odradek.broker._tiering.settings import TieringSettings
+from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.log._remote.remote_logs import RemoteLogs
+from odradek.log._remote.store import Store
+
+
+class Tiering:
+    """The store, the manifests read from it, and the current settings."""
+
+    def __init__(self, config: KafkaConfig, store: Store, cluster_id: str) -> None:
+        self._config = config
+        self.settings = TieringSettings.of(config)
+        """Lock-free: replaced in one step when a dynamic config changes."""
+        self.listeners: list[Callable[[TieringSettings], None]] = []
+        """Called with the new settings, for parts that have copied a value."""
+        self.remote_logs = RemoteLogs(store, cluster_id, self.settings.index_cache_bytes)
+
+    def reconfigure(self) -> None:
+        """A dynamic config has changed."""
+        settings = self.settings = TieringSettings.of(self._config)
+        self.remote_logs.reader.index_cache_bytes = settings.index_cache_bytes
+        for listener in self.listeners:
+            listener(settings)

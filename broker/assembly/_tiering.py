@@ -1,0 +1,51 @@
+"""Opens the remote store and starts the parts of tiered storage. Only a broker that has it enabled imports this."""
+
+from __future__ import annotations
+
+from odradek.broker._tiering.probed_store import ProbedStore
+from odradek.broker._tiering.shared import Tiering
+from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.config.keys import ConfigError
+from odradek.broker.http.health import Health
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.stopping import Started
+from odradek.log._remote.opening import SETTING, open_store
+from odradek.log._remote.probe import UnsuitableStore
+from odradek.log._remote.store import Store
+from odradek.timer.scheduler import Scheduler
+
+_OPTIONS = (
+    "odradek.remote.store.access.key.id",
+    "odradek.remote.store.endpoint",
+    "odradek.remote.store.instance.role",
+    "odradek.remote.store.region",
+    "odradek.remote.store.request.timeout.ms",
+    "odradek.remote.store.secret.access.key",
+    "odradek.remote.store.session.token",
+)
+
+
+def open_tiering(context: BrokerContext, scheduler: Scheduler, started: Started, store: Store | None = None) -> Tiering:
+    """`store` takes the place of the configured one. Raises `ConfigError`, but not for a store that is down."""
+    name = f"{context.cluster_id}-{context.broker_id}"
+    probed = ProbedStore(_configured(context.config) if store is None else store, name, context.clock)
+    started.add("remote store", probed.close)
+    try:
+        probed.probe_at_start(scheduler)
+    except UnsuitableStore as error:
+        raise ConfigError(f"{SETTING} cannot be honoured: {error}") from None
+    return Tiering(context.config, probed, context.cluster_id)
+
+
+def _configured(config: KafkaConfig) -> Store:
+    given = {name.removeprefix(f"{SETTING}."): config.originals.get(name, "") for name in _OPTIONS}
+    try:
+        return open_store(config.get_str(SETTING), given)
+    except ValueError as error:
+        raise ConfigError(str(error)) from None
+
+
+def start_tiering(
+    context: BrokerContext, tiering: Tiering, scheduler: Scheduler, started: Started, health: Health
+) -> None:
+    """Called when the replica manager and the controller exist, before the first request is served."""
