@@ -129,6 +129,7 @@ nav:
   - Spark:
       - Overview: spark/README.md
       - Reading: spark/reading.md
+      - Reading tiered topics: spark/tiered-storage.md
       - Writing: spark/writing.md
       - Coming from the Kafka connector: spark/connector.md
       - Schemas: spark/schemas.md

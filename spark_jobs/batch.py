@@ -7,6 +7,7 @@ records, or did not exist, at planning time.
 
 from __future__ import annotations
 
+import contextlib
 import logging
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
@@ -16,15 +17,17 @@ from pyspark.sql.datasource import InputPartition
 from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import ByOffset, Partition, ReadOptions
-from odradek.spark_jobs.planning import Range, open_ended, split
+from odradek.spark_jobs.planning import Range, open_ended
 from odradek.spark_jobs.pushdown import FilteredReader
 from odradek.spark_jobs.resolve import TopicMetadata, latest, resolve
 from odradek.spark_jobs.row_filter import RowFilter
-from odradek.spark_jobs.tasks import RangePartition, fetch_rows
+from odradek.spark_jobs.tasks import RangePartition, divided, fetch_rows
 from odradek.spark_jobs.worker import task as worker_task
 
 if TYPE_CHECKING:
     import pyarrow as pa
+
+    from odradek.spark_jobs._remote.without_brokers import WithoutBrokers
 
 logger = logging.getLogger("spark_jobs.batch")
 
@@ -48,9 +51,9 @@ class OdradekReader(FilteredReader):
 
     def partitions(self) -> Sequence[InputPartition]:
         options = self._options
-        with ClusterMetadata(options) as metadata:
+        with _metadata(options) as metadata:
             ranges = self._bounds.narrow(plan_batch(metadata, options), metadata)
-        shares = open_ended(split(ranges, options.min_partitions, options.max_records_per_partition))
+            shares = open_ended(divided(metadata, options, ranges))
         planned = frozenset((share.topic, share.partition) for share in shares)
         return [BatchTask(shares[0] if shares else None, planned), *map(BatchTask, shares[1:])]
 
@@ -62,13 +65,21 @@ class OdradekReader(FilteredReader):
         """The ranges of a task with their rows, which must be consumed before the next range."""
         assert isinstance(partition, BatchTask)
         filters = self._bounds.filters
-        with worker_task(), ClusterMetadata(self._options) as metadata:
+        with worker_task(), _metadata(self._options) as metadata:
             for ranges in ranges_of_task(metadata, self._options, partition):
                 ids = metadata.topic_ids({each.topic for each in ranges})
                 for each in self._bounds.narrow(ranges, metadata):
                     task = RangePartition(each, metadata.leader(each.topic, each.partition), ids.get(each.topic))
                     batches = fetch_rows(metadata, self._options, task)
                     yield each, RowFilter(filters).apply(batches) if filters else batches
+
+
+def _metadata(options: ReadOptions) -> contextlib.AbstractContextManager[ClusterMetadata | WithoutBrokers]:
+    if options.bootstrap_servers:
+        return ClusterMetadata(options)
+    from odradek.spark_jobs._remote.without_brokers import WithoutBrokers
+
+    return contextlib.closing(WithoutBrokers(options))
 
 
 def ranges_of_task(metadata: TopicMetadata, options: ReadOptions, task: BatchTask) -> Iterator[list[Range]]:

@@ -7,7 +7,7 @@ import dataclasses
 from collections.abc import Callable, Iterable, Mapping
 from types import TracebackType
 
-from odradek.client._offsets import find_offsets
+from odradek.client._offsets import CONSUMER, find_offsets
 from odradek.client._routing import Failure, is_retriable, leader_of
 from odradek.client._topics import NOT_YET, TOPIC_PATIENCE_MS, described_topics, missing_partitions
 from odradek.log.topic_partition import TopicPartition
@@ -15,7 +15,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import BrokerAddress, TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import ZERO_UUID
-from odradek.spark_jobs.connection import ClientSettings
+from odradek.spark_jobs.connection import ClientSettings, required_bootstrap
 from odradek.spark_jobs.group_offsets import COMMIT_TIMEOUT_MS, GroupCommits, committed_offsets
 from odradek.spark_jobs.options import EARLIEST, LATEST, Partition, ReadOptions
 from odradek.timer._pause import pause
@@ -41,7 +41,7 @@ def open_client(options: ReadOptions, request_timeout_ms: int | None = None) -> 
     if request_timeout_ms is not None:
         settings = dataclasses.replace(settings, request_timeout_ms=request_timeout_ms)
     return settings.open(
-        options.bootstrap_servers,
+        options.bootstrap_servers or required_bootstrap({}),
         options.client_id,
         options.security,
         SystemClock(),
@@ -161,6 +161,20 @@ class ClusterMetadata:
     def offsets_by_timestamp(self, wanted: Mapping[Partition, int]) -> dict[Partition, int | None]:
         """First offset at or after a timestamp (ms), None when there is none."""
         return {partition: None if offset < 0 else offset for partition, offset in self._list_offsets(wanted).items()}
+
+    def epoch_end(self, partition: Partition, epoch: int) -> tuple[int, int]:
+        """The leader's last epoch at or below this one and its end offset, or -1 and -1. Raises ApiError, OSError."""
+        from odradek.network.protocol.messages import offset_for_leader_epoch as messages
+
+        asked = messages.OffsetForLeaderPartition(partition=partition[1], leader_epoch=epoch)
+        request = messages.OffsetForLeaderEpochRequest(
+            replica_id=CONSUMER, topics=[messages.OffsetForLeaderTopic(topic=partition[0], partitions=[asked])]
+        )
+        response = self.client.call_leader(*partition, request, self._options.client.api_timeout_ms)
+        found = response.topics[0].partitions[0]
+        if found.error_code:
+            raise ApiError(ErrorCode.of(found.error_code), f"leader epochs of {TopicPartition(*partition)}")
+        return found.leader_epoch, found.end_offset
 
     def committed(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
         """Offsets of the query's group. Waits while a transaction is about to change them; raises ApiError, OSError."""

@@ -11,15 +11,19 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
+from typing import TYPE_CHECKING
 
 from odradek.network.client.security import ClientSecurity
 from odradek.spark_jobs._numbers import count as count
 from odradek.spark_jobs._numbers import is_number
 from odradek.spark_jobs._numbers import positive as positive
-from odradek.spark_jobs.connection import CLIENT_ID, ClientSettings, client_security_of, required_bootstrap
+from odradek.spark_jobs.connection import BOOTSTRAP, CLIENT_ID, ClientSettings, client_security_of, required_bootstrap
 from odradek.spark_jobs.connection import client_settings as client_settings
 from odradek.spark_jobs.option_table import OptionError, check_names
 from odradek.spark_jobs.topic_pattern import PatternError, compile_java
+
+if TYPE_CHECKING:
+    from odradek.spark_jobs._remote.settings import StoreOptions
 
 EARLIEST = -2
 LATEST = -1
@@ -70,7 +74,7 @@ class Subscription:
 
 @dataclass(frozen=True, slots=True)
 class ReadOptions:
-    """Validated options of a read."""
+    """Validated options of a read. `bootstrap_servers` is empty in a batch read of the store alone."""
 
     bootstrap_servers: str
     security: ClientSecurity
@@ -103,6 +107,7 @@ class ReadOptions:
     single_query: bool = False
     receive_buffer_bytes: int = -1
     client: ClientSettings = field(default_factory=ClientSettings)
+    store: StoreOptions | None = None
 
     @classmethod
     def parse(cls, options: Mapping[str, str], *, streaming: bool) -> ReadOptions:
@@ -133,8 +138,9 @@ class ReadOptions:
             raise OptionError(
                 f"kafka.isolation.level is {isolation!r}; expected 'read_committed' or 'read_uncommitted'"
             )
+        store = _store_options(given)
         return cls(
-            bootstrap_servers=required_bootstrap(given),
+            bootstrap_servers=_bootstrap(given, store is not None and not streaming and starting is not Edge.GROUP),
             security=client_security_of(given),
             subscription=subscription(given),
             starting=starting,
@@ -165,10 +171,23 @@ class ReadOptions:
             single_query=flag(given, "odradek.single.query", False),
             receive_buffer_bytes=_buffer_bytes(given, "kafka.receive.buffer.bytes"),
             client=client_settings(given),
+            store=store,
         )
 
 
 ALL_COLUMNS = ("key", "value", "topic", "partition", "offset", "timestamp", "timestampType")
+
+
+def _store_options(given: Mapping[str, str]) -> StoreOptions | None:
+    if not any(name.startswith("odradek.remote.") for name in given):
+        return None
+    from odradek.spark_jobs._remote.settings import StoreOptions
+
+    return StoreOptions.parse(given)
+
+
+def _bootstrap(given: Mapping[str, str], is_optional: bool) -> str:
+    return "" if is_optional and BOOTSTRAP not in given else required_bootstrap(given)
 
 
 def _buffer_bytes(given: Mapping[str, str], name: str) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pyspark.sql.datasource import InputPartition
@@ -25,7 +25,9 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
     from odradek.network.client.cluster_metadata import BrokerAddress
+    from odradek.spark_jobs._remote.without_brokers import WithoutBrokers
     from odradek.spark_jobs.cluster import ClusterMetadata
+    from odradek.spark_jobs.fetcher import RecordSet
     from odradek.spark_jobs.row_filter import RowFilter
 
 logger = logging.getLogger("spark_jobs.tasks")
@@ -64,9 +66,18 @@ def tasks(
     metadata: ClusterMetadata, options: ReadOptions, ranges: list[Range], topic_ids: Mapping[str, bytes] | None = None
 ) -> list[InputPartition]:
     """Tasks of these ranges, split as the options say."""
-    parts = split(ranges, options.min_partitions, options.max_records_per_partition)
+    parts = divided(metadata, options, ranges)
     ids = topic_ids or {}
     return [RangePartition(part, metadata.leader(part.topic, part.partition), ids.get(part.topic)) for part in parts]
+
+
+def divided(metadata: ClusterMetadata | WithoutBrokers, options: ReadOptions, ranges: list[Range]) -> list[Range]:
+    """The ranges that one task each reads."""
+    if options.store is not None:
+        from odradek.spark_jobs._remote.reading import split_uploaded
+
+        ranges = split_uploaded(metadata, options, ranges)
+    return split(ranges, options.min_partitions, options.max_records_per_partition)
 
 
 def read_range(
@@ -84,20 +95,34 @@ def read_range(
         yield from batches if row_filter is None else row_filter.apply(batches)
 
 
-def fetch_rows(cluster: ClusterMetadata, options: ReadOptions, task: RangePartition) -> Iterator[pa.RecordBatch]:
+def fetch_rows(
+    cluster: ClusterMetadata | WithoutBrokers, options: ReadOptions, task: RangePartition
+) -> Iterator[pa.RecordBatch]:
     """The records of a range as Arrow batches."""
-    from odradek.spark_jobs.cluster import data_loss_reporter
+    from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
     from odradek.spark_jobs.decode.decoder import Decoder, next_offset_after
     from odradek.spark_jobs.fetcher import PartitionFetcher
     from odradek.timer.clock import SystemClock
 
     range_ = task.range
     on_data_loss = data_loss_reporter(options, logger.warning)
+
+    def from_brokers(part: Range) -> Iterable[RecordSet]:
+        if isinstance(cluster, ClusterMetadata):
+            return PartitionFetcher(
+                cluster, options, part, next_offset_after, SystemClock(), on_data_loss, task.leader, task.topic_id
+            )
+        on_data_loss(f"offsets {part.start} to {part.end - 1} of {part.topic}-{part.partition} are not in the store")
+        return ()
+
+    if options.store is None:
+        answers = from_brokers(range_)
+    else:
+        from odradek.spark_jobs._remote.reading import read_tiers
+
+        answers = read_tiers(cluster, options, range_, task.topic_id, next_offset_after, from_brokers)
     decoder = Decoder(range_.topic, range_.partition, range_.start, range_.end, options.columns)
-    fetcher = PartitionFetcher(
-        cluster, options, range_, next_offset_after, SystemClock(), on_data_loss, task.leader, task.topic_id
-    )
-    for answer in fetcher:
+    for answer in answers:
         decoder.next_offset = max(decoder.next_offset, answer.offset)
         decoder.aborted.begin(answer.aborted)
         yield from decoder.decode(answer.records, read_committed=options.read_committed, check_crcs=options.check_crcs)

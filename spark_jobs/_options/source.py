@@ -3,7 +3,13 @@
 from odradek.spark_jobs._options.rows import differs, needless, ours, same
 
 SOURCE = [
-    same("kafka.bootstrap.servers", "RSW", "required", "Brokers to contact first, as comma-separated host:port pairs."),
+    same(
+        "kafka.bootstrap.servers",
+        "RSW",
+        "required",
+        "Brokers to contact first, as comma-separated host:port pairs. Optional in a batch read with "
+        "`odradek.remote.store`.",
+    ),
     same(
         "subscribe",
         "RS",

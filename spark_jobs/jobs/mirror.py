@@ -19,6 +19,7 @@ from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.connection import BOOTSTRAP, connection_options, open_cluster
+from odradek.spark_jobs.jobs._whole_partitions import SPLITTING, unsplit
 from odradek.spark_jobs.jobs.batches import await_open_transactions
 from odradek.spark_jobs.jobs.checkpoint import Checkpoint
 from odradek.spark_jobs.jobs.isolation import committed_by_default
@@ -44,8 +45,6 @@ CHECKPOINT = "checkpoint"
 TABLES = "offsets"
 # How often a mirror that goes on for ever looks after groups and configs while nothing is to copy.
 SYNC_SECONDS = 10
-# Two tasks of one partition would mix its order.
-_SPLITTING = ("minpartitions", "maxrecordsperpartition")
 
 
 class Table:
@@ -110,7 +109,7 @@ class Mirror:
                 raise click.ClickException(
                     "the source and the target are the same cluster; use --prefix to name the copies differently"
                 )
-        options = {**committed_by_default(self._source), "includeHeaders": "true"}
+        options = {**unsplit(committed_by_default(self._source)), "includeHeaders": "true"}
         options.setdefault("startingOffsets", "earliest")
         await_open_transactions(ReadOptions.parse(options, streaming=True), self._checkpoint.offsets())
         stream = self._spark.readStream.format("odradek").options(**options).load()
@@ -273,7 +272,7 @@ def main(
     """
     source = {**chosen, **kafka}
     for name in source:
-        if name.lower() in _SPLITTING:
+        if name.lower() in SPLITTING:
             raise click.UsageError(f"--option {name} is not supported: it would reorder records within a partition")
     target = {BOOTSTRAP: to, **security_options(to_command_config), **pairs(to_options, "--to-option")}
     spark = open_for_topics(launch, "mirror", source, endless=every is not None)

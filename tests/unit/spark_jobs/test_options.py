@@ -10,9 +10,11 @@ from typing import Any
 
 import pytest
 
+from odradek.log._remote.opening import OPTIONS, SETTING
 from odradek.network.client.security import CLIENT_KEYS
 from odradek.network.config_providers import PROVIDERS
 from odradek.spark_jobs import connection, option_table, options, write_options
+from odradek.spark_jobs._remote import settings as remote
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import ByOffset, ByTimestamp, Edge, ReadOptions, duration_ms
 from odradek.spark_jobs.write_options import WriteOptions
@@ -210,6 +212,8 @@ def test_every_option_that_is_taken_is_in_the_table_and_is_read() -> None:
     asked |= {f"{side}{kind}" for side in ("starting", "ending") for kind in ("timestamp", "offsets")}
     asked |= {"startingoffsetsbytimestamp", "endingoffsetsbytimestamp", "subscribe", "subscribepattern", "assign"}
     asked |= {f"kafka.{name}" for name in (*CLIENT_KEYS, PROVIDERS)}  # read where connections are secured
+    asked |= {SETTING, *(f"{SETTING}.{name}" for name in OPTIONS)}  # read where the store is opened
+    asked |= {remote.CLUSTER_ID, remote.TOPIC_IDS, remote.SPLIT_BYTES}
     passive = {option_table.Taken.NEEDLESS, option_table.Taken.IGNORED, option_table.Taken.REFUSED}
     honoured = {o.name.lower() for o in option_table.TABLE if o.taken not in passive} - {"checkpointlocation"}
     assert honoured - asked == set()

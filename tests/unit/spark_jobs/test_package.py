@@ -19,6 +19,7 @@ def test_the_zip_is_enough_to_read(tmp_path: Path) -> None:
         "import pyspark_odradek\n"
         "from odradek.spark_jobs import lag, schemas, segments, sink, stream\n"
         "from odradek.spark_jobs.jobs import archive\n"
+        "from odradek.spark_jobs._remote import reading\n"
         "for name, module in list(sys.modules.items()):\n"
         "    if name.startswith('odradek'): print(module.__file__)"
     )
