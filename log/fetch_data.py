@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 
+from odradek.log.files._memory_range import MemoryRange
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.offset_metadata import LogOffsetMetadata
@@ -48,6 +49,6 @@ class FetchDataInfo:
     """
 
     fetch_offset_metadata: LogOffsetMetadata
-    records: LogFileRange | EmptyRange
+    records: LogFileRange | MemoryRange | EmptyRange
     first_entry_incomplete: bool = False
     aborted_transactions: Sequence[AbortedTxn] | None = None

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from odradek.log._time_search import first_record
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.segment import LogSegment
 from odradek.log.offset_metadata import TimestampAndOffset
 from odradek.log.partition_log import PartitionLog
-from odradek.log.records.batch import RecordBatch
-from odradek.log.records.old_formats import LegacyBatch
-from odradek.log.records.record import iter_records
 
 # Instead of a time.
 LATEST_TIMESTAMP = -1  # the log end
@@ -64,7 +64,7 @@ def _max_timestamp(log: PartitionLog) -> TimestampAndOffset | None:
     for _, data in latest.records.batches(start.position):
         batch = parse_batch(data)
         if batch.max_timestamp == largest.timestamp:
-            return _first_record(batch, largest.timestamp, latest.base_offset)
+            return first_record(batch, largest.timestamp, latest.base_offset)
     return None
 
 
@@ -75,32 +75,27 @@ def find_by_timestamp(segment: LogSegment, timestamp: int, starting_offset: int)
     for _, data in segment.records.batches(position, read_bytes=65536):
         batch = parse_batch(data)
         if batch.max_timestamp >= timestamp:
-            record = _first_record(batch, timestamp, starting_offset)
+            record = first_record(batch, timestamp, starting_offset)
             if record is not None:
                 return record
     return None
 
 
-def _first_record(batch: RecordBatch | LegacyBatch, timestamp: int, starting_offset: int) -> TimestampAndOffset | None:
-    for record in iter_records(batch):
-        if record.timestamp >= timestamp and record.offset >= starting_offset:
-            epoch = batch.partition_leader_epoch
-            return TimestampAndOffset(record.timestamp, record.offset, epoch if epoch >= 0 else None)
-    return None
-
-
-def legacy_offsets_before(log: PartitionLog, timestamp: int, max_offsets: int) -> list[int]:
+def legacy_offsets_before(
+    log: PartitionLog, timestamp: int, max_offsets: int, remote: Sequence[tuple[int, int]] = ()
+) -> list[int]:
     """ListOffsets version 0: up to `max_offsets` starts of segments by modification time, and the log end; newest
-    first.
+    first. `remote` has the start and the time of each segment below the local log start offset.
 
     Raises as `fetch_offset_by_timestamp` does.
     """
-    return log.reading(lambda: _legacy(log, timestamp, max_offsets))
+    return log.reading(lambda: _legacy(log, timestamp, max_offsets, remote))
 
 
-def _legacy(log: PartitionLog, timestamp: int, max_offsets: int) -> list[int]:
+def _legacy(log: PartitionLog, timestamp: int, max_offsets: int, remote: Sequence[tuple[int, int]]) -> list[int]:
     now = log.env.clock.wall_ms()
     marks = [(max(segment.base_offset, log.log_start_offset), segment.modified_ms) for segment in log.segments]
+    marks[:0] = remote
     if log.active_segment.size:
         marks.append((log.log_end_offset, now))
     if timestamp == LATEST_TIMESTAMP:

@@ -14,6 +14,7 @@ from odradek.broker.replication.results import LogReadResult
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests.leader_hints import current_leader, endpoints
 from odradek.broker.requests.registry import Call
+from odradek.log.files._memory_range import MemoryRange
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.records.down_conversion import Convert
 from odradek.log.topic_partition import TopicPartition
@@ -277,7 +278,7 @@ def _with_own_range(answer: PartitionData) -> PartitionData:
 
 def _release(answers: dict[int, PartitionData]) -> None:
     for answer in answers.values():
-        if isinstance(answer.records, LogFileRange):
+        if isinstance(answer.records, (LogFileRange, MemoryRange)):
             answer.records.release()
 
 

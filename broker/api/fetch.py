@@ -3,7 +3,8 @@
 Answers at once when there are `min_bytes`, an error, a divergence or a preferred replica to report, else waits for up
 to `max_wait_ms`. Sessions (version 7 and later) leave out what has not changed. Partitions are named by topic id from
 version 13 on. Followers read to the log end and may only ask the leader; consumers read to the high watermark or, with
-read_committed, to the last stable offset, and from version 11 on may ask any replica.
+read_committed, to the last stable offset, and from version 11 on may ask any replica. Below the local log start
+offset of a tiered topic, consumers are served from the remote store, and wait up to `remote.fetch.max.wait.ms` for it.
 
 The steps are in `_fetch_groups`, which the event loop calls with many requests and `handle` with one.
 
@@ -11,7 +12,7 @@ Versions: 1 throttle time; 2 record format 1; 3 max_bytes of the whole answer, i
 4 record format 2, isolation level, last stable offset and aborted transactions; 5 log start offsets;
 6 KAFKA_STORAGE_ERROR; 7 sessions (KIP-227); 8 a throttled client waits by itself (KIP-219); 9 current leader epoch
 (KIP-320); 10 zstd (KIP-110); 11 rack and preferred read replica (KIP-392); 12 flexible, last fetched epoch, divergence
-and current leader (KIP-595); 13 topic ids (KIP-516); 14 OFFSET_MOVED_TO_TIERED_STORAGE, which never occurs here;
+and current leader (KIP-595); 13 topic ids (KIP-516); 14 OFFSET_MOVED_TO_TIERED_STORAGE, for followers;
 15 replica state in place of the replica id (KIP-903); 16 the current leader's endpoint (KIP-951); 17 the replica's
 directory id; 18 the replica's high watermark, which only KRaft's metadata log uses (KIP-1166).
 """

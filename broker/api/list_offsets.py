@@ -3,6 +3,7 @@
 Timestamps below zero are special: -1 latest, -2 earliest, -3 (version 7) the record with the largest timestamp,
 -4 (version 8) the earliest local offset, -5 (version 9) the last tiered one, -6 (version 11) the first one that
 awaits its upload. Without tiered storage the last two are always -1. Version 0 answers segment base offsets.
+Lookups that have to read the remote store run on its reader threads, and the response waits for them.
 
 Versions: 1 one timestamp and offset in place of many offsets; 2 isolation level and throttle time; 3 a throttled client
 waits by itself (KIP-219); 4 leader epochs (KIP-320); 5 OFFSET_NOT_AVAILABLE while a new leader does not know its high
@@ -12,7 +13,11 @@ watermark yet; 6 flexible; 7-9 the special timestamps above; 10 a timeout for lo
 
 from __future__ import annotations
 
+import logging
+from functools import partial
+
 from odradek.broker.replication import partition_reads
+from odradek.broker.replication._remote_tier import StoreNeededError, remote_tier_of
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
@@ -29,7 +34,12 @@ from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsTopicResponse,
 )
 
+logger = logging.getLogger("broker.api.list_offsets")
+
 _LOWEST_TIMESTAMP = {11: -6, 10: -5, 9: -5, 8: -4, 7: -3}
+
+_RemoteLookup = tuple[TopicPartition, ListOffsetsPartition, list[ListOffsetsPartitionResponse], int]
+"""What is asked, and the list and position of its response."""
 
 
 def _error_form(call: Call[ListOffsetsRequest], code: ErrorCode, message: str | None) -> ListOffsetsResponse:
@@ -48,7 +58,7 @@ def _error_form(call: Call[ListOffsetsRequest], code: ErrorCode, message: str | 
 
 
 @api(ApiKey.LIST_OFFSETS, versions=(0, 11), kafka4_from=10, error_form=_error_form)
-def handle(call: Call[ListOffsetsRequest]) -> ListOffsetsResponse:
+def handle(call: Call[ListOffsetsRequest]) -> ListOffsetsResponse | None:
     request = call.request
     seen: set[tuple[str, int]] = set()
     duplicates: set[tuple[str, int]] = set()
@@ -57,24 +67,49 @@ def handle(call: Call[ListOffsetsRequest]) -> ListOffsetsResponse:
             key = (topic.name, partition.partition_index)
             (duplicates if key in seen else seen).add(key)
     topics = []
+    remote: list[_RemoteLookup] = []
     for topic in request.topics:
         denied = not may(call, Operation.DESCRIBE, ResourceType.TOPIC, topic.name)
-        answers = []
+        answers: list[ListOffsetsPartitionResponse] = []
         for partition in topic.partitions:
             if denied:
                 error = ErrorCode.TOPIC_AUTHORIZATION_FAILED
             elif call.version > 0 and (topic.name, partition.partition_index) in duplicates:
                 error = ErrorCode.INVALID_REQUEST
             else:
-                answers.append(_answer(call, TopicPartition(topic.name, partition.partition_index), partition))
-                continue
+                tp = TopicPartition(topic.name, partition.partition_index)
+                try:
+                    answers.append(_answer(call, tp, partition))
+                    continue
+                except StoreNeededError:
+                    remote.append((tp, partition, answers, len(answers)))
+                    error = ErrorCode.UNKNOWN_SERVER_ERROR  # until the lookup replaces it
             answers.append(ListOffsetsPartitionResponse(partition_index=partition.partition_index, error_code=error))
         topics.append(ListOffsetsTopicResponse(name=topic.name, partitions=answers))
-    return ListOffsetsResponse(topics=topics)
+    if not remote:
+        return ListOffsetsResponse(topics=topics)
+    _respond_after(call, ListOffsetsResponse(topics=topics), remote)
+    return None
+
+
+def _respond_after(call: Call[ListOffsetsRequest], response: ListOffsetsResponse, remote: list[_RemoteLookup]) -> None:
+    def respond(results: list[ListOffsetsPartitionResponse | Exception]) -> None:
+        for (tp, _, answers, position), result in zip(remote, results, strict=True):
+            if not isinstance(result, Exception):
+                answers[position] = result
+                continue
+            answers[position].error_code = error_of(result)[0]
+            if not isinstance(result, ApiError):
+                logger.error("looking up an offset of %s failed", tp, exc_info=result)
+        call.respond(response)
+
+    lookups = [partial(_answer, call, tp, asked, may_block=True) for tp, asked, _, _ in remote]
+    timeout_ms = call.request.timeout_ms if call.version >= 10 else 0
+    remote_tier_of(call.broker.replica_manager.remote_tier).look_up(lookups, timeout_ms, respond)
 
 
 def _answer(
-    call: Call[ListOffsetsRequest], tp: TopicPartition, asked: ListOffsetsPartition
+    call: Call[ListOffsetsRequest], tp: TopicPartition, asked: ListOffsetsPartition, may_block: bool = False
 ) -> ListOffsetsPartitionResponse:
     request, version = call.request, call.version
     partitions = call.broker.replica_manager.partitions
@@ -88,6 +123,7 @@ def _answer(
                 asked.timestamp,
                 asked.max_num_offsets,
                 request.replica_id == CONSUMER_REPLICA_ID,
+                may_block,
             )
             return answer
         isolation: FetchIsolation | None = FetchIsolation.HIGH_WATERMARK
@@ -96,8 +132,9 @@ def _answer(
         elif request.isolation_level == 1:
             isolation = FetchIsolation.TXN_COMMITTED
         found = partition_reads.offset_for_timestamp(
-            partitions.get_or_raise(tp), asked.timestamp, isolation, asked.current_leader_epoch, request.replica_id
-        )
+            partitions.get_or_raise(tp), asked.timestamp, isolation, asked.current_leader_epoch, request.replica_id,
+            may_block,
+        )  # fmt: skip
     except Exception as error:
         code, _ = error_of(error)
         if code is ErrorCode.UNKNOWN_SERVER_ERROR:

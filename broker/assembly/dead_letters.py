@@ -57,6 +57,7 @@ def make_dead_letter_writer(
         scheduler,
         broker.clock,
         broker.metrics,
+        lambda: broker.replica_manager.remote_tier,
     )
 
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from odradek.log.errors import LogError
+from odradek.log.files._memory_range import MemoryRange
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.records.batch import MAGIC_OFFSET
 from odradek.log.records.down_conversion import Convert, is_too_new
@@ -71,7 +72,7 @@ def to_convert(
     if version >= FIRST_VERSION_OF_MAGIC_2:
         return None
     records: Any = answer.records
-    if not isinstance(records, LogFileRange) or not records.size:
+    if not isinstance(records, (LogFileRange, MemoryRange)) or not records.size:
         return None
     magic = 0 if version <= 1 else 1
     if log.config.message_downconversion_enable:
@@ -87,8 +88,11 @@ def to_convert(
     return ToConvert(answer, tp, magic, first_offset, refuse)
 
 
-def _begins_too_new(records: LogFileRange, magic: int) -> bool:
-    first = os.pread(records.fd, 1, records.position + MAGIC_OFFSET) if records.size > MAGIC_OFFSET else b""
+def _begins_too_new(records: LogFileRange | MemoryRange, magic: int) -> bool:
+    if isinstance(records, MemoryRange):
+        first = records.read_at(MAGIC_OFFSET, 1)
+    else:
+        first = os.pread(records.fd, 1, records.position + MAGIC_OFFSET) if records.size > MAGIC_OFFSET else b""
     return bool(first) and first[0] > magic
 
 

@@ -98,6 +98,7 @@ class ReplicaMetrics:
         self.all_topics = TopicMeters(metrics, None)
         self._topics: dict[str, TopicMeters] = {}
         self._topics_lock = threading.Lock()
+        self._further_meters: set[str] = set()
         self._nowhere = TopicMeters(NULL_METRICS, None)
         self._refused = {fault: metrics.meter(_SERVER, _TOPIC, fault.value) for fault in RecordFault}
         self.expands = metrics.meter(_SERVER, "ReplicaManager", "IsrExpandsPerSec")
@@ -178,6 +179,14 @@ class ReplicaMetrics:
             self.topic(topic).fetch_conversions.mark(records)
             self.all_topics.fetch_conversions.mark(records)
 
+    def mark(self, topic: str, name: str, count: int = 1) -> None:
+        """Count in a meter that a topic has only from its first use on, and in that of all topics."""
+        self._metrics.meter(_SERVER, _TOPIC, name).mark(count)
+        with self._topics_lock:
+            if self._has_topic(topic):
+                self._further_meters.add(name)
+                self._metrics.meter(_SERVER, _TOPIC, name, topic=topic).mark(count)
+
     def flush(self) -> None:
         """Give the meters what has been noted; most of it is equal, and is counted first."""
         with self._flush_lock:
@@ -226,6 +235,8 @@ class ReplicaMetrics:
                          "TotalFetchRequests", "FailedProduceRequests", "FailedFetchRequests",
                          "ProduceMessageConversions", "FetchMessageConversions"):  # fmt: skip
                 self._metrics.remove(_SERVER, _TOPIC, f"{name}PerSec", topic=topic)
+            for name in self._further_meters:
+                self._metrics.remove(_SERVER, _TOPIC, name, topic=topic)
 
 
 def _taken(noted: deque[T]) -> list[T]:

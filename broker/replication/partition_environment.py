@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
+from odradek.broker.replication._remote_tier import RemoteTier
 from odradek.broker.replication.isr.state import LeaderAndIsr
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log.management.manager import LogManager
@@ -46,6 +47,7 @@ class PartitionEnvironment(Protocol):
     delayed: DelayedOperations
     log_manager: LogManager
     isr_meters: IsrMeters
+    remote_tier: RemoteTier | None
 
     def is_alive(self, broker_id: int) -> bool: ...
 

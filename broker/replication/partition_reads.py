@@ -5,19 +5,23 @@ Where the request brings a leader epoch, one that is not current is refused befo
 
 from __future__ import annotations
 
+from odradek.broker.replication._remote_tier import AwaitedRead, RemoteRead, RemoteTier, remote_tier_of
 from odradek.broker.replication.isr.changes import update_follower
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.results import (
     CONSUMER_REPLICA_ID,
     DEBUGGING_REPLICA_ID,
+    FUTURE_REPLICA_ID,
     EpochEndOffset,
     FetchParams,
     FetchPartitionData,
     LogReadResult,
 )
+from odradek.log._offset_moved import OffsetMovedError
 from odradek.log.fetch_data import FetchIsolation
 from odradek.log.offset_lookup import (
     EARLIEST_LOCAL_TIMESTAMP,
+    EARLIEST_PENDING_UPLOAD_TIMESTAMP,
     EARLIEST_TIMESTAMP,
     LATEST_TIMESTAMP,
     fetch_offset_by_timestamp,
@@ -51,56 +55,94 @@ def read_records(
     """Read up to `max_bytes` for a fetch; a follower's progress is noted unless the answer diverges.
 
     The high watermark in the result is that from before the read. `moved` is `to_check` of `update_follower`.
-    Raises `ApiError` or a log error.
+    Below the local log start offset the result may be an `AwaitedRead`. Raises `ApiError` or a log error.
     """
     _, offset, follower_start, _, leader_epoch, last_fetched_epoch = data
     isolation = params.isolation
     if partition.leader_id != partition.environment.broker_id:
         # A stale client is refused without the lock, which a follower holds while it truncates.
         partition.local_log(leader_epoch, require_leader=params.only_leader)
-    with partition.lock:
-        log = partition.local_log(leader_epoch, require_leader=params.only_leader)
-        follower = partition.follower(params.replica_id, leader_epoch) if params.replica_id >= 0 else None
-        leader_end = log.local.end.message_offset
-        result = LogReadResult(
-            _NONE, None, None, log.high_watermark, log.last_stable_offset, log.log_start_offset, leader_end
-        )
-        if last_fetched_epoch >= 0:
-            diverging = find_divergence(log, data)
-            if diverging is not None:
-                result.diverging_epoch = diverging
-                return result
-        if not log.offline and offset == (place := log.read_limit(isolation)).message_offset:
-            result.basis = (data, params.reader, partition.leader_epoch, partition.leader_id, partition.topic_id)
-            if isolation is _TXN_COMMITTED:
-                result.aborted_transactions = []
-        else:
-            info = log.read(offset, max_bytes if max_bytes > 0 else 0, isolation, min_one_message)
-            place, records = info.fetch_offset_metadata, info.records
-            if max_bytes < 0 and (records.size or info.first_entry_incomplete):
-                records.release()
-                raise ApiError(
-                    ErrorCode.UNKNOWN_SERVER_ERROR,
-                    f"cannot serve a fetch of at most {max_bytes} bytes: the size limit is negative",
-                )
-            if not records.size or (info.first_entry_incomplete and not params.hard_max_bytes):
-                # From version 3 a batch that does not fit is left out; older clients see a part and ask for more.
-                records.release()
-            elif _may_hold_file(log.env.bound.share_in_flight, params, min_one_message):
-                result.records, result.size = records, records.size
+    try:
+        with partition.lock:
+            log = partition.local_log(leader_epoch, require_leader=params.only_leader)
+            follower = partition.follower(params.replica_id, leader_epoch) if params.replica_id >= 0 else None
+            leader_end = log.local.end.message_offset
+            result = LogReadResult(
+                _NONE, None, None, log.high_watermark, log.last_stable_offset, log.log_start_offset, leader_end
+            )
+            if last_fetched_epoch >= 0:
+                diverging = find_divergence(log, data)
+                if diverging is not None:
+                    result.diverging_epoch = diverging
+                    return result
+            if not log.offline and offset == (place := log.read_limit(isolation)).message_offset:
+                result.basis = (data, params.reader, partition.leader_epoch, partition.leader_id, partition.topic_id)
+                if isolation is _TXN_COMMITTED:
+                    result.aborted_transactions = []
             else:
-                records.release()
-                if min_one_message:  # an empty response would be requested again at once
-                    raise ApiError(
-                        ErrorCode.KAFKA_STORAGE_ERROR, "too many files are held open by unsent fetch responses"
-                    )
-            result.aborted_transactions = info.aborted_transactions
-        result.fetch_offset_metadata = place
+                info = log.read(offset, max_bytes if max_bytes > 0 else 0, isolation, min_one_message)
+                place, records = info.fetch_offset_metadata, info.records
+                if max_bytes < 0 and (records.size or info.first_entry_incomplete):
+                    records.release()
+                    raise _negative_limit(max_bytes)
+                if not records.size or (info.first_entry_incomplete and not params.hard_max_bytes):
+                    # From version 3 a batch that does not fit is left out; older clients see a part and ask for more.
+                    records.release()
+                elif _may_hold_file(log.env.bound.share_in_flight, params, min_one_message):
+                    result.records, result.size = records, records.size
+                else:
+                    records.release()
+                    if min_one_message:  # an empty response would be requested again at once
+                        raise ApiError(
+                            ErrorCode.KAFKA_STORAGE_ERROR, "too many files are held open by unsent fetch responses"
+                        )
+                result.aborted_transactions = info.aborted_transactions
+            result.fetch_offset_metadata = place
+    except OffsetMovedError:
+        return _read_remote(partition, log, params, data, max_bytes, min_one_message, result)
     if is_progress and follower is not None:
         update_follower(
             partition, follower, place, follower_start, fetch_time_ms, leader_end, params.replica_epoch, log, moved
         )
     return result
+
+
+def _read_remote(
+    partition: Partition,
+    log: PartitionLog,
+    params: FetchParams,
+    data: FetchPartitionData,
+    max_bytes: int,
+    min_one_message: bool,
+    result: LogReadResult,
+) -> LogReadResult:
+    """Complete a `result` that has the log's offsets. A replica does not copy remote records."""
+    if params.replica_id >= 0 or params.replica_id == FUTURE_REPLICA_ID:
+        result.error = ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE
+        return result
+    if max_bytes < 0:
+        raise _negative_limit(max_bytes)
+    committed = params.isolation is _TXN_COMMITTED
+    limit = result.last_stable_offset if committed else result.high_watermark
+    wanted = RemoteRead(data.fetch_offset, limit, max_bytes, committed, min_one_message, params.hard_max_bytes)
+    found = remote_tier_of(partition.environment.remote_tier).read(log, wanted)
+    if isinstance(found, int):
+        return read_records(partition, params, data._replace(fetch_offset=found), max_bytes, min_one_message, 0, False)
+    if isinstance(found, AwaitedRead):
+        if not found.error:
+            found.high_watermark, found.last_stable_offset = result.high_watermark, result.last_stable_offset
+            found.log_start_offset = result.log_start_offset
+        return found
+    result.fetch_offset_metadata, result.aborted_transactions = found.fetch_offset_metadata, found.aborted_transactions
+    if found.records.size:
+        result.records, result.size = found.records, found.records.size
+    return result
+
+
+def _negative_limit(max_bytes: int) -> ApiError:
+    return ApiError(
+        ErrorCode.UNKNOWN_SERVER_ERROR, f"cannot serve a fetch of at most {max_bytes} bytes: the size limit is negative"
+    )
 
 
 def _may_hold_file(share_in_flight: float, params: FetchParams, is_first: bool) -> bool:
@@ -145,11 +187,12 @@ def offset_for_timestamp(
     isolation: FetchIsolation | None,
     current_leader_epoch: int,
     replica_id: int,
+    may_block: bool = False,
 ) -> TimestampAndOffset | None:
     """ListOffsets for one partition; `isolation` is `None` for a follower, which sees the whole log.
 
     Raises OFFSET_NOT_AVAILABLE while the high watermark has not reached the start of the leader's epoch, so that
-    offsets never seem to go back after a leader change.
+    offsets never seem to go back after a leader change. Raises `StoreNeededError` unless it `may_block`.
     """
     with partition.lock:
         log = partition.local_log(current_leader_epoch, require_leader=replica_id != DEBUGGING_REPLICA_ID)
@@ -167,8 +210,11 @@ def offset_for_timestamp(
         if lagging:
             raise _offset_not_available(partition, high_watermark)
         return TimestampAndOffset(-1, last_fetchable, leader_epoch)
-    found = fetch_offset_by_timestamp(log, timestamp)
     if timestamp in (EARLIEST_TIMESTAMP, EARLIEST_LOCAL_TIMESTAMP):
+        return fetch_offset_by_timestamp(log, timestamp)
+    tier = _tier_of(partition, log)
+    found = fetch_offset_by_timestamp(log, timestamp) if tier is None else tier.find_offset(log, timestamp, may_block)
+    if timestamp == EARLIEST_PENDING_UPLOAD_TIMESTAMP:
         return found
     if found is not None and found.offset < last_fetchable:
         return found
@@ -177,12 +223,23 @@ def offset_for_timestamp(
     return None
 
 
-def legacy_offsets(partition: Partition, timestamp: int, max_offsets: int, is_consumer: bool) -> list[int]:
-    """ListOffsets v0: segment base offsets, newest first."""
+def _tier_of(partition: Partition, log: PartitionLog) -> RemoteTier | None:
+    if log.local_log_start_offset > log.log_start_offset:
+        return remote_tier_of(partition.environment.remote_tier)
+    return partition.environment.remote_tier if log.config.remote_storage_enable else None
+
+
+def legacy_offsets(
+    partition: Partition, timestamp: int, max_offsets: int, is_consumer: bool, may_block: bool = False
+) -> list[int]:
+    """ListOffsets v0: segment base offsets, newest first. Raises `StoreNeededError` unless it `may_block`."""
     with partition.lock:
         log = partition.local_log(NO_EPOCH, require_leader=True)
         high_watermark = log.high_watermark
-    offsets = legacy_offsets_before(log, timestamp, max_offsets)
+    if (tier := _tier_of(partition, log)) is None:
+        offsets = legacy_offsets_before(log, timestamp, max_offsets)
+    else:
+        offsets = tier.legacy_offsets(log, timestamp, max_offsets, may_block)
     if not is_consumer:
         return list(offsets)
     if any(offset > high_watermark for offset in offsets):

@@ -13,6 +13,7 @@ from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication import partition_reads
 from odradek.broker.replication._append_refusals import refusal_of
 from odradek.broker.replication._fetch_reads import read_entries
+from odradek.broker.replication._remote_tier import AwaitedRead, RemoteTier, remote_tier_of
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.awaited_followers import AwaitedFollowers, FollowerKey
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
@@ -35,6 +36,7 @@ from odradek.broker.replication.results import (
     LogReadResult,
     PartitionAppendResult,
 )
+from odradek.broker.replication.waiting._delayed_remote_fetch import DelayedRemoteFetch, choose_downloads
 from odradek.broker.replication.waiting.delayed_delete_records import DelayedDeleteRecords, DeleteRecordsCallback
 from odradek.broker.replication.waiting.delayed_fetch import DelayedFetch, FetchCallback, Standby
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
@@ -100,6 +102,8 @@ class ReplicaManager:
         self._selector = selector
         self.selects_replicas = selector is not None
         """Whether a consumer may be sent to another replica."""
+        self.remote_tier: RemoteTier | None = None
+        """Set at the start of a broker that has a remote store."""
         self.is_shutting_down = False
         self._scheduler = scheduler
         self._action_queue = action_queue
@@ -292,13 +296,19 @@ class ReplicaManager:
         """
         results = self.read_from_log(params, entries, True, 0, earlier)
         size = 0
-        urgent = params.max_wait_ms <= 0 or (not entries and standby is None)
+        urgent, is_remote = not entries and standby is None, False
         for _, result in results:
             if result.size:
                 size += result.size
-            elif result.basis is None and not result.is_nothing:
-                urgent = True
-        if urgent or size >= params.min_bytes:
+            elif result.basis is None:
+                if type(result) is AwaitedRead:
+                    is_remote = True
+                elif not result.is_nothing:
+                    urgent = True
+        if is_remote:
+            self._fetch_remote(params, entries, results, urgent, callback)
+            return
+        if urgent or size >= params.min_bytes or params.max_wait_ms <= 0:
             callback(results)
             return
         found = [result for _, result in results]
@@ -316,6 +326,33 @@ class ReplicaManager:
         standby.wait(operation, fetches.watch)
         if not operation.is_completed and standby.woken():
             operation.safe_try_complete()  # it woke before there was anything to be watched
+
+    def _fetch_remote(
+        self,
+        params: FetchParams,
+        entries: Sequence[FetchEntry],
+        results: list[tuple[TopicPartition, LogReadResult]],
+        urgent: bool,
+        callback: FetchCallback,
+    ) -> None:
+        """Start the downloads of a fetch. Records that are at hand wait no longer than they would without them.
+
+        As in Kafka, a fetch that has none waits for `remote.fetch.max.wait.ms`, whatever its own limit.
+        """
+        found = [result for _, result in results]
+        awaited, size = choose_downloads(params, found), sum(result.size for result in found)
+        wait_ms = remote_tier_of(self.remote_tier).max_wait_ms
+        if size:
+            wait_ms = 0 if size >= params.min_bytes else min(wait_ms, params.max_wait_ms)
+        if urgent or wait_ms <= 0:
+            for read in awaited:
+                read.request()
+            callback(results)
+            return
+        for result in found:
+            result.release()
+        operation = DelayedRemoteFetch(params, tuple(entries), found, awaited, self, callback, wait_ms)
+        self.delayed.fetch.try_complete_else_watch(operation, [tp for tp, _ in entries], has_looked=True)
 
     def expect_followers(self, partitions: Sequence[Partition]) -> None:
         """This broker leads `partitions` anew: the waits of their followers end, whose next fetch begins with them."""

@@ -6,8 +6,11 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from odradek.broker.replication._remote_tier import AwaitedRead, RemoteRead, RemoteTier, remote_tier_of
 from odradek.broker.share.dead_letters import DeadLetters
-from odradek.log.errors import LogError, StorageError
+from odradek.log._offset_moved import OffsetMovedError
+from odradek.log.errors import CorruptRecordError, LogError, OffsetOutOfRangeError, StorageError
+from odradek.log.fetch_data import FetchDataInfo
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import BatchBuilder, Header, Record, encode_record, iter_records
 from odradek.log.topic_partition import TopicPartition
@@ -20,13 +23,15 @@ if TYPE_CHECKING:
 logger = logging.getLogger("broker.share.dead_letters")
 
 GetLog = Callable[[TopicPartition], "PartitionLog | None"]
+GetTier = Callable[[], RemoteTier | None]
 
 
 class Originals:
-    """Reads records from local logs. Keeps the last batch, as consecutive letters tend to share it. Not thread-safe."""
+    """Reads records of this broker. Keeps the last batch, as consecutive letters tend to share it. Not thread-safe."""
 
-    def __init__(self, get_log: GetLog, warnings: News) -> None:
+    def __init__(self, get_log: GetLog, warnings: News, get_tier: GetTier = lambda: None) -> None:
         self._get_log = get_log
+        self._get_tier = get_tier
         self._warnings = warnings
         self._partition: TopicPartition | None = None
         self._topic_id: bytes | None = None
@@ -34,7 +39,10 @@ class Originals:
         self._records: dict[int, Record] = {}
 
     def get(self, partition: TopicPartition, offset: int, topic_id: bytes | None = None) -> Record | None:
-        """None if the record is deleted or damaged. Raises StorageError, or ApiError if the log has moved away."""
+        """None if the record is deleted or damaged.
+
+        Raises StorageError, or ApiError if the log has moved away or the record is still being downloaded.
+        """
         if partition != self._partition or topic_id != self._topic_id or offset not in self._offsets:
             log = self._get_log(partition)
             if log is None:
@@ -46,7 +54,7 @@ class Originals:
             self._offsets, self._records = range(offset, offset + 1), {}
             try:
                 self._read(log, offset)
-            except StorageError:
+            except (StorageError, ApiError):
                 self._partition = None
                 raise
             except LogError as error:
@@ -61,7 +69,10 @@ class Originals:
             )
 
     def _read(self, log: PartitionLog, offset: int) -> None:
-        found = log.read(offset, 1, min_one_message=True)
+        try:
+            found = log.read(offset, 1, min_one_message=True)
+        except OffsetMovedError:
+            found = self._read_remote(log, offset)
         try:
             data = found.records.read()
         finally:
@@ -71,6 +82,18 @@ class Originals:
             self._offsets = range(offset, batch.last_offset + 1)
             if not batch.is_control:
                 self._records = {record.offset: record for record in iter_records(batch)}
+
+    def _read_remote(self, log: PartitionLog, offset: int) -> FetchDataInfo:
+        wanted = RemoteRead(offset, log.high_watermark, 1, committed=False, is_first=True)
+        found = remote_tier_of(self._get_tier()).read(log, wanted)
+        if isinstance(found, int):
+            raise OffsetOutOfRangeError(f"the remote store has no record at offset {offset}")
+        if not isinstance(found, AwaitedRead):
+            return found
+        if found.error is ErrorCode.CORRUPT_MESSAGE:
+            raise CorruptRecordError("its object in the remote store is damaged")
+        found.request()
+        raise ApiError(ErrorCode.REPLICA_NOT_AVAILABLE, "it is being downloaded from the remote store")
 
 
 class DeadLetterBatch:

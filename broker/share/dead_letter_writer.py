@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from odradek.broker.config.share_settings import ShareSettings
 from odradek.broker.share.dead_letter_metrics import FAILURES, RECORDS, REQUESTS, DeadLetterMetrics
-from odradek.broker.share.dead_letter_records import DeadLetterBatch, GetLog, Originals
+from odradek.broker.share.dead_letter_records import DeadLetterBatch, GetLog, GetTier, Originals
 from odradek.broker.share.dead_letter_topics import DeadLetterTopic, DeadLetterTopics
 from odradek.broker.share.dead_letters import DeadLetters
 from odradek.broker.share.outbox import Job, MakeSenders, Outbox
@@ -68,11 +68,13 @@ class DeadLetterWriter:
         scheduler: Scheduler,
         clock: Clock,
         metrics: Metrics,
+        get_tier: GetTier = lambda: None,
     ) -> None:
         self._broker_id = broker_id
         self._settings_of = settings_of
         self._topics = topics
         self._get_log = get_log
+        self._get_tier = get_tier
         self._produce = produce
         self._clock = clock
         self._metrics = DeadLetterMetrics(metrics)
@@ -119,7 +121,7 @@ class DeadLetterWriter:
                 by_destination.setdefault(delivery.destination, deque()).append(delivery)
             else:
                 self._outbox.send(delivery.destination.leader, delivery)
-        originals = Originals(self._get_log, self._warnings)
+        originals = Originals(self._get_log, self._warnings, self._get_tier)
         for destination, waiting in by_destination.items():
             try:
                 while waiting:

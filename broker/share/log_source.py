@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import NamedTuple, Protocol
 
 from odradek.broker.config.share_group_keys import OffsetReset
 from odradek.broker.replication import partition_reads
+from odradek.broker.replication._remote_tier import AwaitedRead, StoreNeededError, remote_tier_of
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID, FetchParams, FetchPartitionData
 from odradek.log.errors import CorruptRecordError
 from odradek.log.fetch_data import FetchIsolation
+from odradek.log.files._memory_range import MemoryRange
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.files.handles import pread_fully
 from odradek.log.files.txn_index import AbortedTxn
@@ -23,6 +26,7 @@ from odradek.log.records.batch import (
     MIN_COUNTED_SIZE,
     TRANSACTIONAL_MASK,
 )
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
 
 _CHUNK_BYTES = 8192
@@ -50,7 +54,7 @@ class Span(NamedTuple):
     aborted batches. `records` is None if that is all there is.
     """
 
-    records: LogFileRange | None
+    records: LogFileRange | MemoryRange | None
     last_offset: int
     skipped: Sequence[tuple[int, int]]
 
@@ -62,10 +66,13 @@ class Source(Protocol):
         """With `committed`, the end is the last stable offset instead of the high watermark."""
 
     def read(self, first: int, last: int, max_bytes: int, committed: bool, is_first: bool) -> Span | None:
-        """The batches that hold the offsets, or as many as fit. With `is_first`, at least one whatever its size."""
+        """The batches that hold the offsets, or as many as fit. With `is_first`, at least one whatever its size.
+
+        None also while they are being downloaded from the remote store; the partition's fetches are checked afterwards.
+        """
 
     def reset_offset(self, reset: OffsetReset) -> int:
-        """Where a new share partition starts."""
+        """Where a new share partition starts. Raises a retriable ApiError while the remote store is searched."""
 
 
 class LogSource:
@@ -74,6 +81,9 @@ class LogSource:
     def __init__(self, partition: Partition, clock: Clock) -> None:
         self._partition = partition
         self._clock = clock
+        self._reported: ApiError | None = None
+        self._search: tuple[OffsetReset, list[int | Exception]] | None = None
+        """A search of the remote store; the list gets its result."""
 
     def bounds(self, committed: bool) -> Bounds:
         partition = self._partition
@@ -85,19 +95,41 @@ class LogSource:
     def read(self, first: int, last: int, max_bytes: int, committed: bool, is_first: bool) -> Span | None:
         wanted = FetchPartitionData(self._partition.topic_id, first, -1, max_bytes, NO_EPOCH)
         found = partition_reads.read_records(self._partition, _PARAMS[committed], wanted, max_bytes, is_first, 0, False)
+        if type(found) is AwaitedRead:
+            found.request()
+            if found.failure is not None and found.failure is not self._reported:
+                self._reported = found.failure  # once for each attempt, or the consumer would never wait
+                raise ApiError(found.failure.code, found.failure.message)
+            return None
         try:
             return span_of(found.records, first, last, found.aborted_transactions or ()) if found.size else None
         finally:
             found.release()
 
     def reset_offset(self, reset: OffsetReset) -> int:
+        if self._search is None or self._search[0] != reset:
+            self._search = None
+            try:
+                return self._find_start(reset, may_block=False)
+            except StoreNeededError:
+                self._search = reset, []
+                tier = remote_tier_of(self._partition.environment.remote_tier)
+                tier.look_up([partial(self._find_start, reset, may_block=True)], 0, self._search[1].extend)
+        if not self._search[1]:
+            raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, "the remote store is being searched for the start offset")
+        found, self._search = self._search[1][0], None
+        if isinstance(found, Exception):
+            raise found
+        return found
+
+    def _find_start(self, reset: OffsetReset, may_block: bool) -> int:
         timestamp = {"earliest": EARLIEST_TIMESTAMP, "latest": LATEST_TIMESTAMP}.get(reset.strategy)
         if timestamp is None:
             timestamp = max(0, self._clock.wall_ms() - reset.duration_ms)
         # Taken first, so that a record that is appended during the search is not passed over.
         latest = self.bounds(committed=False).end
         found = partition_reads.offset_for_timestamp(
-            self._partition, timestamp, FetchIsolation.HIGH_WATERMARK, NO_EPOCH, CONSUMER_REPLICA_ID
+            self._partition, timestamp, FetchIsolation.HIGH_WATERMARK, NO_EPOCH, CONSUMER_REPLICA_ID, may_block
         )
         return latest if found is None else found.offset
 
@@ -110,7 +142,7 @@ class _Header(NamedTuple):
     producer_id: int
 
 
-def span_of(records: LogFileRange, first: int, last: int, aborted: Sequence[AbortedTxn]) -> Span | None:
+def span_of(records: LogFileRange | MemoryRange, first: int, last: int, aborted: Sequence[AbortedTxn]) -> Span | None:
     """The batches of the range that hold the offsets. Goes beyond `last` only while it has found nothing to deliver."""
     skipped: list[tuple[int, int]] = []
     following, size = first, 0
@@ -145,14 +177,17 @@ def _is_aborted(batch: _Header, aborted: Sequence[AbortedTxn]) -> bool:
     )
 
 
-def _headers(records: LogFileRange, first: int) -> Iterator[_Header]:
+def _headers(records: LogFileRange | MemoryRange, first: int) -> Iterator[_Header]:
     """The whole batches of the range. One of an old format names only its last offset, so it has no gap before it."""
     chunk, chunk_position, position, length = b"", 0, 0, 0
     while position < records.size:
         if position + HEADER_SIZE > chunk_position + len(chunk):
             # One header is enough for a fetch of one batch, and while batches are larger than a chunk.
             size = min(_CHUNK_BYTES if 0 < length < _CHUNK_BYTES else HEADER_SIZE, records.size - position)
-            chunk = pread_fully(records.fd, size, records.position + position).ljust(HEADER_SIZE, b"\0")
+            if type(records) is MemoryRange:
+                chunk = records.read_at(position, size).ljust(HEADER_SIZE, b"\0")
+            else:
+                chunk = pread_fully(records.fd, size, records.position + position).ljust(HEADER_SIZE, b"\0")
             chunk_position = position
         fields = HEADER.unpack_from(chunk, position - chunk_position)
         offset, length, _, magic, _, attributes, last_delta, _, _, producer_id, _, _, _ = fields

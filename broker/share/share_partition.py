@@ -35,6 +35,7 @@ from odradek.broker.share.sessions import ShareSession
 from odradek.broker.share.state_sync import RETRY_MS, SharedWrites, StateSync
 from odradek.broker.share.window import AcquisitionLock, Run, Window
 from odradek.log.errors import OffsetOutOfRangeError
+from odradek.log.files._memory_range import MemoryRange
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -75,7 +76,7 @@ class Limits(NamedTuple):
 class Acquired(NamedTuple):
     """Whole batches, and the (first offset, last offset, delivery count) of those records that the member holds."""
 
-    records: LogFileRange
+    records: LogFileRange | MemoryRange
     ranges: list[tuple[int, int, int]]
     record_count: int
 
@@ -172,7 +173,7 @@ class SharePartition:
             sync.next_change()
         return end
 
-    def _read(self, limits: Limits) -> tuple[LogFileRange, int, int] | None:
+    def _read(self, limits: Limits) -> tuple[LogFileRange | MemoryRange, int, int] | None:
         """The batches of the next selection, with the first and the last offset to acquire of them."""
         settings = self._settings
         committed = settings.reads_committed
@@ -200,7 +201,9 @@ class SharePartition:
                     self._change(run, Event.ARCHIVE)
         self._window.advance()
 
-    def _take(self, session: ShareSession, records: LogFileRange, first: int, last: int) -> Acquired | None:
+    def _take(
+        self, session: ShareSession, records: LogFileRange | MemoryRange, first: int, last: int
+    ) -> Acquired | None:
         runs = acquirable(self._window.cut_out(first, last), self._sync.stored)
         if not runs:
             records.release()

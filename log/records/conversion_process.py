@@ -36,6 +36,7 @@ from odradek.log.errors import (
     UnknownCompressionError,
     UnsupportedCompressionTypeError,
 )
+from odradek.log.files._memory_range import MemoryRange
 from odradek.log.files.file_range import LogFileRange, OpenFile
 from odradek.log.files.handles import pread_fully, write_fully
 from odradek.log.helper_process import leave_signals_to_the_broker, reap, start_helper
@@ -104,7 +105,8 @@ class ConversionProcess:
     def convert(self, source: Source, magic: int, first_offset: int) -> Converted | None:
         """What `convert_here` does. Raises ConversionProcessDiedError too, also for a fault that is the process's own:
         it has no memory left, or may not have a file there."""
-        made = self._ask(_REQUEST.pack(source.position, source.size, first_offset, magic), source.fd)
+        given = _given(source.read()) if isinstance(source, MemoryRange) else source
+        made = self._ask(_REQUEST.pack(source.position, source.size, first_offset, magic), given.fd)
         if made is None:
             return None
         file, count, size = made
@@ -116,12 +118,7 @@ class ConversionProcess:
         Raises ConversionProcessDiedError.
         """
         question = pickle.dumps((config, now_ms, bytes(sent)))
-        try:
-            given = _in_memory(question)
-        except OSError as error:
-            raise ConversionProcessDiedError(
-                f"cannot create a temporary file for the conversion process: {error}"
-            ) from error
+        given = _given(question)
         made = self._ask(_REQUEST.pack(0, len(question), 0, _UP), given.fd)
         if made is None:
             return None
@@ -207,6 +204,15 @@ def _error(text: str) -> Exception:
     if kind is None:
         return ConversionProcessDiedError(f"the conversion process failed: {name}: {message}")
     return kind(message)
+
+
+def _given(data: bytes) -> OpenFile:
+    try:
+        return _in_memory(data)
+    except OSError as error:
+        raise ConversionProcessDiedError(
+            f"cannot create a temporary file for the conversion process: {error}"
+        ) from error
 
 
 def _in_memory(data: bytes = b"") -> OpenFile:

@@ -33,6 +33,13 @@ class FileRange(Protocol):
     def release(self) -> None: ...
 
 
+class InMemory(FileRange, Protocol):
+    """A range whose `fd` is -1 because its bytes are in memory."""
+
+    @property
+    def buffers(self) -> list[memoryview]: ...
+
+
 def is_file_range(part: object) -> bool:
     """Whether a part of a gather list is a file range (and not a buffer)."""
     return not isinstance(part, (bytes, bytearray, memoryview))

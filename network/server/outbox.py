@@ -5,9 +5,9 @@ from __future__ import annotations
 import errno
 import os
 from collections import deque
-from typing import Any, Final
+from typing import Any, Final, cast
 
-from odradek.network.protocol._file_range import FileRange, is_file_range
+from odradek.network.protocol._file_range import FileRange, InMemory, is_file_range
 from odradek.network.server.transport import Transport
 
 # What became of a write.
@@ -59,7 +59,9 @@ def in_page_cache(fd: int, position: int, size: int) -> bool:
 
 def read_cached(fd: int, position: int, size: int) -> bytearray | None:
     """A range that is in the page cache; None when it is not, or not in full. As with `in_page_cache`, a file system
-    that cannot tell counts as cached."""
+    that cannot tell counts as cached. None also for a range without a file."""
+    if fd < 0 and size:
+        return None
     buffer = bytearray(size)
     if not size:
         return buffer
@@ -103,6 +105,17 @@ def read_small_ranges(parts: list[Any]) -> list[Any]:
     if joined:
         out.append(b"".join(joined))
     return out
+
+
+class _ReleaseAfter:
+    """An empty range that follows the buffers of a range in memory, and releases that range once they are sent."""
+
+    __slots__ = ("release",)
+
+    size = 0
+
+    def __init__(self, sent: FileRange) -> None:
+        self.release = sent.release
 
 
 class Outbox:
@@ -180,7 +193,7 @@ class Outbox:
         more = False
         for part in parts:
             if is_file_range(part):
-                more = True
+                more = part.size > 0
                 break
             if len(gathered) == _GATHER_MAX:
                 break
@@ -199,6 +212,10 @@ class Outbox:
         if self._range_at < 0:
             if not file_range.size:
                 return self._finish_range(file_range)
+            if file_range.fd < 0:
+                self._parts[0] = _ReleaseAfter(file_range)
+                self._parts.extendleft(reversed(cast("InMemory", file_range).buffers))
+                return 0
             if not transport.supports_sendfile:
                 self._parts[0] = file_range.read()
                 file_range.release()

@@ -60,6 +60,12 @@ class DelayedOperations:
         if self.share_fetch is not None:
             self.share_fetch.check_and_complete(topic_partition)
 
+    def check_readers(self, topic_partition: TopicPartition) -> None:
+        """After a download from the remote store."""
+        self.fetch.check_and_complete(topic_partition)
+        if self.share_fetch is not None:
+            self.share_fetch.check_and_complete(topic_partition)
+
     def check_fetches_of(self, follower: Hashable) -> None:
         """After this broker has come to lead more that the follower has."""
         self.fetch.check_and_complete(follower)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import socket
 from pathlib import Path
 
 import pytest
 
+from odradek.log.files._memory_range import MemoryRange
 from odradek.network.server.outbox import BLOCKED, DONE, Outbox, read_small_ranges
 from odradek.network.server.transport import PlaintextTransport
 
@@ -89,3 +91,22 @@ def test_a_range_that_is_finished_twice_is_noticed(tmp_path: Path) -> None:
     with pytest.raises(AssertionError, match="released twice"):
         outbox._finish_range(first)
     assert (first.released, second.released) == (1, 0)
+
+
+def test_a_range_in_memory_is_sent_from_its_buffers_and_held_until_then() -> None:
+    content = memoryview(bytes(range(256)) * 4000)
+    part = MemoryRange([(content[:700_000], None), (content[700_000:], None)])
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        ours.setblocking(False)
+        outbox, transport, received = Outbox(), PlaintextTransport(ours), bytearray()
+        outbox.extend(read_small_ranges([b"head", part.slice(10), part]))
+        while outbox.write(transport) == BLOCKED:
+            assert part.read_at(699_999, 2) == content[699_999:700_001]
+            received += theirs.recv(1 << 20)
+        ours.close()
+        while data := theirs.recv(1 << 20):
+            received += data
+    assert received == b"head" + content[:10] + content
+    with pytest.raises(ValueError, match="released"):
+        part.read()

@@ -1,0 +1,252 @@
+"""The threads that read the store for clients, with their queue, their memory and the fetch quota.
+
+A download does not belong to the fetch that asked for it. It ends in the cache, so a later fetch finds it however slow
+the store is.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections import OrderedDict
+from collections.abc import Callable, Hashable, Iterable
+from functools import partial
+from typing import Final, NamedTuple
+
+from odradek.broker._tiering.chunk_cache import CachedChunk, ChunkCache
+from odradek.broker._tiering.read_metrics import ReadMetrics
+from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.quotas.rates import SimpleRate, Window
+from odradek.log._remote.store import Damaged, StoreError
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer.clock import Clock
+from odradek.timer.executor import Executor
+from odradek.timer.news import News
+from odradek.timer.scheduler import Scheduler
+
+logger = logging.getLogger("broker.tiering.reads")
+
+BACKOFF_MS: Final = 500
+"""Before a download that failed is repeated."""
+RECHECK_MS: Final = 100
+"""Between the checks of a fetch whose download could not be started."""
+_REPORTED_MS: Final = 10_000
+_MAX_FAILURES: Final = 10_000
+
+
+class Download(NamedTuple):
+    """`run` blocks. It returns the bytes of a chunk of `size`, or None if its result is kept elsewhere."""
+
+    key: Hashable
+    partition: TopicPartition
+    size: int
+    run: Callable[[], memoryview | None]
+
+
+def client_error(error: Exception) -> ApiError:
+    """What a client gets for a failed read of the store. Clients retry all but CORRUPT_MESSAGE."""
+    if isinstance(error, ApiError):
+        return error
+    if isinstance(error, Damaged):
+        return ApiError(ErrorCode.CORRUPT_MESSAGE, "An object in the remote store is damaged.")
+    if isinstance(error, StoreError):
+        return ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "The remote store cannot be read.")
+    return ApiError(ErrorCode.UNKNOWN_SERVER_ERROR)
+
+
+class ReaderPool:
+    """Thread-safe; no method blocks. `wake` checks the fetches that wait for a partition."""
+
+    def __init__(
+        self,
+        config: KafkaConfig,
+        clock: Clock,
+        scheduler: Scheduler,
+        executor: Executor,
+        metrics: ReadMetrics,
+        wake: Callable[[TopicPartition], None],
+    ) -> None:
+        self._config = config
+        self._clock = clock
+        self._scheduler = scheduler
+        self._executor = executor
+        self._metrics = metrics
+        self._wake = wake
+        self._threads = config.get_int("remote.log.reader.threads")
+        self._max_queued = config.get_int("remote.log.reader.max.pending.tasks")
+        window_ms = config.get_int("remote.log.manager.fetch.quota.window.size.seconds") * 1000
+        self._rate = SimpleRate(0, Window(config.get_int("remote.log.manager.fetch.quota.window.num"), window_ms))
+        self._warnings = News(clock)
+        self._lock = threading.Lock()
+        self._cache = ChunkCache(config.get_int("odradek.remote.fetch.cache.bytes"), clock)
+        self._queued: dict[Hashable, Download | Callable[[], None]] = {}
+        self._running: set[Hashable] = set()
+        self._failures: OrderedDict[Hashable, tuple[ApiError, int]] = OrderedDict()
+        self._to_recheck: set[TopicPartition] = set()
+        metrics.watch(
+            lambda: len(self._queued), lambda: 1 - len(self._running) / self._threads, lambda: self._cache.size
+        )
+
+    def cached(self, key: Hashable) -> CachedChunk | None:
+        with self._lock:
+            return self._cache.get(key)
+
+    @property
+    def is_overdrawn(self) -> bool:
+        """See `ChunkCache`."""
+        with self._lock:
+            return self._cache.is_overdrawn
+
+    def use(self, keys: Iterable[Hashable]) -> None:
+        """The chunks are being served, so others may take their place."""
+        with self._lock:
+            for key in keys:
+                self._cache.mark_read(key)
+        if self._queued:  # lock-free: whoever adds to it starts what can start
+            self._start_queued()
+
+    def failure(self, key: Hashable) -> ApiError | None:
+        """The error of the last attempt, if that was recent."""
+        with self._lock:
+            return self._failure_within(key, _REPORTED_MS)
+
+    def request(self, download: Download) -> None:
+        """Queue a download that a fetch waits for. Its partition is woken when there may be progress."""
+        key, is_refused = download.key, False
+        with self._lock:
+            if key in self._running:
+                return
+            if key not in self._queued and self._is_due(download):
+                is_refused = len(self._queued) >= self._max_queued
+                if not is_refused:
+                    self._rate.record(download.size, self._clock.monotonic_ms())
+                    self._queued[key] = download
+        if is_refused:
+            self._fail(download, self._queue_is_full())
+        if key not in self._start_queued():
+            self._recheck_later(download.partition)
+
+    def read_ahead(self, download: Download) -> bool:
+        """Start a download that nobody waits for. False if threads, memory or the quota are short."""
+        key = download.key
+        with self._lock:
+            if key in self._running or key in self._queued or self._cache.get(key) is not None:
+                return True
+            is_busy = self._queued or len(self._running) >= max(1, self._threads - 1)
+            if is_busy or not self._is_due(download) or not self._cache.reserve_ahead(download.size):
+                return False
+            self._rate.record(download.size, self._clock.monotonic_ms())
+            self._running.add(key)
+        self._executor.submit(partial(self._download, download, True))
+        return True
+
+    def submit(self, task: Callable[[], None]) -> None:
+        """Queue other work that reads the store. Raises `ApiError` if the queue is full."""
+        with self._lock:
+            if len(self._queued) >= self._max_queued:
+                raise self._queue_is_full()
+            self._queued[object()] = task
+        self._start_queued()
+
+    def report(self, partition: TopicPartition, error: Exception) -> ApiError:
+        """Count and log a failed read, and return the error for the client."""
+        told = client_error(error)
+        self._metrics.failed(partition.topic)
+        if self._warnings.is_new(partition, told.code):
+            level = logging.WARNING if told.code.retriable and not isinstance(error, Damaged) else logging.ERROR
+            trace = None if isinstance(error, (ApiError, StoreError)) else error
+            logger.log(level, "cannot read %s from the remote store: %s", partition, error, exc_info=trace)
+        return told
+
+    def _queue_is_full(self) -> ApiError:
+        reason = f"{self._max_queued} reads of the remote store are queued (remote.log.reader.max.pending.tasks)"
+        return ApiError(ErrorCode.REPLICA_NOT_AVAILABLE, reason)
+
+    def _failure_within(self, key: Hashable, age_ms: int) -> ApiError | None:
+        error, at_ms = self._failures.get(key, (None, 0))
+        return error if self._clock.monotonic_ms() - at_ms < age_ms else None
+
+    def _is_due(self, download: Download) -> bool:
+        if self._cache.get(download.key) is not None or self._failure_within(download.key, BACKOFF_MS):
+            return False
+        if not download.size:
+            return True
+        self._rate.bound = self._config.get_int("remote.log.manager.fetch.max.bytes.per.second")
+        now_ms = self._clock.monotonic_ms()
+        if self._rate.per_second(now_ms) <= self._rate.bound:
+            return True
+        self._metrics.throttled(self._rate.delay_ms(now_ms))
+        return False
+
+    def _start_queued(self) -> list[Hashable]:
+        """In order of arrival, except that work that needs no memory passes the downloads that wait for some."""
+        started: dict[Hashable, Callable[[], None]] = {}
+        has_room = True
+        with self._lock:
+            for key, work in list(self._queued.items()):
+                if len(self._running) >= self._threads:
+                    break
+                if not isinstance(work, Download):
+                    started[key] = partial(self._run_task, key, work)
+                elif not work.size or (has_room := has_room and self._cache.reserve(work.size)):
+                    started[key] = partial(self._download, work, False)
+                else:
+                    continue
+                del self._queued[key]
+                self._running.add(key)
+        for run in started.values():
+            self._executor.submit(run)
+        return list(started)
+
+    def _run_task(self, key: Hashable, task: Callable[[], None]) -> None:
+        try:
+            task()
+        finally:
+            with self._lock:
+                self._running.remove(key)
+            self._start_queued()
+
+    def _download(self, download: Download, is_ahead: bool) -> None:
+        began_ms, data, has_failed = self._clock.monotonic_ms(), None, False
+        try:
+            data = download.run()
+        except Exception as error:
+            has_failed = True
+            self._fail(download, error)
+        with self._lock:
+            self._running.remove(download.key)
+            if not has_failed:
+                self._failures.pop(download.key, None)
+            if data is None:
+                self._cache.cancel(download.size)
+            else:
+                self._cache.put(download.key, CachedChunk(data, is_ahead))
+        if download.size:
+            size = 0 if data is None else len(data)
+            self._metrics.downloaded(download.partition.topic, size, self._clock.monotonic_ms() - began_ms)
+        if self._queued:
+            self._start_queued()
+        self._wake(download.partition)
+
+    def _fail(self, download: Download, error: Exception) -> None:
+        told = self.report(download.partition, error)
+        with self._lock:
+            # A new object, without the traceback, which refers to the bytes that were downloaded.
+            self._failures[download.key] = ApiError(told.code, told.message), self._clock.monotonic_ms()
+            self._failures.move_to_end(download.key)
+            if len(self._failures) > _MAX_FAILURES:
+                self._failures.popitem(last=False)
+
+    def _recheck_later(self, partition: TopicPartition) -> None:
+        with self._lock:
+            is_scheduled = bool(self._to_recheck)
+            self._to_recheck.add(partition)
+        if not is_scheduled:
+            self._scheduler.schedule_once("remote-fetch-recheck", self._recheck, RECHECK_MS)
+
+    def _recheck(self) -> None:
+        with self._lock:
+            partitions, self._to_recheck = self._to_recheck, set()
+        for partition in sorted(partitions):
+            self._wake(partition)

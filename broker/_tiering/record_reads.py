@@ -1,0 +1,226 @@
+"""Serves the records below a local log start offset from memory, and names the download that a read lacks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from typing import Final, NamedTuple
+
+from odradek.broker._tiering.chunk_cache import CachedChunk
+from odradek.broker._tiering.reader_pool import Download, ReaderPool
+from odradek.broker._tiering.remote_view import View, Views, unless_expired
+from odradek.broker.replication._remote_tier import AwaitedRead, RemoteRead
+from odradek.log._remote.layout import Place
+from odradek.log._remote.manifest import Segment
+from odradek.log._remote.reader import Reader
+from odradek.log._remote.segment_index import Chunk, SegmentIndex
+from odradek.log.fetch_data import EMPTY_RANGE, FetchDataInfo
+from odradek.log.files._memory_range import MemoryRange, Piece
+from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.offset_metadata import LogOffsetMetadata
+from odradek.log.partition_log import PartitionLog
+from odradek.network.protocol.errors import ErrorCode
+
+WINDOW_BYTES: Final = 8 << 20
+"""The most that a response has of one partition, and that is read ahead of a sequential reader."""
+WINDOW_CHUNKS: Final = 16
+COPIED_BYTES: Final = 128 << 10
+"""Of a response that must not refer to the cache: about what a socket takes at once."""
+
+
+class _Step(NamedTuple):
+    """A chunk of a segment, or with None the segment's index, which is not in memory."""
+
+    segment: Segment
+    chunk: Chunk | None
+
+    @property
+    def key(self) -> tuple[str, int]:
+        return self.segment.name, -1 if self.chunk is None else self.chunk.last_offset
+
+
+class _MissingIndexError(Exception):
+    def __init__(self, segment: Segment) -> None:
+        self.segment = segment
+
+
+class _CachedIndexes(Reader):
+    """A reader whose `aborted` does not block: it raises `_MissingIndexError`."""
+
+    def __init__(self, reader: Reader) -> None:
+        super().__init__(reader.store)
+        self._reader = reader
+
+    def index(self, place: Place, segment: Segment) -> SegmentIndex:
+        index = self._reader.cached_index(place, segment)
+        if index is None:
+            raise _MissingIndexError(segment)
+        return index
+
+
+class _Found(NamedTuple):
+    """Consecutive chunks in memory, with the part of each that belongs to the read."""
+
+    view: View
+    steps: list[_Step]
+    pieces: list[Piece]
+    first: CachedChunk
+    first_batch_size: int
+    end_offset: int
+    aborted: list[AbortedTxn] | None
+
+
+class _Missing(NamedTuple):
+    """The next download of a read. With a view, the chunks from `offset` on can be read ahead."""
+
+    download: Download
+    view: View | None = None
+    offset: int = 0
+
+
+class RecordReads:
+    """Thread-safe; no method blocks."""
+
+    def __init__(self, views: Views, reader: Reader, pool: ReaderPool) -> None:
+        self._views = views
+        self._reader = reader
+        self._indexes = _CachedIndexes(reader)
+        self._pool = pool
+
+    def read(self, log: PartitionLog, wanted: RemoteRead) -> FetchDataInfo | AwaitedRead | int:
+        """See `RemoteTier.read`."""
+        info = FetchDataInfo(LogOffsetMetadata(wanted.offset), EMPTY_RANGE, False, [] if wanted.committed else None)
+        if wanted.offset >= wanted.limit or not (wanted.max_bytes > 0 or wanted.is_first):
+            return info
+        found = self._find(log, wanted)
+        if isinstance(found, int):
+            return found
+        if isinstance(found, _Missing):
+            failure = self._pool.failure(found.download.key)
+            awaited = AwaitedRead(ErrorCode.NONE if failure is None else failure.code)
+            awaited.failure, awaited.max_bytes = failure, min(wanted.max_bytes, WINDOW_BYTES)
+            awaited.request = partial(self._request, log, wanted)
+            return awaited
+        size = min(wanted.max_bytes, WINDOW_BYTES)
+        if wanted.is_first or found.first_batch_size <= wanted.max_bytes:
+            size = max(size, found.first_batch_size)
+        elif not wanted.takes_part:
+            return info
+        records = MemoryRange(found.pieces).slice(size)
+        if self._pool.is_overdrawn:
+            if not (wanted.is_first or wanted.takes_part):
+                return info
+            records = MemoryRange([(memoryview(records.read_at(0, max(COPIED_BYTES, found.first_batch_size))), None)])
+        self._pool.use(step.key for step in found.steps)
+        self._read_ahead(log, found.view, found.end_offset, WINDOW_BYTES if found.first.is_ahead else 1)
+        info.records, info.aborted_transactions = records, found.aborted
+        return info
+
+    def _request(self, log: PartitionLog, wanted: RemoteRead) -> bool:
+        if not log.log_start_offset <= wanted.offset < log.local_log_start_offset:
+            return True
+        try:
+            found = self._find(log, wanted)
+        except Exception:
+            return True  # the read will report it
+        if not isinstance(found, _Missing):
+            return True
+        self._pool.request(found.download)
+        if found.view is not None:
+            self._read_ahead(log, found.view, found.offset, 1)
+        return False
+
+    def _find(self, log: PartitionLog, wanted: RemoteRead) -> _Found | _Missing | int:
+        offset, local_start = wanted.offset, log.local_log_start_offset
+        view = self._views.known(log)
+        if view is None or not view.covers(offset, offset + 1):
+            return self._refresh(log, offset, offset + 1)
+        end = min(wanted.limit, view.end)
+        steps: list[_Step] = []
+        pieces: list[Piece] = []
+        first, first_size, room, reached = None, 0, min(wanted.max_bytes, WINDOW_BYTES), offset
+        for step in self._steps(view, offset, min(end, local_start)):
+            chunk = step.chunk
+            cached = None if chunk is None else self._pool.cached(step.key)
+            if first is None and (chunk is None or cached is None):
+                download = self._download(log, view, step)
+                return _Missing(download) if chunk is None else _Missing(download, view, chunk.last_offset + 1)
+            # Only the first chunk is cut, so that the next fetch begins with a chunk and no header has to be walked.
+            if chunk is None or cached is None or (first is not None and chunk.size > room):
+                break
+            start, stop = 0, chunk.size if chunk.last_offset < end else cached.batch_at(end)[0]
+            if first is None:
+                first, (start, first_size) = cached, cached.batch_at(offset)
+            if start >= stop:
+                break
+            steps.append(step)
+            pieces.append((cached.data[start:stop], cached))
+            room, reached = room - (stop - start), min(chunk.last_offset + 1, end)
+            if len(steps) == WINDOW_CHUNKS:
+                break
+        if first is None or not pieces:
+            return max(offset, min(end, local_start))  # the offsets up to there have no records
+        aborted = self._aborted(log, view, offset, reached) if wanted.committed else None
+        if isinstance(aborted, _Missing):
+            return aborted
+        return _Found(view, steps, pieces, first, first_size, reached, aborted)
+
+    def _steps(self, view: View, start: int, end: int) -> Iterator[_Step]:
+        """The chunks that hold the offsets from `start` up to `end`."""
+        segments = view.manifest.segments
+        for position in range(view.manifest.position_of(start), len(segments)):
+            segment = segments[position]
+            if segment.base_offset >= end or start >= end:
+                return
+            if not segment.size:
+                continue
+            index = self._reader.cached_index(view.remote.place, segment)
+            if index is None:
+                yield _Step(segment, None)
+                continue
+            for number in range(index.position_of(start), len(index.chunks)):
+                yield _Step(segment, index.chunks[number])
+                if index.chunks[number].last_offset + 1 >= end:
+                    return
+
+    def _aborted(self, log: PartitionLog, view: View, start: int, end: int) -> list[AbortedTxn] | _Missing:
+        """A transaction's marker may be in a later remote segment, or only in the local log."""
+        try:
+            remote = self._indexes.aborted(view.remote.place, view.manifest, start, end)
+        except _MissingIndexError as missing:
+            return _Missing(self._download(log, view, _Step(missing.segment, None)))
+        found = [txn for txn in remote if txn.last_offset < view.end]
+        covered = view.manifest.position_of(view.end)
+        if covered and view.manifest.segments[covered - 1].stable_offset >= end:
+            return found
+        local = log.local
+        later = log.reading(lambda: local.collect_aborted(start, end, local.segments.higher(-1)))
+        # Read afterwards: a segment that was deleted meanwhile took its markers along.
+        if (local_start := log.local_log_start_offset) > view.end:
+            return self._refresh(log, start, local_start)
+        return found + [txn for txn in later if txn.last_offset >= view.end]
+
+    def _read_ahead(self, log: PartitionLog, view: View, offset: int, size: int) -> None:
+        steps = self._steps(view, offset, min(view.end, log.local_log_start_offset))
+        for _, step in zip(range(WINDOW_CHUNKS), steps, strict=False):
+            is_there = self._pool.cached(step.key) is not None or self._pool.read_ahead(self._download(log, view, step))
+            size -= step.segment.size if step.chunk is None else step.chunk.size
+            if size <= 0 or not is_there:
+                return
+
+    def _download(self, log: PartitionLog, view: View, step: _Step) -> Download:
+        remote, (segment, chunk) = view.remote, step
+
+        def run() -> memoryview | None:
+            if chunk is not None:
+                return unless_expired(remote, segment, partial(self._reader.read, remote.place, segment, [chunk]))
+            unless_expired(remote, segment, partial(self._reader.index, remote.place, segment))
+            return None
+
+        return Download(step.key, log.topic_partition, 0 if chunk is None else chunk.size, run)
+
+    def _refresh(self, log: PartitionLog, start: int, end: int) -> _Missing:
+        def run() -> None:
+            self._views.refreshed(log, start, end)
+
+        return _Missing(Download((log.topic_partition, log.topic_id), log.topic_partition, 0, run))
