@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from odradek.broker._tiering.probed_store import ProbedStore
 from odradek.broker._tiering.shared import Tiering
+from odradek.broker.assembly._remote_reads import start_remote_reads
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.http.health import Health
@@ -49,3 +50,4 @@ def start_tiering(
     context: BrokerContext, tiering: Tiering, scheduler: Scheduler, started: Started, health: Health
 ) -> None:
     """Called when the replica manager and the controller exist, before the first request is served."""
+    start_remote_reads(context, scheduler, started, tiering.remote_logs)
