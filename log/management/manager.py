@@ -220,6 +220,7 @@ class LogManager:
 
     def _add_loaded(self, log: PartitionLog) -> None:
         if log.is_deleting:
+            self._configs.forget(log.topic_partition.topic)  # the name may come to mean another topic
             self._deletions.add(log)
         else:
             self.moves.add_found(log)

@@ -220,3 +220,14 @@ def test_producers_expire_by_their_check_interval_from_the_start(tmp_path: Path)
     assert not log.producers.is_empty
     broker.tick(1)
     assert log.producers.is_empty
+
+
+def test_a_deleted_log_found_at_the_start_does_not_set_the_configs_of_a_later_topic(tmp_path: Path) -> None:
+    manager = Broker(tmp_path).start()
+    new(manager, A0)
+    manager.async_delete(A0)
+    manager.shutdown()
+    broker = Broker(tmp_path)
+    manager = broker.start()
+    broker.topic_configs["a"] = {"retention.ms": "-1"}
+    assert new(manager, A0).config.retention_ms == -1
