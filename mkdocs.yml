@@ -78,6 +78,7 @@ nav:
       - Overview: concepts/README.md
       - Request handling: concepts/requests.md
       - The log: concepts/log.md
+      - Tiered storage: concepts/tiered-storage.md
       - Timers and purgatories: concepts/timers.md
       - Replication: concepts/replication.md
       - The controller: concepts/controller.md

@@ -85,6 +85,7 @@ SYSTEM_OR_LONG = {
     "spark/test_stream.py": SYSTEM,
     "spark/test_stream.py::test_a_kill_in_the_first_batches": LONG,
     "tiering/": LONG,
+    "tiering/test_tasks.py": SYSTEM,
     "zookeeper/": LONG,
 }
 """For tests outside the default tier, by the start of `file::test`. The longest match decides; without one, system."""

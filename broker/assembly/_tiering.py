@@ -5,6 +5,7 @@ from __future__ import annotations
 from odradek.broker._tiering.probed_store import ProbedStore
 from odradek.broker._tiering.shared import Tiering
 from odradek.broker.assembly._remote_reads import start_remote_reads
+from odradek.broker.assembly._remote_tasks import start_remote_tasks
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.http.health import Health
@@ -51,3 +52,4 @@ def start_tiering(
 ) -> None:
     """Called when the replica manager and the controller exist, before the first request is served."""
     start_remote_reads(context, scheduler, started, tiering.remote_logs)
+    start_remote_tasks(context, tiering, started, health)

@@ -34,8 +34,9 @@ class TopicConfigs:
             return self._keep(topic, self._overrides.get(topic, overrides))
 
     def overrides(self, topic: str) -> Mapping[str, str]:
-        """The known overrides of a topic that has a log here."""
-        return self._overrides.get(topic, {})
+        """The overrides of `topic`. Those that had to be read are not kept: its last log may be gone by now."""
+        known = self._overrides.get(topic)
+        return self._read(topic) if known is None else known
 
     def update(self, topic: str, overrides: Mapping[str, str]) -> LogConfig:
         """Take new overrides; they are kept only for a topic that was asked for."""

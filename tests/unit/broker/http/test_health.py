@@ -47,6 +47,16 @@ def test_one_problem_is_enough(name: str) -> None:
     assert ready(health) == (503, {**dict.fromkeys(CHECKS, "ok"), name: "gone"})
 
 
+def test_a_warning_is_shown_and_leaves_the_broker_ready() -> None:
+    health, problems = Health(), [None, "the store is down"]
+    for each in CHECKS:
+        health.add(each, lambda: None)
+    health.add_warning("tiered storage", problems.pop)
+    responses = [asyncio.run(health.ready(ASKED)) for _ in range(2)]
+    shown = [(each.status, json.loads(each.body).get("warnings")) for each in responses]
+    assert shown == [(200, {"tiered storage": "the store is down"}), (200, None)]
+
+
 def test_a_check_that_fails_is_a_problem() -> None:
     health = Health()
 

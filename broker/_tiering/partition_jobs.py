@@ -1,0 +1,133 @@
+"""The two recurring jobs of a tiered partition: the leader's work in the store, and retention on every replica.
+
+They run in different pools, so slow uploads do not keep other partitions from freeing their disks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from functools import partial
+
+from odradek.broker._tiering.copy_quota import CopyQuota
+from odradek.broker._tiering.jobs import JobPool
+from odradek.broker._tiering.retries import Retries
+from odradek.broker._tiering.settings import TieringSettings
+from odradek.broker._tiering.task_metrics import TaskMetrics
+from odradek.broker.replication.partition import Partition
+from odradek.log._remote.manifest import Manifest
+from odradek.log._remote.remote_logs import RemoteLogs
+from odradek.log._remote.retention import apply_local_retention, apply_total_retention
+from odradek.log._remote.task import LeaderTask
+from odradek.log._remote.writer import Deposed, Leadership
+from odradek.log.partition_log import PartitionLog
+from odradek.timer.chance import Chance
+
+_AFTER_UPLOAD_MS = 1_000
+"""How soon local retention follows an upload."""
+
+
+@dataclass(frozen=True, slots=True)
+class Shared:
+    """What the jobs of all partitions use."""
+
+    remote_logs: RemoteLogs
+    settings: Callable[[], TieringSettings]
+    copiers: JobPool
+    expirers: JobPool
+    quota: CopyQuota
+    metrics: TaskMetrics
+    chance: Chance
+    describe: Callable[[str], tuple[int, Mapping[str, str]]]
+    """A topic's partition count and configs."""
+
+
+class PartitionJobs:
+    """Lives as long as this broker has the partition, from when it was first tiered."""
+
+    def __init__(self, partition: Partition, shared: Shared) -> None:
+        self.partition = partition
+        self.leadership: Leadership | None = None
+        self._shared = shared
+        self._is_closed = False
+        self._is_tiered: bool | None = None
+        self._task: LeaderTask | None = None
+        self._copying = Retries(f"{partition.topic_partition}: the upload task", shared.settings)
+        self._expiring = Retries(f"{partition.topic_partition}: the retention task", shared.settings)
+
+    def update(self) -> None:
+        """Notice a new role or config. For one thread."""
+        partition, before = self.partition, self.leadership
+        if before is None or not before.holds():
+            with partition.lock:
+                log, epoch = partition.leader_log(), partition.leader_epoch
+            self.leadership = None if log is None else self._new_leadership(log, epoch)
+        log = partition.log
+        is_tiered = log is not None and log.config.remote_storage_enable
+        if self.leadership is not before or is_tiered != self._is_tiered:
+            self._is_tiered = is_tiered
+            self._shared.copiers.schedule(self._copy)
+            self._shared.expirers.schedule(self._expire)
+
+    def close(self) -> None:
+        """From now on the jobs leave the log alone, even one that is waiting for the store."""
+        self._is_closed = True
+
+    @property
+    def problem(self) -> str | None:
+        return self._copying.problem or self._expiring.problem
+
+    def _new_leadership(self, log: PartitionLog, epoch: int) -> Leadership:
+        partition = self.partition
+
+        def holds() -> bool:
+            return not self._is_closed and partition.leader_log() is log and partition.leader_epoch == epoch
+
+        def adopt(manifest: Manifest, snapshot: bytes) -> bool:
+            with partition.lock:
+                if not holds() or log.log_start_offset != log.log_end_offset:
+                    return False
+                start = max(log.log_start_offset, manifest.log_start_offset)
+                partition.start_after_remote(manifest.end_offset, start, manifest.epochs, snapshot)
+                log.maybe_assign_epoch_start_offset(epoch, manifest.end_offset)
+                partition.leader_epoch_start_offset = manifest.end_offset
+                partition.end_rests()
+            partition.environment.delayed.check_all(partition.topic_partition)
+            return True
+
+        return Leadership(log, epoch, holds, adopt, partial(self._shared.describe, partition.topic_partition.topic))
+
+    def _copy(self) -> Iterator[float]:
+        shared, leadership = self._shared, self.leadership
+        with self._copying.attempt():
+            if leadership is None:
+                self._task = None
+                return
+            if self._task is None or self._task.leadership is not leadership:
+                logs, count = shared.remote_logs, partial(shared.metrics.count, leadership.log.topic_partition.topic)
+                self._task = LeaderTask(logs.of(leadership.log), logs.reader, leadership, shared.chance, count)
+            try:
+                for size in self._task.run(shared.settings().delete_delay_ms):
+                    yield from shared.quota.pay(size)
+            except Deposed:
+                if not leadership.holds():
+                    return
+                raise  # the store knows of a later leader, and this broker does not
+        if self._task is not None and self._task.has_more:
+            shared.copiers.schedule(self._copy)
+            shared.expirers.schedule(self._expire, min(shared.settings().task_interval_ms, _AFTER_UPLOAD_MS))
+        elif leadership is not None and leadership.holds():
+            shared.copiers.schedule(self._copy, self._copying.delay_ms)
+
+    def _expire(self) -> Iterator[float]:
+        shared, log, leadership = self._shared, self.partition.log, self.leadership
+        with self._expiring.attempt():
+            if self._is_closed or log is None or not log.config.remote_storage_enable:
+                return
+            remote = shared.remote_logs.of(log)
+            if leadership is not None and apply_total_retention(leadership, remote.manifest):
+                self.partition.environment.delayed.check_all(log.topic_partition)
+                shared.copiers.schedule(self._copy)
+            yield 0
+            apply_local_retention(log, remote, lambda: not self._is_closed and self.partition.log is log)
+        shared.expirers.schedule(self._expire, self._expiring.delay_ms)

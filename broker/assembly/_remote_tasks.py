@@ -1,0 +1,37 @@
+"""Starts the background tasks of tiered storage: uploads, retention, and the removal of deleted topics."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+
+from odradek.broker._tiering.deleted_topics import DeletedTopics, existing_topic_ids
+from odradek.broker._tiering.settings import TieringSettings
+from odradek.broker._tiering.shared import Tiering
+from odradek.broker._tiering.tasks import RemoteTasks
+from odradek.broker.http.health import Health
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.stopping import Started
+
+
+def start_remote_tasks(context: BrokerContext, tiering: Tiering, started: Started, health: Health) -> None:
+    replicas, cache, logs = context.replica_manager, context.metadata_cache, tiering.remote_logs
+    clock, chance = context.clock, context.chance
+
+    def settings() -> TieringSettings:
+        return tiering.settings
+
+    def describe(topic: str) -> tuple[int, Mapping[str, str]]:
+        return cache.partition_count(topic) or 1, replicas.log_manager.topic_overrides(topic)
+
+    def problem() -> str | None:
+        first, *others = [*tasks.problems(), *filter(None, [deleted.retries.problem])] or [None]
+        return f"{first} (and {len(others)} more)" if others else first
+
+    tasks = RemoteTasks(logs, replicas.partitions, describe, settings, clock, chance, context.metrics, context.workers)
+    existing = partial(existing_topic_ids, context.zk, context.controller)
+    deleted = DeletedTopics(logs, lambda: context.is_controller, existing, cache, tasks.expirers, settings, clock)
+    tasks.expirers.schedule(deleted.run)
+    health.add_warning("tiered storage", problem)
+    started.add("remote tasks", tasks.shutdown)
+    tasks.start()
