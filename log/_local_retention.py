@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from odradek.log._offset_moved import OffsetMovedError
 from odradek.log._remote_start import producer_snapshot_at, sync_start
 from odradek.log.files.segment import LogSegment
 from odradek.log.management.retention import deletable, delete_oldest, over_size, too_old
@@ -63,7 +64,10 @@ def _end_of(log: PartitionLog, segment: LogSegment) -> int:
 
 def _sync_state(log: PartitionLog, start: int, truncations: int) -> bool:
     """Make durable what recovery could learn only from the segments below `start`; False if the log has changed."""
-    snapshot = producer_snapshot_at(log, start)
+    try:
+        snapshot = producer_snapshot_at(log, start)
+    except OffsetMovedError:
+        return False
     with log.lock:
         if log.offline or log.local.truncations != truncations or not log.config.remote_storage_enable:
             return False

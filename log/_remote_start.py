@@ -7,6 +7,7 @@ import logging
 import os
 from collections.abc import Sequence
 
+from odradek.log._offset_moved import OffsetMovedError
 from odradek.log.errors import CorruptSnapshotError, LogError
 from odradek.log.files._start_checkpoint import write_start
 from odradek.log.files.checkpoint import fsync_directory
@@ -88,9 +89,13 @@ def sync_start(log: PartitionLog, log_start_offset: int) -> None:
 def producer_snapshot_at(log: PartitionLog, offset: int) -> bytes:
     """The producer state just before `offset`, from the nearest snapshot and the local batches after it.
 
-    Takes no lock, so the caller checks that the log was not truncated meanwhile. Raises `StorageError`.
+    Takes no lock, so the caller checks that the log was not truncated meanwhile. Raises `OffsetMovedError` if
+    the segments before `offset` are gone, and `StorageError`.
     """
-    return log.reading(lambda: _replay(log, offset))
+    snapshot = log.reading(lambda: _replay(log, offset))
+    if offset < (log.local.segments.first_base_offset or 0):
+        raise OffsetMovedError(f"{log.topic_partition}: offset {offset} is below the first local segment")
+    return snapshot
 
 
 def _replay(log: PartitionLog, offset: int) -> bytes:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.replication.follower._rebuilds import Rebuilds
 from odradek.log._remote.remote_logs import RemoteLogs
 from odradek.log._remote.store import Store
 
@@ -19,6 +20,7 @@ class Tiering:
         """Lock-free: replaced in one step when a dynamic config changes."""
         self.listeners: list[Callable[[TieringSettings], None]] = []
         """Called with the new settings, for parts that have copied a value."""
+        self.rebuilds: Rebuilds | None = None
         self.remote_logs = RemoteLogs(store, cluster_id, self.settings.index_cache_bytes)
 
     def reconfigure(self) -> None:

@@ -78,6 +78,7 @@ def make_storage(context: BrokerContext, scheduler: Scheduler, logs: LogManager,
         broker_epoch=lambda: context.broker_epoch,
         workers=context.workers,
         wrap=context.peer_security.inter_broker,
+        rebuilds=None if context.tiering is None else context.tiering.rebuilds,
     )
     slots = config.get_int("max.incremental.fetch.session.cache.slots")
     sessions = FetchSessionCache(slots, context.clock, context.chance, context.metrics)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from odradek.broker._tiering.follower_rebuilds import MAX_THREADS, METERS, FollowerRebuilds
+from odradek.broker._tiering.jobs import JobPool
 from odradek.broker._tiering.probed_store import ProbedStore
 from odradek.broker._tiering.shared import Tiering
 from odradek.broker.assembly._remote_reads import start_remote_reads
@@ -36,7 +38,29 @@ def open_tiering(context: BrokerContext, scheduler: Scheduler, started: Started,
         probed.probe_at_start(scheduler)
     except UnsuitableStore as error:
         raise ConfigError(f"{SETTING} cannot be honoured: {error}") from None
-    return Tiering(context.config, probed, context.cluster_id)
+    tiering = Tiering(context.config, probed, context.cluster_id)
+    tiering.rebuilds = _start_rebuilds(context, tiering, started)
+    return tiering
+
+
+def _start_rebuilds(context: BrokerContext, tiering: Tiering, started: Started) -> FollowerRebuilds:
+    threads = min(MAX_THREADS, tiering.settings.task_threads)
+    pool = JobPool("remote-log-follower", threads, context.clock, context.workers)
+    for name in METERS:
+        context.metrics.meter("kafka.server", "BrokerTopicMetrics", name)
+
+    def count(topic: str, meter: str) -> None:
+        context.replica_manager.metrics.mark(topic, meter)
+
+    def stop() -> None:
+        """Does not wait: the workers only read, and the fetchers have stopped."""
+        for worker in pool.workers:
+            worker.request_stop()
+
+    started.add("follower rebuilds", stop)
+    for worker in pool.workers:
+        worker.start()
+    return FollowerRebuilds(tiering.remote_logs, pool, count, context.clock)
 
 
 def _configured(config: KafkaConfig) -> Store:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication.action_queue import ActionQueue
+from odradek.broker.replication.follower._rebuilds import Rebuilds
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.follower.fetcher_manager import FetcherId, FetcherManager
 from odradek.broker.replication.follower.fetcher_metrics import fetcher_meter
@@ -49,6 +50,7 @@ def make_replica_manager(
     broker_epoch: Callable[[], int],
     workers: Workers,
     wrap: SocketWrapper | None = None,
+    rebuilds: Rebuilds | None = None,
 ) -> ReplicaManager:
     """`wrap` secures the connections to leaders."""
     names = ("Produce", "Fetch", "DeleteRecords", "ElectLeader")
@@ -75,7 +77,7 @@ def make_replica_manager(
     partitions = Partitions(metadata_cache.contains)
     replica_metrics = ReplicaMetrics(metrics, partitions.has_topic)
     traffic = ReplicaTraffic(partitions, ReplicationThrottles(config, clock, metrics), replica_metrics)
-    side = FollowerSide(partitions, traffic, config.version, delayed.fetch.check_and_complete)
+    side = FollowerSide(partitions, traffic, config.version, delayed.fetch.check_and_complete, rebuilds)
     selector_class = config.get_optional_str("replica.selector.class")
     return ReplicaManager(
         config,

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterable
 from pathlib import Path
 
 from odradek.log.files.names import segment_bases
+from tests.support import wire
 from tests.support.cluster import Broker
+from tests.support.polling import eventually
 
 QUICK = {
     "remote.log.storage.system.enable": "true",
@@ -46,3 +49,17 @@ def local_start(broker: Broker, topic: str, partition: int = 0) -> int:
     """The base offset of the first segment on the broker's disk; -1 if it has none."""
     folders = (parent / f"{topic}-{partition}" for parent in broker.log_dirs)
     return min((base for each in folders for _, names in _walk(each) for base in segment_bases(names)), default=-1)
+
+
+def write(broker: Broker, topic: str, count: int, label: str = "record") -> list[bytes]:
+    """Produce `count` batches of one record of 1 kB to partition 0, which `broker` leads; returns the values."""
+    values = [f"{label}-{number}".encode().ljust(1000) for number in range(count)]
+    for value in values:
+        assert wire.produce(broker, topic, wire.batch([value])).error_code == 0
+    return values
+
+
+def wait_tiered(brokers: Iterable[Broker], topic: str, offset: int) -> None:
+    """Until these replicas of partition 0 have no segment below `offset` on their disks."""
+    for broker in brokers:
+        eventually(lambda each=broker: local_start(each, topic) >= offset, broker.log_tail)

@@ -21,9 +21,10 @@ class InitialFetchState(NamedTuple):
 class ReplicaState(Enum):
     TRUNCATING = "truncating"
     FETCHING = "fetching"
+    REBUILDING = "waiting for the remote store"
 
 
-_TRUNCATING, _FETCHING = ReplicaState
+_TRUNCATING, _FETCHING = ReplicaState.TRUNCATING, ReplicaState.FETCHING
 
 
 @dataclass(slots=True, unsafe_hash=True)  # a frozen one takes five times as long to create

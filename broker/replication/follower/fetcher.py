@@ -11,10 +11,12 @@ from __future__ import annotations
 
 import logging
 import threading
+from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
 from odradek.broker.config.versions import MetadataVersion
+from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState, ReplicaState
 from odradek.broker.replication.follower.fetch_states import FetchStates, Wanted
 from odradek.broker.replication.follower.fetcher_metrics import FetcherLagMetrics
@@ -71,6 +73,7 @@ class FollowerSide:
     traffic: ReplicaTraffic
     version: MetadataVersion
     on_high_watermark: Callable[[TopicPartition], object]
+    rebuilds: Rebuilds | None = None
 
 
 class ReplicaFetcher:
@@ -96,6 +99,8 @@ class ReplicaFetcher:
         self._traffic = side.traffic
         self._version = side.version
         self._on_high_watermark = side.on_high_watermark
+        self._rebuilds = side.rebuilds
+        self._rebuilt: deque[tuple[TopicPartition, int, Finish]] = deque()  # lock-free: single appends and pops
         self._failed = failed
         self._clock = clock
         self._failures = News(clock)
@@ -186,6 +191,8 @@ class ReplicaFetcher:
 
     def step(self) -> int:
         """One round. Returns how long to wait before the next one, 0 for not at all."""
+        while self._rebuilt:
+            self._finish_rebuild(*self._rebuilt.popleft())
         self._truncate()
         fetched = self._fetch()
         moved, self._moved_high_watermarks = self._moved_high_watermarks, []
@@ -251,7 +258,7 @@ class ReplicaFetcher:
         self._states.put_last(
             tp,
             state.with_(
-                fetch_offset=target.offset,
+                fetch_offset=min(target.offset, log.log_end_offset),
                 state=ReplicaState.FETCHING if done else ReplicaState.TRUNCATING,
                 last_fetched_epoch=-1 if latest is None else latest,
             ),
@@ -335,8 +342,14 @@ class ReplicaFetcher:
         error = ErrorCode.of(answer.error_code)
         if error is ErrorCode.OFFSET_OUT_OF_RANGE:
             self._on_out_of_range(tp, state)
+        elif error is ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE and self._rebuilds is not None:
+            self._begin_rebuild(tp, state, self._rebuilds, answer.high_watermark)
         elif error is ErrorCode.FENCED_LEADER_EPOCH:
             self._on_fenced(tp, asked.current_leader_epoch)
+        elif error is ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE:
+            if self._failures.is_new(tp, error):
+                logger.error("%s: the next records are in the remote store, and this broker has none", tp)
+            self._delay(tp)
         else:
             logger.log(_LEVELS.get(error, logging.WARNING), "%s: the leader returned %s", tp, error.name)
             self._delay(tp)
@@ -390,7 +403,7 @@ class ReplicaFetcher:
                     log.log_end_offset,
                 )
                 partition.truncate_to(leader_end)
-                self._restart_at(tp, state, log, leader_end, lag=0)
+                self._restart_at(tp, state, log, log.log_end_offset, lag=leader_end - log.log_end_offset)
                 return
             leader_start = self._leader.offset(tp, EARLIEST, epoch)
             offset = max(leader_start, log.log_end_offset)
@@ -411,6 +424,35 @@ class ReplicaFetcher:
         except (OSError, ProtocolError) as error:
             self._log_failure("listing offsets", error)
             self._delay(tp)
+
+    def _begin_rebuild(self, tp: TopicPartition, state: PartitionFetchState, rebuilds: Rebuilds, end: int) -> None:
+        partition, epoch = self._partitions.get(tp), state.current_leader_epoch
+
+        def done(finish: Finish) -> None:
+            self._rebuilt.append((tp, epoch, finish))
+            self._worker.wake()
+
+        if partition is not None and rebuilds.begin(partition, self._leader, epoch, done):
+            self._states.put_last(tp, state.with_(state=ReplicaState.REBUILDING, lag=max(1, end - state.fetch_offset)))
+        else:
+            self._delay(tp)
+
+    def _finish_rebuild(self, tp: TopicPartition, epoch: int, finish: Finish) -> None:
+        with self._lock:
+            state, log = self._states.get(tp), self._partitions.get_log(tp)
+            if state is None or state.state is not ReplicaState.REBUILDING or state.current_leader_epoch != epoch:
+                return
+            try:
+                finish()
+            except Exception:
+                logger.exception("%s: cannot continue after the remote segments", tp)
+                log = None
+            if log is None:
+                self._mark_failed(tp)
+                return
+            self._restart_at(tp, state, log, log.log_end_offset, state.lag or 0)
+            if log.log_end_offset == state.fetch_offset:
+                self._delay(tp)
 
     def _restart_at(
         self, tp: TopicPartition, state: PartitionFetchState, log: PartitionLog, offset: int, lag: int

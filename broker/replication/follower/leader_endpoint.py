@@ -37,7 +37,7 @@ class LeaderEndpoint(Protocol):
         ...
 
     def offset(self, tp: TopicPartition, timestamp: int, current_leader_epoch: int) -> int:
-        """The leader's log end (-1) or log start (-2); raises the partition's error."""
+        """The leader's log end (-1), log start (-2) or local log start (-4); raises the partition's error."""
         ...
 
     def epoch_end_offsets(

@@ -13,6 +13,8 @@ from typing import NamedTuple
 from odradek.broker.replication.follower.truncation_target import truncation_target
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
+from odradek.log._offset_moved import OffsetMovedError
+from odradek.log._remote_start import producer_snapshot_at
 from odradek.log.fetch_data import FetchIsolation
 from odradek.log.management.manager import LogManager
 from odradek.log.offset_metadata import LogOffsetMetadata
@@ -125,6 +127,8 @@ def _use(partition: Partition, future: PartitionLog) -> None:
 
 def _align(partition: Partition, current: PartitionLog, future: PartitionLog) -> None:
     """Cut the future log to what it has in common with the current one."""
+    if current.config.remote_storage_enable and _skip_remote(partition, current, future):
+        return
     if future.log_end_offset < current.log_start_offset:
         partition.truncate_fully_and_start_at(current.log_start_offset, is_future=True)
         return
@@ -143,8 +147,22 @@ def _align(partition: Partition, current: PartitionLog, future: PartitionLog) ->
             return
 
 
+def _skip_remote(partition: Partition, current: PartitionLog, future: PartitionLog) -> bool:
+    """Continue the future log at the local log start offset if it ends below it. The store is not needed for that."""
+    with current.lock:
+        start, offset = current.log_start_offset, current.local_log_start_offset
+        if offset <= max(start, future.log_end_offset) or not future.config.remote_storage_enable:
+            return False
+        epochs, producers = current.leader_epoch_cache.entries, producer_snapshot_at(current, offset)
+    partition.start_after_remote(offset, start, epochs, producers, is_future=True)
+    return True
+
+
 def _read(log: PartitionLog, offset: int, max_bytes: int) -> bytes:
-    found = log.read(offset, max_bytes, FetchIsolation.LOG_END, min_one_message=True)
+    try:
+        found = log.read(offset, max_bytes, FetchIsolation.LOG_END, min_one_message=True)
+    except OffsetMovedError:
+        return b""  # local retention came first; the next `_align` skips those offsets
     try:
         return found.records.read()
     finally:

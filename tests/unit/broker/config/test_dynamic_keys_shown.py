@@ -30,6 +30,8 @@ REPLICATION = "tests/contract/test_dynamic_replication.py"
 ALONE = f"{REPLICATION}::test_a_leader_alone_and_a_broker_that_was_not_in_sync"
 TRUSTED = f"{TLS}::test_who_is_trusted_is_changed_while_the_broker_runs"
 SECURED = f"{TLS}::test_a_listener_is_secured_by_dynamic_configs_alone"
+LOCAL = "tests/tiering/test_replicas.py::test_the_brokers_default_of_local_retention_is_dynamic"
+TIERING = "tests/unit/broker/config/test_tiering.py::test_dynamic_values_reach_the_parts"
 
 SHOWN = {
     "advertised.listeners": LISTENER,
@@ -57,6 +59,8 @@ SHOWN = {
     "log.flush.interval.ms": FLUSHED,
     "log.index.interval.bytes": DEFAULTS,
     "log.index.size.max.bytes": DEFAULTS,
+    "log.local.retention.bytes": LOCAL,
+    "log.local.retention.ms": LOCAL,
     "log.message.downconversion.enable": DEFAULTS,
     "log.message.timestamp.after.max.ms": DEFAULTS,
     "log.message.timestamp.before.max.ms": DEFAULTS,
@@ -80,6 +84,10 @@ SHOWN = {
     "num.recovery.threads.per.data.dir": f"{THREADS}::test_logs_are_closed_by_as_many_threads",
     "num.replica.fetchers": f"{REPLICATION}::test_how_many_fetch_from_a_leader",
     "producer.id.expiration.ms": f"{EFFECTS}::test_producers_are_forgotten",
+    "remote.fetch.max.wait.ms": TIERING,
+    "remote.log.index.file.cache.total.size.bytes": TIERING,
+    "remote.log.manager.copy.max.bytes.per.second": TIERING,
+    "remote.log.manager.fetch.max.bytes.per.second": TIERING,
     "replica.alter.log.dirs.io.max.bytes.per.second":
         "tests/contract/test_log_dirs.py::test_a_slow_move_is_seen_is_cancelled_and_survives_a_restart",
     "sasl.enabled.mechanisms": f"{SASL}::test_mechanisms_of_all_listeners_are_those_of_new_ones",
@@ -113,19 +121,12 @@ SHOWN = {
 }  # fmt: skip
 
 
-_TIERED = "there is no tiered storage, so nothing can show"
 _CLASSES = "no class of Java's is loaded, so nothing can show"
 _TICKETS = "the Kerberos library renews tickets in its own way, so nothing can show"
 
 NOT_SHOWN = {
-    "log.local.retention.bytes": _TIERED,
-    "log.local.retention.ms": _TIERED,
     "metric.reporters": _CLASSES,
     "principal.builder.class": _CLASSES,
-    "remote.fetch.max.wait.ms": _TIERED,
-    "remote.log.index.file.cache.total.size.bytes": _TIERED,
-    "remote.log.manager.copy.max.bytes.per.second": _TIERED,
-    "remote.log.manager.fetch.max.bytes.per.second": _TIERED,
     "sasl.kerberos.kinit.cmd": _TICKETS,
     "sasl.kerberos.min.time.before.relogin": _TICKETS,
     "sasl.kerberos.ticket.renew.jitter": _TICKETS,

@@ -10,6 +10,7 @@ import pytest
 from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.log_dirs.future_log import Progress
 from odradek.broker.replication.partition import Partition
+from odradek.log._local_retention import delete_uploaded_segments
 from odradek.log.cleaner.cleaner_threads import CleanerConfig
 from odradek.log.config import LogConfig
 from odradek.log.errors import StorageError
@@ -23,6 +24,7 @@ from odradek.timer.chance import SystemChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests.unit.log.harness import SMALL, batch, contents
+from tests.unit.log.test_tiered_log import TIERED, fill, in_transaction, producers, starts
 
 TP = TopicPartition("t", 0)
 
@@ -372,3 +374,33 @@ def test_whatever_happens_both_logs_end_the_same(broker: Broker, seed: int) -> N
             assert new.latest_epoch == log.latest_epoch
             moves += 1
     assert moves
+
+
+@pytest.mark.parametrize("deleted", ["before the move", "during the move", "during a read"])
+def test_a_tiered_log_moves_with_its_start_and_its_state(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, deleted: str
+) -> None:
+    broker = Broker(tmp_path, TIERED)
+    partition = broker.lead(0)
+    current = partition.log
+    in_transaction(current, 7)
+    fill(current)
+    if deleted == "before the move":
+        delete_uploaded_segments(current, lambda: 5)
+    broker.begin(partition)
+    future_log.copy_slice(partition, 1)
+    if deleted == "during a read":
+        read = future_log._read
+        monkeypatch.setattr(
+            future_log, "_read", lambda *what: (delete_uploaded_segments(current, lambda: 5), read(*what))[1]
+        )
+    else:
+        delete_uploaded_segments(current, lambda: 5)
+    expected = contents(current, 5), current.leader_epoch_cache.entries, [(7, 0, 0)], (0, 5)
+    for _ in range(2):
+        copy_all(partition)
+    assert future_log.exchange(partition, broker.log_manager, 300)
+    broker.crash()
+    moved = Broker(tmp_path, TIERED).log_manager.get_log(TP)
+    assert moved.parent_dir == broker.y
+    assert (contents(moved, 5), moved.leader_epoch_cache.entries, producers(moved), starts(moved)) == expected
