@@ -25,8 +25,8 @@ def start_remote_tasks(context: BrokerContext, tiering: Tiering, started: Starte
         return cache.partition_count(topic) or 1, replicas.log_manager.topic_overrides(topic)
 
     def problem() -> str | None:
-        first, *others = [*tasks.problems(), *filter(None, [deleted.retries.problem])] or [None]
-        return f"{first} (and {len(others)} more)" if others else first
+        found = [*tasks.problems(), *filter(None, [deleted.retries.problem])]
+        return f"{found[0]} (and {len(found) - 1} more)" if len(found) > 1 else next(iter(found), None)
 
     tasks = RemoteTasks(logs, replicas.partitions, describe, settings, clock, chance, context.metrics, context.workers)
     existing = partial(existing_topic_ids, context.zk, context.controller)

@@ -10,7 +10,7 @@ import logging
 from dataclasses import replace
 
 from odradek.log._remote.batches import NO_PRODUCERS, below, snapshot_after
-from odradek.log._remote.lineage import covered_end
+from odradek.log._remote.lineage import verified_end
 from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.manifest_format import save_displaced
 from odradek.log._remote.reader import Reader
@@ -46,8 +46,9 @@ def align(writer: ManifestWriter, reader: Reader) -> None:
         snapshot = reader.snapshot(writer.remote.place, manifest.segments[-1])
         if leadership.adopt(manifest, snapshot):
             logger.warning("%s: continuing the empty log at offset %d", log.topic_partition, manifest.end_offset)
+    common = verified_end(manifest, log)
     with log.lock:
-        common, start, local_start = covered_end(manifest, log), log.log_start_offset, log.local_log_start_offset
+        start, local_start = log.log_start_offset, log.local_log_start_offset
     leadership.check()
     aligned = manifest.starting_at(start)
     if common < aligned.end_offset and aligned.segments:

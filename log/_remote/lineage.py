@@ -1,13 +1,16 @@
 """How far a manifest and a log have the same history.
 
-A leader epoch has one leader, so two logs that hold an offset in the same epoch are equal up to that offset.
+A leader epoch has one leader, so two logs that hold an offset in the same epoch are equal up to that offset. The
+exception is a leader that comes back in its epoch with another disk, so a deletion also compares the batches.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
-from odradek.log._remote.manifest import Manifest
+from odradek.log._remote.manifest import Manifest, Segment
+from odradek.log.files.file_records import parse_batch
 from odradek.log.leader_epoch import EpochEntry
 from odradek.log.partition_log import PartitionLog
 
@@ -25,6 +28,27 @@ def covered_end(manifest: Manifest, log: PartitionLog) -> int:
     unknown_here = epochs[0].start_offset if epochs else end
     unknown_there = manifest.epochs[0].start_offset if manifest.epochs else manifest.end_offset
     return min(unknown_here, max(unknown_there, local_start), manifest.end_offset)
+
+
+def verified_end(manifest: Manifest, log: PartitionLog) -> int:
+    """`covered_end`, lowered to the end of the newest remote segment whose last batch the log has too.
+
+    Reads the disk without the lock, so the caller checks that the log was not truncated. Raises `StorageError`.
+    """
+    covered, local_start = covered_end(manifest, log), log.local_log_start_offset
+    for segment in reversed(manifest.segments[manifest.position_of(local_start) : manifest.position_of(covered)]):
+        if segment.last_offset < local_start or log.reading(partial(_has_last_batch, log, segment)):
+            return segment.end_offset
+    return min(covered, local_start)
+
+
+def _has_last_batch(log: PartitionLog, remote: Segment) -> bool:
+    segment = log.local.segments.floor(remote.last_offset)
+    found = None if segment is None else segment.translate_offset(remote.last_offset)
+    if segment is None or found is None or found.last_offset != remote.last_offset:
+        return False
+    batches = segment.records.batches(found.position, found.position + found.size)
+    return any(parse_batch(data).crc == remote.last_checksum for _, data in batches)
 
 
 def _ranges(epochs: Sequence[EpochEntry], end: int) -> dict[int, range]:

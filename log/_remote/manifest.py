@@ -33,6 +33,9 @@ class Segment(NamedTuple):
     """The lowest first offset of the transactions with an abort marker in this segment, or `NO_ABORT`."""
     index_checksum: int
     snapshot_checksum: int
+    last_offset: int = -1
+    """Of its last batch, which this and `last_checksum` identify; -1 if it has none."""
+    last_checksum: int = 0
 
 
 class Page(NamedTuple):

@@ -122,8 +122,9 @@ def _decode_manifest(data: bytes, place: Place, key: str) -> Manifest:
     if content.pop("key", None) != place.manifest_key:
         raise Damaged(f"{key} belongs to another partition")
     try:
-        rows = {"segments": Segment, "epochs": EpochEntry, "pages": Page}
-        return Manifest(**content | {name: tuple(kind(*row) for row in content[name]) for name, kind in rows.items()})
+        for name, kind in (("segments", Segment), ("epochs", EpochEntry), ("pages", Page)):
+            content[name] = tuple(kind(*row) for row in content[name])
+        return Manifest(**content)
     except (KeyError, TypeError) as error:
         raise Damaged(f"{key} is not a manifest: {error}") from None
 

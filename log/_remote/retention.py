@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from odradek.log._local_retention import delete_uploaded_segments
-from odradek.log._remote.lineage import covered_end
+from odradek.log._remote.lineage import covered_end, verified_end
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.remote_logs import RemoteLog
 from odradek.log._remote.writer import Leadership
@@ -33,7 +33,9 @@ def apply_local_retention(log: PartitionLog, remote: RemoteLog, is_in_use: Calla
     manifest = remote.refresh() if log.number_of_segments > 1 else None
     if not is_in_use():
         return 0
-    return delete_uploaded_segments(log, lambda: 0 if manifest is None else covered_end(manifest, log))
+    truncations = log.local.truncations
+    end = 0 if manifest is None else verified_end(manifest, log)
+    return delete_uploaded_segments(log, lambda: end if log.local.truncations == truncations else 0)
 
 
 def apply_total_retention(leadership: Leadership, manifest: Manifest | None) -> bool:

@@ -32,6 +32,7 @@ class Upload:
         self._place = place
         self._base_offset = self._next_offset = base_offset
         self._chunks: list[Chunk] = []
+        self._last_checksum = 0
         self._name = new_name(base_offset, leader_epoch, chance)
 
     def add(self, data: Buffer) -> int:
@@ -62,6 +63,7 @@ class Upload:
             if batch.last_offset <= last:
                 raise CorruptRecordError(f"offset {batch.last_offset} does not follow offset {last}")
             last, timestamp = batch.last_offset, max(timestamp, batch.max_timestamp)
+            self._last_checksum = batch.crc
         if end > start:
             chunks.append(Chunk(last, timestamp, part, start, end - start, crc32c(view[start:end])))
         return chunks
@@ -86,4 +88,6 @@ class Upload:
             first_aborted=min((txn.first_offset for txn in kept), default=NO_ABORT),
             index_checksum=crc32c(index),
             snapshot_checksum=crc32c(snapshot),
+            last_offset=self._chunks[-1].last_offset if self._chunks else -1,
+            last_checksum=self._last_checksum,
         )

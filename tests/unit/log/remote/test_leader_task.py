@@ -14,6 +14,8 @@ from odradek.log._remote.writer import Deposed
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.producer_snapshot import decode_snapshot
 from odradek.log.management.retention import delete_old_segments
+from odradek.log.truncation import truncate_to
+from tests.unit.log.harness import append
 from tests.unit.log.remote.replicas import values
 from tests.unit.log.test_tiered_log import abort, in_transaction
 
@@ -145,8 +147,9 @@ def test_an_unclean_leader_cuts_inside_a_segment_and_keeps_what_it_displaces(rep
     a.write(2)
     abort(a.log, 5)
     a.write(1, 2).upload()
-    b = replica().follow(a, 2, 4)
+    b = replica().follow(a, 2, 4, 6)
     assert b.trim() == 4
+    truncate_to(b.log, 4)
     b.lead(1).upload()
     assert (b.bounds(), b.remote_values()) == ([(0, 2), (2, 4)], [*values(0, 0, 2), b"t", b"0@3"])
     assert (b.stored.stable_offset, b.logs.reader.aborted(b.place, b.stored, 0, 4)) == (2, [])
@@ -174,6 +177,19 @@ def test_an_empty_leader_continues_the_store(replica):
     replica().lead(0).write(2, 3).upload()
     b = replica().lead(1).upload().write(1).upload()
     assert (b.log.log_start_offset, b.remote_values()) == (0, values(0, 0, 5) + values(1, 5, 6))
+
+
+@pytest.mark.parametrize("kept", [0, 3], ids=["lost", "restored from a backup"])
+@pytest.mark.parametrize("written", [1, 9])
+def test_a_disk_that_was_replaced_within_one_epoch_is_not_taken_for_the_uploaded_one(replica, kept, written):
+    a = replica().lead(0).write(2, 3, 2).upload()
+    b = replica().follow(a, kept).lead(0)
+    for _ in range(written):
+        append(b.log, b"new")
+    b.roll()
+    assert b.trim() == 0
+    assert b.upload().remote_values() == values(0, 0, kept) + [b"new"] * written
+    assert b.trim() == kept + written
 
 
 def test_a_leader_takes_over_its_predecessors_log_start_offset(replica):
