@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from odradek.log._offset_moved import OffsetMovedError
-from odradek.log._remote_start import producer_snapshot_at, sync_start
+from odradek.log._remote_start import producer_snapshot_at, sync_start_for_deletion
 from odradek.log.files.segment import LogSegment
 from odradek.log.management.retention import deletable, delete_oldest, over_size, too_old
 from odradek.log.partition_log import PartitionLog
@@ -77,5 +77,5 @@ def _sync_state(log: PartitionLog, start: int, truncations: int) -> bool:
         if log.offline or log.local.truncations != truncations:
             return False
         log.producers.sync_snapshot(start)
-        sync_start(log, min(start, log.log_start_offset))
+        sync_start_for_deletion(log, start)
     return True

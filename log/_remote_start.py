@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from odradek.log._offset_moved import OffsetMovedError
 from odradek.log.errors import CorruptSnapshotError, LogError
-from odradek.log.files._start_checkpoint import write_start
+from odradek.log.files._start_checkpoint import read_start, write_start
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.producer_snapshot import (
@@ -74,6 +74,11 @@ def start_after_remote(
             log.log_start_offset = log_start_offset
             log.update_high_watermark(local.end)
             log.update_first_unstable_offset()
+
+
+def sync_start_for_deletion(log: PartitionLog, first_kept: int) -> None:
+    """Under `files_lock`, before segments below `first_kept` are deleted. A deletion further on may be under way."""
+    sync_start(log, min(log.log_start_offset, max(first_kept, read_start(log.directory) or 0)))
 
 
 def sync_start(log: PartitionLog, log_start_offset: int) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import ExitStack
 
+from odradek.log._remote_start import sync_start_for_deletion
 from odradek.log._snapshot_removal import discard_snapshots
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition_log import PartitionLog
@@ -21,7 +22,8 @@ def delete_old_segments(log: PartitionLog) -> int:
     """
     with log.io(f"applying retention to {log.topic_partition}"):
         config = log.config
-        deleted = _delete(log, _below_log_start(log), "below the log start offset")
+        breach = _below_synced_start(log) if config.remote_storage_enable else _below_log_start(log)
+        deleted = _delete(log, breach, "below the log start offset")
         if config.delete and not config.remote_storage_enable:
             deleted += _delete(log, over_size(log, config.retention_bytes), f"retention.bytes={config.retention_bytes}")
             deleted += _delete(log, too_old(log, config.retention_ms), f"retention.ms={config.retention_ms}")
@@ -30,6 +32,20 @@ def delete_old_segments(log: PartitionLog) -> int:
 
 def _below_log_start(log: PartitionLog) -> Breach:
     return lambda _, following: following is not None and following.base_offset <= log.log_start_offset
+
+
+def _below_synced_start(log: PartitionLog) -> Breach:
+    """After a crash, a tiered log takes what lies between its stored start and its first segment for uploaded."""
+    with log.lock:
+        doomed, truncations = deletable(log, _below_log_start(log)), log.local.truncations
+        first_kept = log.local.segments.higher(doomed[-1].base_offset) if doomed else None
+    if first_kept is None:
+        return _never
+    with log.files_lock:
+        if log.offline or log.local.truncations != truncations:
+            return _never
+        sync_start_for_deletion(log, first_kept.base_offset)
+    return lambda segment, _: segment in doomed and log.local.truncations == truncations
 
 
 def over_size(log: PartitionLog, limit: int) -> Breach:

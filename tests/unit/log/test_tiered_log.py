@@ -206,6 +206,16 @@ def test_a_restart_keeps_the_log_start(tmp_path: Path, clean: bool, lost: tuple[
     manager.shutdown()
 
 
+def test_a_restart_does_not_take_segments_deleted_below_the_log_start_for_uploaded(tmp_path: Path) -> None:
+    harness = Harness(tmp_path, TIERED)
+    log = fill(harness.open())
+    delete_uploaded_segments(log, lambda: 2)
+    log.maybe_increment_log_start_offset(6, "DeleteRecords")
+    assert delete_old_segments(log) == 2
+    log.close_handles()
+    assert starts(harness.open(clean=False)) == (6, 6)
+
+
 def test_a_log_that_becomes_tiered_while_its_broker_is_down_keeps_its_start(tmp_path: Path) -> None:
     harness = Harness(tmp_path, replace(SMALL, retention_bytes=100, retention_ms=-1))
     log = fill(harness.open())
