@@ -146,6 +146,7 @@ class SimBroker:
                 chance=cluster.chance,
                 make_session=cluster.new_session,
                 make_socket_server=cluster.new_socket_server,
+                remote_store=cluster.new_store(),
             )
             try:
                 self.server.startup()
@@ -215,6 +216,8 @@ class Cluster:
         """How many of ZooKeeper's answers are lost."""
         self.descriptors = 1_000
         """How many a broker is told that it may have."""
+        self.new_store: Callable[[], Any] = lambda: None
+        """The remote store of a broker that starts."""
         self.brokers = {number: SimBroker(self, number) for number in range(1, brokers + 1)}
         self._installed = installed(self.runtime, self.net, self.disk)
 

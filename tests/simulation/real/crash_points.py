@@ -29,16 +29,17 @@ WAIT_MS = 2_500
 def crash_in_some_work(cluster: Cluster, rng: Random) -> SimBroker | None:
     """The first broker that begins it is killed a few calls later; None if nobody does in time."""
     work = rng.choice(list(WORK))
-    return _crash(cluster, work, WORK[work], rng.randint(0, rng.choice((3, 16))))
+    return crash_in(cluster, work, WORK[work], rng.randint(0, rng.choice((3, 16))))
 
 
 def crash_in_start(cluster: Cluster, broker: SimBroker, rng: Random) -> None:
     """A broker that is down starts, and is killed while it recovers its logs, or soon after."""
     broker.start()
-    _crash(cluster, "its start", re.escape(f" {broker.directory}/"), rng.randint(0, 300))
+    crash_in(cluster, "its start", re.escape(f" {broker.directory}/"), rng.randint(0, 300))
 
 
-def _crash(cluster: Cluster, work: str, beginning: str, calls: int) -> SimBroker | None:
+def crash_in(cluster: Cluster, work: str, beginning: str, calls: int, wait_ms: int = WAIT_MS) -> SimBroker | None:
+    """The first broker that makes a call matching `beginning` is killed `calls` calls later."""
     runtime = cluster.runtime
     victim: SimBroker | None = None
 
@@ -59,7 +60,7 @@ def _crash(cluster: Cluster, work: str, beginning: str, calls: int) -> SimBroker
 
     cluster.disk.before_call = before_call
     try:
-        has_crashed = runtime.run(lambda: calls < 0, WAIT_MS)
+        has_crashed = runtime.run(lambda: calls < 0, wait_ms)
     finally:
         cluster.disk.before_call = None
     if victim is None or not has_crashed:

@@ -1,0 +1,217 @@
+"""Mutants of tiered storage: `python -m tests.simulation.tiered.mutations [--seeds N] [NAME...]`."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from dataclasses import replace
+from types import SimpleNamespace
+
+from odradek.broker._tiering import deleted_topics, offset_reads, record_reads, retries
+from odradek.log._remote import alignment, manifest_format, reader, retention, task, upload, writer
+from odradek.log._remote.batches import NO_PRODUCERS
+from odradek.log._remote.layout import writer_epoch
+from odradek.log._remote.store import StoreError
+from odradek.log.files import _start_checkpoint
+from tests.simulation.invariants import Invariant
+from tests.simulation.planted import MutantSurvived, Mutations, Patch
+from tests.simulation.real.run import freeze_modules
+from tests.simulation.real.runtime import runtime
+from tests.simulation.tiered.run import import_tiering, run
+
+MUTATIONS = Mutations()
+
+
+def _is_broker() -> bool:
+    """The judge reads the store with the product's reader, which must stay intact for it."""
+    return runtime().current is not None
+
+
+@MUTATIONS.add(Invariant.REMOTE_COVERAGE)
+def local_retention_does_not_wait_for_the_upload(patch: Patch) -> None:
+    delete = retention.delete_uploaded_segments
+    patch.setattr(retention, "delete_uploaded_segments", lambda log, _: delete(log, lambda: log.log_end_offset))
+
+
+@MUTATIONS.add(Invariant.REMOTE_COVERAGE)
+def a_segment_counts_as_uploaded_when_its_beginning_is(patch: Patch) -> None:
+    delete = retention.delete_uploaded_segments
+
+    def rounded_up(log, covered_end):
+        def end():
+            following = log.local.segments.higher(covered_end() - 1)
+            return 0 if following is None else following.base_offset
+
+        return delete(log, end)
+
+    patch.setattr(retention, "delete_uploaded_segments", rounded_up)
+
+
+@MUTATIONS.add(Invariant.REMOTE_HISTORY)
+def an_unclean_leader_continues_the_other_history(patch: Patch) -> None:
+    patch.setattr(alignment, "covered_end", lambda manifest, log: manifest.end_offset)
+
+
+@MUTATIONS.add(Invariant.REMOTE_HISTORY)
+def a_new_leader_cuts_at_its_local_start(patch: Patch) -> None:
+    patch.setattr(alignment, "covered_end", lambda manifest, log: log.local_log_start_offset)
+
+
+@MUTATIONS.add(Invariant.MANIFEST_ORDER)
+def manifests_are_written_without_a_condition(patch: Patch) -> None:
+    def save(store, place, manifest, version, chance):
+        def overwrite(key, data, _):
+            store.put(key, data)
+            return "any"
+
+        return manifest_format.save(SimpleNamespace(put=store.put, replace=overwrite), place, manifest, version, chance)
+
+    patch.setattr(writer, "save", save)
+
+
+@MUTATIONS.add(Invariant.MANIFEST_ORDER)
+def a_deposed_leader_claims_the_manifest_again(patch: Patch) -> None:
+    def load(*arguments):
+        loaded = manifest_format.load(*arguments)
+        return loaded and loaded._replace(manifest=replace(loaded.manifest, leader_epoch=0))
+
+    patch.setattr(writer, "load", load)
+
+
+@MUTATIONS.add(Invariant.MANIFEST_OBJECTS)
+def a_sweep_takes_the_objects_of_later_leaders(patch: Patch) -> None:
+    unlisted = task.unlisted
+    patch.setattr(
+        task,
+        "unlisted",
+        lambda store, place, manifest, since: unlisted(store, place, replace(manifest, leader_epoch=1 << 30), since),
+    )
+
+
+@MUTATIONS.add(Invariant.MANIFEST_OBJECTS)
+def a_commit_without_a_response_counts_as_failed(patch: Patch) -> None:
+    commit = writer.ManifestWriter.commit
+
+    def tidy(self, manifest):
+        new = {each.name for each in manifest.segments} - {each.name for each in self.manifest.segments}
+        try:
+            commit(self, manifest)
+        except StoreError:
+            for name in new:
+                self.remote.store.delete(list(self.remote.store.keys(self.remote.place.key(name))))
+            raise
+
+    patch.setattr(writer.ManifestWriter, "commit", tidy)
+
+
+@MUTATIONS.add(Invariant.JUSTIFIED_START)
+def a_restart_takes_the_local_start_for_the_log_start(patch: Patch) -> None:
+    patch.setattr(_start_checkpoint, "_parse", lambda fields: 1 << 40)
+
+
+@MUTATIONS.add(Invariant.JUSTIFIED_START)
+def retention_counts_segments_in_both_tiers_twice(patch: Patch) -> None:
+    spans = retention.local_spans
+    patch.setattr(retention, "local_spans", lambda log, start: spans(log, 0))
+
+
+@MUTATIONS.add(Invariant.PRODUCER_STATE)
+def a_new_replica_gets_no_producers(patch: Patch) -> None:
+    snapshot = reader.Reader.snapshot
+    patch.setattr(reader.Reader, "snapshot", lambda *arguments: snapshot(*arguments) and NO_PRODUCERS)
+
+
+@MUTATIONS.add(Invariant.ISOLATION)
+def open_transactions_count_as_stable_in_the_store(patch: Patch) -> None:
+    patch.setattr(upload, "decode_snapshot", lambda snapshot: ())
+
+
+@MUTATIONS.add(Invariant.ISOLATION)
+def a_remote_read_ignores_local_abort_markers(patch: Patch) -> None:
+    aborted = record_reads.RecordReads._aborted
+
+    def remote_only(self, log, view, start, end):
+        found = aborted(self, log, view, start, end)
+        return [txn for txn in found if txn.last_offset < view.end] if isinstance(found, list) else found
+
+    patch.setattr(record_reads.RecordReads, "_aborted", remote_only)
+
+
+@MUTATIONS.add(Invariant.TIERED_READS)
+def chunks_are_not_verified(patch: Patch) -> None:
+    class Anything(int):
+        def __ne__(self, other):
+            return False
+
+    read = reader.Reader.read
+    patch.setattr(
+        reader.Reader,
+        "read",
+        lambda self, place, segment, chunks: read(
+            self, place, segment, [each._replace(checksum=Anything()) for each in chunks] if _is_broker() else chunks
+        ),
+    )
+
+
+@MUTATIONS.add(Invariant.TIERED_READS)
+def a_search_by_time_skips_the_store(patch: Patch) -> None:
+    patch.setattr(reader.Reader, "find_by_timestamp", lambda *_: None)
+
+
+@MUTATIONS.add(Invariant.STORE_WAITS)
+def a_request_handler_searches_the_store(patch: Patch) -> None:
+    find = offset_reads.OffsetReads.find_offset
+    patch.setattr(offset_reads.OffsetReads, "find_offset", lambda self, log, time, _: find(self, log, time, True))
+
+
+@MUTATIONS.add(Invariant.REMOTE_PROGRESS)
+def a_failed_job_is_not_repeated(patch: Patch) -> None:
+    delay_ms = retries.Retries.delay_ms.fget
+    patch.setattr(retries.Retries, "delay_ms", property(lambda self: 10**9 if self.problem else delay_ms(self)))
+
+
+@MUTATIONS.add(Invariant.NO_LEFTOVERS)
+def the_uploads_of_earlier_leaders_are_not_swept(patch: Patch) -> None:
+    unlisted = task.unlisted
+
+    def own(store, place, manifest, since):
+        return [name for name in unlisted(store, place, manifest, since) if writer_epoch(name) == manifest.leader_epoch]
+
+    patch.setattr(task, "unlisted", own)
+
+
+@MUTATIONS.add(Invariant.NO_LEFTOVERS)
+def deleted_topics_stay_in_the_store(patch: Patch) -> None:
+    patch.setattr(deleted_topics, "delete_keys", lambda store, keys: ())
+
+
+def simulate(seed: int) -> None:
+    error = run(seed).error
+    if error is not None:
+        raise error
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="python -m tests.simulation.tiered.mutations")
+    parser.add_argument("names", nargs="*")
+    parser.add_argument("--seeds", type=int, default=100)
+    options = parser.parse_args()
+    missed = 0
+    for name in options.names or MUTATIONS:
+        try:
+            seed, violation = MUTATIONS[name].find(simulate, range(options.seeds))
+            print(f"{name}: seed {seed}: {violation}", flush=True)
+        except MutantSurvived as survived:
+            missed += 1
+            print(f"{name}: NOT FOUND: {survived}", flush=True)
+    return missed
+
+
+if __name__ == "__main__":
+    if os.environ.get("PYTHONHASHSEED") != "0":
+        os.environ["PYTHONHASHSEED"] = "0"
+        os.execv(sys.executable, [sys.executable, "-m", "tests.simulation.tiered.mutations", *sys.argv[1:]])
+    import_tiering()
+    freeze_modules()
+    raise SystemExit(main())
