@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from odradek.broker._tiering.chunk_cache import CachedChunk, ChunkCache
 from odradek.broker._tiering.read_metrics import ReadMetrics
-from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker._tiering.shared import Tiering
 from odradek.broker.quotas.rates import SimpleRate, Window
 from odradek.log._remote.store import Damaged, StoreError
 from odradek.log.topic_partition import TopicPartition
@@ -60,26 +60,26 @@ class ReaderPool:
 
     def __init__(
         self,
-        config: KafkaConfig,
+        tiering: Tiering,
         clock: Clock,
         scheduler: Scheduler,
         executor: Executor,
         metrics: ReadMetrics,
         wake: Callable[[TopicPartition], None],
     ) -> None:
-        self._config = config
+        self._tiering = tiering
         self._clock = clock
         self._scheduler = scheduler
         self._executor = executor
         self._metrics = metrics
         self._wake = wake
-        self._threads = config.get_int("remote.log.reader.threads")
-        self._max_queued = config.get_int("remote.log.reader.max.pending.tasks")
-        window_ms = config.get_int("remote.log.manager.fetch.quota.window.size.seconds") * 1000
-        self._rate = SimpleRate(0, Window(config.get_int("remote.log.manager.fetch.quota.window.num"), window_ms))
+        settings, quota = tiering.settings, tiering.settings.fetch_quota
+        self._threads = settings.reader_threads
+        self._max_queued = settings.reader_max_pending_tasks
+        self._rate = SimpleRate(quota.bytes_per_second, Window(quota.windows, quota.window_seconds * 1000))
         self._warnings = News(clock)
         self._lock = threading.Lock()
-        self._cache = ChunkCache(config.get_int("odradek.remote.fetch.cache.bytes"), clock)
+        self._cache = ChunkCache(settings.fetch_cache_bytes, clock)
         self._queued: dict[Hashable, Download | Callable[[], None]] = {}
         self._running: set[Hashable] = set()
         self._failures: OrderedDict[Hashable, tuple[ApiError, int]] = OrderedDict()
@@ -172,7 +172,7 @@ class ReaderPool:
             return False
         if not download.size:
             return True
-        self._rate.bound = self._config.get_int("remote.log.manager.fetch.max.bytes.per.second")
+        self._rate.bound = self._tiering.settings.fetch_quota.bytes_per_second
         now_ms = self._clock.monotonic_ms()
         if self._rate.per_second(now_ms) <= self._rate.bound:
             return True

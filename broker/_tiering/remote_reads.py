@@ -11,8 +11,7 @@ from odradek.broker._tiering.offset_reads import OffsetReads
 from odradek.broker._tiering.reader_pool import ReaderPool
 from odradek.broker._tiering.record_reads import RecordReads
 from odradek.broker._tiering.remote_view import Views
-from odradek.broker.config.kafka_config import KafkaConfig
-from odradek.log._remote.remote_logs import RemoteLogs
+from odradek.broker._tiering.shared import Tiering
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 
@@ -25,10 +24,8 @@ LANES: Final = 4
 class RemoteReads:
     """See `RemoteTier`. Lookups wait for their timeout in `purgatory`."""
 
-    def __init__(
-        self, config: KafkaConfig, logs: RemoteLogs, pool: ReaderPool, purgatory: Purgatory[DelayedOperation]
-    ) -> None:
-        self._config = config
+    def __init__(self, tiering: Tiering, pool: ReaderPool, purgatory: Purgatory[DelayedOperation]) -> None:
+        self._tiering, logs = tiering, tiering.remote_logs
         self._pool = pool
         self._purgatory = purgatory
         views = Views(logs)
@@ -39,13 +36,13 @@ class RemoteReads:
 
     @property
     def max_wait_ms(self) -> int:
-        return self._config.get_int("remote.fetch.max.wait.ms")
+        return self._tiering.settings.fetch_max_wait_ms
 
     def look_up(
         self, lookups: Sequence[Callable[[], T]], timeout_ms: int, on_done: Callable[[list[T | Exception]], None]
     ) -> None:
         if timeout_ms <= 0:
-            timeout_ms = self._config.get_int("remote.list.offsets.request.timeout.ms")
+            timeout_ms = self._tiering.settings.list_offsets_timeout_ms
         operation = _DelayedLookups(lookups, timeout_ms, on_done, self._pool, self._purgatory)
         self._purgatory.try_complete_else_watch(operation, [operation])
         for _ in range(min(LANES, len(lookups))):

@@ -5,9 +5,9 @@ from __future__ import annotations
 from odradek.broker._tiering.read_metrics import ReadMetrics
 from odradek.broker._tiering.reader_pool import ReaderPool
 from odradek.broker._tiering.remote_reads import RemoteReads
+from odradek.broker._tiering.shared import Tiering
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.stopping import Started
-from odradek.log._remote.remote_logs import RemoteLogs
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
@@ -18,10 +18,10 @@ _STOP_MS = 1_000
 """A read that hangs in the store changes nothing, so a stop does not wait for its deadline."""
 
 
-def start_remote_reads(context: BrokerContext, scheduler: Scheduler, started: Started, logs: RemoteLogs) -> None:
+def start_remote_reads(context: BrokerContext, tiering: Tiering, scheduler: Scheduler, started: Started) -> None:
     """Call it before the broker takes requests."""
-    config, clock, manager, workers = context.config, context.clock, context.replica_manager, context.workers
-    executor = ThreadExecutor("remote-log-reader", config.get_int("remote.log.reader.threads"), workers)
+    clock, manager, workers = context.clock, context.replica_manager, context.workers
+    executor = ThreadExecutor("remote-log-reader", tiering.settings.reader_threads, workers)
     purgatory: Purgatory[DelayedOperation] = Purgatory(
         _PURGATORY,
         SystemTimer(_PURGATORY, clock, workers=workers),
@@ -30,8 +30,8 @@ def start_remote_reads(context: BrokerContext, scheduler: Scheduler, started: St
         workers=workers,
     )
     metrics = ReadMetrics(context.metrics, manager.metrics, clock)
-    pool = ReaderPool(config, clock, scheduler, executor, metrics, manager.delayed.check_readers)
-    manager.remote_tier = RemoteReads(config, logs, pool, purgatory)
+    pool = ReaderPool(tiering, clock, scheduler, executor, metrics, manager.delayed.check_readers)
+    manager.remote_tier = RemoteReads(tiering, pool, purgatory)
 
     def stop() -> None:
         purgatory.shutdown()

@@ -75,5 +75,5 @@ def start_tiering(
     context: BrokerContext, tiering: Tiering, scheduler: Scheduler, started: Started, health: Health
 ) -> None:
     """Called when the replica manager and the controller exist, before the first request is served."""
-    start_remote_reads(context, scheduler, started, tiering.remote_logs)
+    start_remote_reads(context, tiering, scheduler, started)
     start_remote_tasks(context, tiering, started, health)

@@ -63,7 +63,21 @@ def libraries(version: str = VERSION) -> Path:
     return fetched_once(folder, lambda: _fetch(version, folder))
 
 
-def _fetch(version: str, folder: Path) -> None:
+def tiered_storage_jars() -> Path:
+    """The folder of the test jars that have Kafka's `LocalTieredStorage`. Skips as `require` does."""
+    folder = require().with_name("tiered-storage")
+
+    def fetch() -> None:
+        for name in ("kafka-storage", "kafka-clients"):
+            _fetch(VERSION, folder, ("dependency:copy", f"-Dartifact=org.apache.kafka:{name}:{VERSION}:jar:test"))
+
+    try:
+        return fetched_once(folder, fetch)
+    except ReferenceUnavailableError as error:
+        unavailable(f"no Apache Kafka here: {error}")
+
+
+def _fetch(version: str, folder: Path, goal: tuple[str, ...] = ("dependency:copy-dependencies",)) -> None:
     maven = shutil.which("mvn")
     if maven is None:
         raise ReferenceUnavailableError("Maven is not installed: apt-get install maven")
@@ -75,7 +89,7 @@ def _fetch(version: str, folder: Path) -> None:
         f"-Dkafka.version={version}",
         "-f",
         str(Path(__file__).with_name("pom.xml")),
-        "dependency:copy-dependencies",
+        *goal,
         f"-DoutputDirectory={folder}",
     ]
     done = subprocess.run(command, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S, check=False)

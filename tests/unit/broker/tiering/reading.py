@@ -9,13 +9,13 @@ import pytest
 from odradek.broker._tiering.read_metrics import ReadMetrics
 from odradek.broker._tiering.reader_pool import ReaderPool
 from odradek.broker._tiering.remote_reads import RemoteReads
+from odradek.broker._tiering.shared import Tiering
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.results import FetchParams, FetchPartitionData
 from odradek.log._local_retention import delete_uploaded_segments
 from odradek.log._remote import manifest_format
 from odradek.log._remote.batches import batches_in
 from odradek.log._remote.manifest import Manifest
-from odradek.log._remote.remote_logs import RemoteLogs
 from odradek.log._remote.upload import Upload
 from odradek.log._remote_start import producer_snapshot_at
 from odradek.log.appends import append_as_leader
@@ -39,16 +39,6 @@ CHUNK = 1000
 """The `small_chunks` fixture makes chunks of at most this size: five batches of `fill`."""
 BATCH = 200
 TIME = 1_700_000_000_000
-SETTINGS = {
-    "remote.fetch.max.wait.ms": 500,
-    "remote.list.offsets.request.timeout.ms": 30_000,
-    "remote.log.manager.fetch.max.bytes.per.second": 1 << 60,
-    "remote.log.manager.fetch.quota.window.num": 11,
-    "remote.log.manager.fetch.quota.window.size.seconds": 1,
-    "remote.log.reader.max.pending.tasks": 100,
-    "remote.log.reader.threads": 10,
-    "odradek.remote.fetch.cache.bytes": 1 << 20,
-}
 
 
 def offsets_of(result):
@@ -57,14 +47,14 @@ def offsets_of(result):
 
 
 class TieredBroker(LeadingBroker):
-    def __init__(self, directory, partitions=1, settings=None):
+    def __init__(self, directory, partitions=1, **settings):
         super().__init__(directory)
         self.store, self.chance, self.jobs = MemoryStore(), SeededChance(1), []
-        self.logs = RemoteLogs(self.store, "cluster")
-        self.settings = {**SETTINGS, **(settings or {})}
-        config = SimpleNamespace(get_int=self.settings.__getitem__)
+        self.tiering = Tiering(self.manager.config, self.store, "cluster")
+        self.logs = self.tiering.remote_logs
+        self.set(**settings)
         self.pool = ReaderPool(
-            config,
+            self.tiering,
             self.clock,
             self.scheduler,
             SimpleNamespace(submit=self.jobs.append),
@@ -72,7 +62,7 @@ class TieredBroker(LeadingBroker):
             self.delayed.check_readers,
         )
         self.lookups = self.purgatory("RemoteListOffsets")
-        self.tier = self.manager.remote_tier = RemoteReads(config, self.logs, self.pool, self.lookups)
+        self.tier = self.manager.remote_tier = RemoteReads(self.tiering, self.pool, self.lookups)
         # The test expires fetches itself, so that no thread takes part.
         self.delayed.fetch.shutdown()
         self.delayed.fetch = self.purgatory("Fetch")
@@ -81,6 +71,9 @@ class TieredBroker(LeadingBroker):
         for number in range(partitions):
             log = self.log(number)
             log.update_config(replace(log.config, remote_storage_enable=True, local_retention_bytes=0))
+
+    def set(self, **settings):
+        self.tiering.settings = replace(self.tiering.settings, **settings)
 
     def purgatory(self, name):
         return Purgatory(name, SystemTimer(name, self.clock, InlineExecutor()), reaper_enabled=False)

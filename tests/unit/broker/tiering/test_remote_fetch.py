@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from odradek.broker._tiering.chunk_cache import CachedChunk
+from odradek.broker._tiering.settings import Quota
 from odradek.broker.replication.results import ClientMetadata
 from odradek.broker.replication.waiting._delayed_remote_fetch import MAX_DOWNLOADS
 from odradek.log._remote.batches import NO_PRODUCERS, batches_in
@@ -25,7 +26,7 @@ CACHE = {"group": "kafka.log.remote", "kind": "RemoteLogManager"}
 
 
 def with_remote_partitions(directory, count, batches=5, **settings):
-    broker = TieredBroker(directory, count, settings)
+    broker = TieredBroker(directory, count, **settings)
     for number in range(count):
         broker.fill(batches, number)
         broker.upload(number)
@@ -136,7 +137,7 @@ def test_a_download_that_outlasts_its_fetches_is_not_repeated(tiered):
 @pytest.mark.parametrize("max_bytes", [CHUNK, 1 << 20])
 def test_many_partitions_take_turns_within_a_small_cache(tmp_path, max_bytes):
     count, capacity = 2 * MAX_DOWNLOADS + 1, 4 * CHUNK
-    broker = with_remote_partitions(tmp_path, count, 10, **{"odradek.remote.fetch.cache.bytes": capacity})
+    broker = with_remote_partitions(tmp_path, count, 10, fetch_cache_bytes=capacity)
     positions, first_served = dict.fromkeys(range(count), 0), {}
     for turn in range(4 * count):
         results = broker.read(positions, max_bytes=max_bytes, each_bytes=CHUNK)
@@ -154,9 +155,7 @@ def test_many_partitions_take_turns_within_a_small_cache(tmp_path, max_bytes):
 
 
 def test_a_full_queue_is_a_retriable_error_after_the_wait(tmp_path):
-    broker = with_remote_partitions(
-        tmp_path, 3, **{"remote.log.reader.threads": 1, "remote.log.reader.max.pending.tasks": 1}
-    )
+    broker = with_remote_partitions(tmp_path, 3, reader_threads=1, reader_max_pending_tasks=1)
     results = broker.start_fetch({0: 0, 1: 0, 2: 0}, each_bytes=CHUNK)
     assert not results
     assert broker.metric("RemoteLogReaderTaskQueueSize", **POOL) == 1
@@ -245,7 +244,7 @@ def test_offsets_lost_in_an_unclean_election_are_skipped(tiered, lost, left):
 
 
 def test_over_the_quota_a_partition_is_empty_without_an_error(tiered):
-    tiered.settings["remote.log.manager.fetch.max.bytes.per.second"] = 100
+    tiered.set(fetch_quota=Quota(100, 11, 1))
     assert offsets_of(tiered.read(0)) == [0, 1, 2, 3, 4]
     result = tiered.read(5)
     assert (result.error, result.size, tiered.downloads()) == (0, 0, 1)
@@ -253,7 +252,7 @@ def test_over_the_quota_a_partition_is_empty_without_an_error(tiered):
     assert tiered.consume(40) == list(range(40, 45))
     tiered.pass_time(11_000)
     assert offsets_of(tiered.read(5))[0] == 5
-    tiered.settings["remote.log.manager.fetch.max.bytes.per.second"] = 1 << 30
+    tiered.set(fetch_quota=Quota(1 << 30, 11, 1))
     assert tiered.consume(10) == list(range(10, 45))
 
 
@@ -267,7 +266,7 @@ def test_downloads_are_counted_until_the_topic_goes(tiered):
 
 
 def test_unsent_responses_hold_a_bounded_part_of_the_cache(tmp_path):
-    broker = with_remote_partitions(tmp_path, 1, 200, **{"odradek.remote.fetch.cache.bytes": 4 * CHUNK})
+    broker = with_remote_partitions(tmp_path, 1, 200, fetch_cache_bytes=4 * CHUNK)
     stored = broker.store.objects[broker.key(broker.remote.manifest.segments[0])]
 
     def refers(result):
@@ -282,7 +281,7 @@ def test_unsent_responses_hold_a_bounded_part_of_the_cache(tmp_path):
 
 
 def test_a_chunk_larger_than_the_cache_is_served(tmp_path):
-    broker = with_remote_partitions(tmp_path, 1, 20, **{"odradek.remote.fetch.cache.bytes": 10})
+    broker = with_remote_partitions(tmp_path, 1, 20, fetch_cache_bytes=10)
     assert broker.consume() == list(range(20))
 
 

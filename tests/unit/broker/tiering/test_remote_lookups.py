@@ -132,7 +132,7 @@ def test_more_lookups_than_the_queue_holds_all_get_their_result(tiered):
 
 @pytest.mark.parametrize(("asked_ms", "waited_ms"), [(200, 200), (0, 400)])
 def test_lookups_end_at_their_timeout_with_what_they_have(tiered, asked_ms, waited_ms):
-    tiered.settings["remote.list.offsets.request.timeout.ms"] = 400
+    tiered.set(list_offsets_timeout_ms=400)
     results, ran = [], []
     tiered.tier.look_up([partial(ran.append, number) for number in range(3)], asked_ms, results.extend)
     tiered.jobs.pop(0)()
@@ -145,7 +145,7 @@ def test_lookups_end_at_their_timeout_with_what_they_have(tiered, asked_ms, wait
 
 
 def test_a_lookup_is_refused_by_a_full_queue(tmp_path):
-    broker = TieredBroker(tmp_path, settings={"remote.log.reader.threads": 1, "remote.log.reader.max.pending.tasks": 1})
+    broker = TieredBroker(tmp_path, reader_threads=1, reader_max_pending_tasks=1)
     results = []
     broker.tier.look_up([int] * 3, 0, results.extend)
     broker.download()
