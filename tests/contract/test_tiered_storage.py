@@ -125,6 +125,31 @@ def test_a_session_reads_remote_and_local_partitions_to_their_ends(cluster):
     assert read == [list(range(end)) for end in topic.ends]
 
 
+def test_one_response_has_several_remote_partitions_only_on_odradek(cluster):
+    topic = TieredTopic(cluster, 2, ALL_REMOTE).append(1).append(1, 1).wait_remote(2).wait_remote(2, 1)
+    assert topic.read() == topic.read(partition=1) == [0, 1]
+    request = wire.fetch_request(topic.name, 0)
+    request.topics[0].partitions.append(FetchPartition(partition=1, partition_max_bytes=10_000))
+
+    def served():
+        answers = wire.call(topic.broker, request, wire.FETCH_VERSION).responses[0].partitions
+        return sum(bool(each.records) for each in answers)
+
+    assert eventually(served) == {"odradek": 2, "kafka": 1}[topic.broker.kind]
+
+
+def test_a_missing_object_is_an_error_and_no_gap(cluster):
+    topic = TieredTopic(cluster, configs=ALL_REMOTE)
+    mark = wire.fresh_name().encode()
+    assert wire.produce(topic.broker, topic.name, wire.batch([mark])).error_code == 0
+    topic.wait_remote(1)
+    store = topic.broker.directory.with_name("store")
+    (found,) = (path for path in store.rglob("0*.log") if mark in path.read_bytes())
+    found.unlink()
+    expected = {"odradek": E.CORRUPT_MESSAGE, "kafka": E.UNKNOWN_SERVER_ERROR}
+    assert topic.fetch(0).error_code == expected[topic.broker.kind]
+
+
 @pytest.mark.parametrize("marker", ["remote", "local"])
 def test_read_committed_hides_a_transaction_whose_marker_is_segments_later(cluster, marker):
     topic = TieredTopic(cluster, configs={"local.retention.bytes": "-2"})
@@ -240,7 +265,7 @@ def test_retention_by_time_deletes_remote_segments(cluster):
 
 
 def test_local_retention_by_time_moves_the_active_segment_too(cluster):
-    topic = TieredTopic(cluster, configs={"local.retention.bytes": "-2", "local.retention.ms": "1000"})
+    topic = TieredTopic(cluster, configs=ALL_REMOTE)
     topic.append(1).wait_remote(2)
     assert [topic.offset(each).offset for each in (EARLIEST, LATEST_TIERED, LATEST)] == [0, 1, 2]
     assert topic.read() == [0, 1]

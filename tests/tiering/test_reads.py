@@ -31,6 +31,7 @@ from tests.support.tiering import TIERED_TOPIC, folder_settings, local_start, ob
 from tests.support.transactions import transactional_producer
 
 UNLIMITED = str(2**63 - 1)
+ALL_REMOTE = {"local.retention.bytes": "0"}
 
 
 @pytest.fixture(scope="module")
@@ -150,7 +151,7 @@ def test_a_consumer_reads_many_times_the_cache_from_many_partitions(cluster):
 
 
 def test_compressed_remote_records_are_converted_for_an_old_consumer(cluster):
-    topic = TieredTopic(cluster)
+    topic = TieredTopic(cluster, configs=ALL_REMOTE)
     for first in range(0, 200, 20):
         data = wire.batch([*map(value_of, range(first, first + 20))], codec=Codec.GZIP)
         assert wire.produce(topic.broker, topic.name, data).error_code == 0
@@ -231,7 +232,7 @@ def test_a_store_that_hangs_delays_only_those_who_need_it(cluster, store):
 
 def test_a_follower_and_a_restarted_leader_serve_remote_records(chroot, tmp_path):
     with running_cluster(["odradek"] * 2, tmp_path, chroot, folder_settings(tmp_path / "store")) as cluster:
-        topic = TieredTopic(cluster, replication_factor=2)
+        topic = TieredTopic(cluster, configs=ALL_REMOTE, replication_factor=2)
         leader = leader_of(cluster, topic.name)
         topic.broker, follower = cluster.brokers[leader], cluster.brokers[1 - leader]
         topic.append(16)
