@@ -322,7 +322,7 @@ class BrokerServer:
     def _join_cluster(self) -> None:
         config, context = self.config, self.context
         ports = {endpoint.listener_name: self.bound_port(endpoint.listener_name) for endpoint in config.listeners}
-        info = self.broker_info = broker_info(config, ports)
+        info = self.broker_info = broker_info(config, ports, context.features.levels)
         context.broker_epoch = register(context, info, self._must_stop)
         StoredTopics(self.zk, context.metadata_cache, self.scheduler, context.start_gate.open).load()
         settings = self.controller_settings = controller_config(config)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import NamedTuple
 
 from odradek.broker.config.cross_checks import parse_ip_overrides
@@ -157,16 +157,21 @@ def controller_config(config: KafkaConfig) -> ControllerConfig:
     )
 
 
-def supported_features(config: KafkaConfig) -> dict[str, dict[str, int]]:
-    """The levels of each feature that this broker can run with, as its registration lists them."""
-    names = [KAFKA4, TIERED_STORAGE] if config.get_bool("remote.log.storage.system.enable") else [KAFKA4]
+def supported_features(config: KafkaConfig, finalized: Container[str] = ()) -> dict[str, dict[str, int]]:
+    """The levels of each feature that this broker can run with, as its registration lists them.
+
+    A broker without a store keeps `tiered-storage` from being enabled. Once it is, a controller would ignore such a
+    broker, which may run as long as no topic is tiered.
+    """
+    has_tiering = config.get_bool("remote.log.storage.system.enable") or TIERED_STORAGE in finalized
+    names = [KAFKA4, TIERED_STORAGE] if has_tiering else [KAFKA4]
     return {name: {"min_version": 1, "max_version": 1} for name in names} if config.version.at_least("3.9-IV0") else {}
 
 
-def broker_info(config: KafkaConfig, bound_ports: Mapping[str, int]) -> BrokerInfo:
+def broker_info(config: KafkaConfig, bound_ports: Mapping[str, int], finalized: Container[str] = ()) -> BrokerInfo:
     """What this broker registers: of the listeners that have a port, those that are advertised."""
     endpoints = tuple(
         EndPoint(endpoint.listener_name, endpoint.host, endpoint.port, endpoint.security_protocol)
         for endpoint in config.advertised_endpoints(bound_ports)
     )
-    return BrokerInfo(config.broker_id, endpoints, config.rack, supported_features(config))
+    return BrokerInfo(config.broker_id, endpoints, config.rack, supported_features(config, finalized))

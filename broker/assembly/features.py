@@ -62,7 +62,7 @@ def apply_features(
     connection would otherwise send its transactional writes over an old one, in a version that adds no partitions.
     """
     is_new = now.has_kafka4 and not broker.features.has_kafka4
-    supported = {name: levels["max_version"] for name, levels in supported_features(broker.config).items()}
+    supported = {name: each["max_version"] for name, each in supported_features(broker.config, now.levels).items()}
     dispatcher.serve(handlers_for(broker.config, has_kafka4=now.has_kafka4))
     broker.features = replace(now, supported=supported)
     for listener in broker.feature_listeners:

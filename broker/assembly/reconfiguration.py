@@ -155,7 +155,7 @@ class Reconfiguration:
             if wanted[name].warning is not None:
                 logger.warning("%s", wanted[name].warning)
         ports = {name: socket_server.bound_port(name) for name in socket_server.listener_names}
-        parts.controller.update_broker_info(broker_info(config, ports))
+        parts.controller.update_broker_info(broker_info(config, ports, parts.context.features.levels))
 
     def _logins(self) -> None:
         self._parts.context.peer_security.reload()
