@@ -43,6 +43,7 @@ class Cluster:
         security: str = "PLAINTEXT",
         containers: bool | str = False,
         schema_registry: bool = False,
+        tiered_storage: bool = False,
     ) -> None:
         """``config``: broker settings; Python booleans are accepted. For an unknown key, `start` warns with
         `odradek.errors.ClusterConfigWarning`.
@@ -58,6 +59,9 @@ class Cluster:
         another container engine, give the IPv4 address at which its containers reach this machine.
 
         ``schema_registry``: True also starts a schema registry, which needs the `schemas` extra.
+
+        ``tiered_storage``: True allows topics with `remote.storage.enable`. The store is the folder `remote-store` in
+        `directory`, unless ``config`` sets `odradek.remote.store`.
         """
         if brokers < 1:
             raise ValueError(f"brokers must be at least 1, not {brokers}")
@@ -74,6 +78,8 @@ class Cluster:
             self._arguments.append(f"--containers={'docker' if containers is True else containers}")
         if schema_registry:
             self._arguments.append("--registry-port=0")
+        if tiered_storage:
+            self._arguments.append("--tiered-storage")
         self._wants_registry = schema_registry
         self._registry: SchemaRegistry | None = None
         if zookeeper == "java":

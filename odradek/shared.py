@@ -33,6 +33,7 @@ class SharedCluster(Cluster):
         security: str = "PLAINTEXT",
         containers: bool | str = False,
         schema_registry: bool = False,
+        tiered_storage: bool = False,
     ) -> None:
         super().__init__(
             brokers,
@@ -43,6 +44,7 @@ class SharedCluster(Cluster):
             security=security,
             containers=containers,
             schema_registry=schema_registry,
+            tiered_storage=tiered_storage,
         )
         self._note = directory / f"{name}.json"
         self.was_running = False

@@ -85,6 +85,11 @@ _LOOK_MS = 500
     f"[default: {DEFAULT_PORT}]",
 )
 @click.option("--no-registry", is_flag=True, help="Run without a schema registry.")
+@click.option(
+    "--tiered-storage",
+    is_flag=True,
+    help="Enable tiered storage, with a folder in the data directory unless --override sets odradek.remote.store.",
+)
 @click.option("--detach", "-d", is_flag=True, help="Run in the background, and return when the cluster is ready.")
 @click.option("--detached", is_flag=True, hidden=True)
 @click.option("--control", is_flag=True, hidden=True)
@@ -138,6 +143,7 @@ def _start(
     containers: str | None,
     registry_port: int | None,
     no_registry: bool,
+    tiered_storage: bool,
     detached: bool,
     control: bool,
     ready_timeout_ms: int,
@@ -176,6 +182,7 @@ def _start(
             containers=listeners,
             registry=registry,
             restarts_registry=restart or control,
+            tiered_storage=tiered_storage,
         )
         if control:
             from odradek.dev.controlled import ControlledCluster

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from odradek.client.errors import CommandError
 from odradek.dev._registry import DevRegistry, RegistryPlan, RegistrySockets
+from odradek.dev._tiering import STORE_FOLDER, has_feature_everywhere, with_tiering
 from odradek.dev.cluster import HOST, READY_TIMEOUT_MS, DevBroker, DevCluster
 from odradek.dev.data_directory import prepare_directory
 from odradek.dev.polling import wait_until
@@ -59,6 +60,7 @@ class Plan:
     containers: ContainerListeners | None = field(default=None, kw_only=True)
     registry: RegistrySockets | None = field(default=None, kw_only=True)
     restarts_registry: bool = field(default=False, kw_only=True)
+    tiered_storage: bool = field(default=False, kw_only=True)
 
 
 class Supervisor:
@@ -112,9 +114,11 @@ class Supervisor:
         plan = self._plan
         deadline_ms = self._clock.monotonic_ms() + plan.ready_timeout_ms
         prepare_directory(plan.directory, len(plan.ports))
+        # Brokers would refuse to start without it if an earlier run has left tiered topics.
+        is_tiered = plan.tiered_storage or (plan.directory / STORE_FOLDER).is_dir()
+        settings = with_tiering(plan.directory, plan.settings) if is_tiered else plan.settings
         connect = self._start_zookeeper(goes_on)
         self._security = self._prepare_security()
-        settings = plan.settings
         if plan.registry is not None:
             registry = self._add_registry(plan.registry)
             if plan.consoles or plan.console_ports or "odradek.http.port" in settings:
@@ -145,6 +149,8 @@ class Supervisor:
             from odradek.dev.users import make_users
 
             self._wait(make_users(self.cluster, self._security, self._clock), goes_on, deadline_ms)
+        if is_tiered:
+            self._wait(lambda: has_feature_everywhere(self.cluster), goes_on, deadline_ms)
         for topic in plan.topics:
             if goes_on():
                 ensure_topic(self.cluster, self._clock, topic, self._tell)
