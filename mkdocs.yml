@@ -92,6 +92,7 @@ nav:
       - Container image: operations/image.md
       - Embedded ZooKeeper: operations/zookeeper.md
       - Storage recovery: operations/storage-recovery.md
+      - Tiered storage: operations/tiered-storage.md
       - Runbooks:
           - Overview: operations/README.md
           - Rolling restart and upgrade: operations/rolling-restart.md

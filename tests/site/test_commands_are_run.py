@@ -31,6 +31,7 @@ RUN = {
     "docs/operations/replacing-a-broker.md": GUIDE,
     "docs/operations/replacing-a-disk.md": GUIDE,
     "docs/operations/rolling-restart.md": GUIDE,
+    "docs/operations/tiered-storage.md": "tests/tiering/test_switches.py::test_the_set_up_of_the_manual",
     "docs/operations/unclean-shutdown.md": GUIDE,
     "docs/operations/upgrading.md": GUIDE,
     "docs/command-line/produce-and-consume.md": "tests/operations/test_command_line_pages.py::test_produce_and_consume",
