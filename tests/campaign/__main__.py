@@ -1,7 +1,7 @@
 """`python -m tests.campaign --minutes M --seed S`: runs one after the other, each with the next seed.
 
 Ends with 1 at the first run in which something is wrong; its directory stays. `--profile production` is one run on a
-production-sized cluster instead. See docs/development/campaign.md.
+production-sized cluster instead, and `--profile tiered` one with tiered storage. See docs/development/campaign.md.
 """
 
 from __future__ import annotations
@@ -16,12 +16,13 @@ from pathlib import Path
 from tests.campaign import isolation, java_client
 from tests.campaign.production import run as production
 from tests.campaign.run import left_out, run
+from tests.campaign.tiered import run as tiered
 from tests.support.cluster import CLOCK
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.campaign", description=str(__doc__).splitlines()[0])
-    parser.add_argument("--profile", choices=("default", "production"), default="default")
+    parser.add_argument("--profile", choices=("default", "production", "tiered"), default="default")
     parser.add_argument("--minutes", type=float, default=10)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--run-seconds", type=float, default=180, help="faults of one run")
@@ -36,6 +37,8 @@ def main() -> int:
         if options.topics < 50 or not 1 <= options.groups <= options.topics or options.rate < 1:
             parser.error("--topics must be at least 50, --groups between 1 and --topics, and --rate at least 1")
         return production.main(options)
+    if options.profile == "tiered":
+        return tiered.main(options.minutes, options.seed)
     java_client.missing()  # Fetches Kafka's jars if need be; inside there is no network to fetch them by.
     isolation.enter("tests.campaign")
     for line in left_out():

@@ -58,25 +58,48 @@ def _program():
     return fetched_once(folder, install) / "env" / "bin" / "weed"
 
 
-@contextlib.contextmanager
-def s3_server():
-    """A server with the bucket BUCKET."""
-    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
-    ports = free_ports(len(_PORTS))
-    s3 = S3(f"http://127.0.0.1:{ports[0]}")
-    # A directory with a short name, because it holds Unix sockets.
-    with tempfile.TemporaryDirectory(prefix="s3-") as data, open(f"{data}/out.log", "wb") as log:
+class SeaweedFs:
+    """A server with the bucket BUCKET. It can be killed, and starts again with its data."""
+
+    def __init__(self, data):
+        """`data` is a directory with a short name, because it holds Unix sockets."""
+        os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+        self._data, self._ports = data, free_ports(len(_PORTS))
+        self.s3 = S3(f"http://127.0.0.1:{self._ports[0]}")
+        self._process = None
+
+    def start(self):
+        """Does not wait."""
+        data = self._data
         command = [_program(), f"-logdir={data}", "server", f"-dir={data}", "-ip=127.0.0.1", "-ip.bind=127.0.0.1"]
         command += ["-master.telemetry=false", "-master.volumeSizeLimitMB=64", "-volume.max=32", "-s3"]
         command += ["-s3.port.iceberg=0", f"-s3.localSocket={data}/s3.sock", f"-filer.localSocket={data}/filer.sock"]
-        command += [f"{flag}={port}" for flag, port in zip(_PORTS, ports, strict=True)]
-        environment = {**os.environ, **s3.environment()}
-        with subprocess.Popen(command, env=environment, stdout=log, stderr=log, start_new_session=True) as server:
-            try:
-                files = s3.file_system()
-                eventually(
-                    lambda: files.create_dir(f"{BUCKET}/ready") is None, "the S3 server", 90, ignoring=(OSError,)
-                )
-                yield s3
-            finally:
-                os.killpg(server.pid, signal.SIGKILL)
+        command += [f"{flag}={port}" for flag, port in zip(_PORTS, self._ports, strict=True)]
+        environment = {**os.environ, **self.s3.environment()}
+        with open(f"{data}/out.log", "ab") as log:
+            self._process = subprocess.Popen(command, env=environment, stdout=log, stderr=log, start_new_session=True)
+
+    def wait_ready(self):
+        files = self.s3.file_system()
+        eventually(lambda: files.create_dir(f"{BUCKET}/ready") is None, "the S3 server", 90, ignoring=(OSError,))
+
+    def signal(self, number):
+        os.killpg(self._process.pid, number)
+
+    def kill(self):
+        if self._process is not None and self._process.returncode is None:
+            self.signal(signal.SIGKILL)
+            self._process.wait()
+
+
+@contextlib.contextmanager
+def s3_server():
+    """A server with the bucket BUCKET."""
+    with tempfile.TemporaryDirectory(prefix="s3-") as data:
+        server = SeaweedFs(data)
+        try:
+            server.start()
+            server.wait_ready()
+            yield server.s3
+        finally:
+            server.kill()

@@ -1,0 +1,1 @@
+"""The campaign with tiered storage."""
