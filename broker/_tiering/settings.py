@@ -44,25 +44,25 @@ class TieringSettings:
         copiers = number("remote.log.manager.copier.thread.pool.size")
         expirers = number("remote.log.manager.expiration.thread.pool.size")
         return cls(
-            number("remote.log.manager.task.interval.ms"),
-            number("remote.log.manager.task.retry.backoff.ms"),
-            number("remote.log.manager.task.retry.backoff.max.ms"),
-            threads,
-            threads if copiers == -1 else copiers,
-            threads if expirers == -1 else expirers,
-            number("odradek.remote.delete.delay.ms"),
-            Quota(
+            task_interval_ms=number("remote.log.manager.task.interval.ms"),
+            retry_backoff_ms=number("remote.log.manager.task.retry.backoff.ms"),
+            retry_backoff_max_ms=number("remote.log.manager.task.retry.backoff.max.ms"),
+            task_threads=threads,
+            copier_threads=threads if copiers == -1 else copiers,
+            expiration_threads=threads if expirers == -1 else expirers,
+            delete_delay_ms=number("odradek.remote.delete.delay.ms"),
+            copy_quota=Quota(
                 number("remote.log.manager.copy.max.bytes.per.second"),
                 number("remote.log.manager.copy.quota.window.num"),
                 number("remote.log.manager.copy.quota.window.size.seconds"),
             ),
-            number("remote.log.reader.threads"),
-            number("remote.log.reader.max.pending.tasks"),
-            number("remote.fetch.max.wait.ms"),
-            number("remote.list.offsets.request.timeout.ms"),
-            number("odradek.remote.fetch.cache.bytes"),
-            number("remote.log.index.file.cache.total.size.bytes"),
-            Quota(
+            reader_threads=number("remote.log.reader.threads"),
+            reader_max_pending_tasks=number("remote.log.reader.max.pending.tasks"),
+            fetch_max_wait_ms=number("remote.fetch.max.wait.ms"),
+            list_offsets_timeout_ms=number("remote.list.offsets.request.timeout.ms"),
+            fetch_cache_bytes=number("odradek.remote.fetch.cache.bytes"),
+            index_cache_bytes=number("remote.log.index.file.cache.total.size.bytes"),
+            fetch_quota=Quota(
                 number("remote.log.manager.fetch.max.bytes.per.second"),
                 number("remote.log.manager.fetch.quota.window.num"),
                 number("remote.log.manager.fetch.quota.window.size.seconds"),
