@@ -103,6 +103,15 @@ class LogConfig:
             self.flush_messages == MAX_INT64 and most_entries * _TIME_INDEX_ENTRY_BYTES <= self.segment_index_bytes,
         )
 
+    def keeping_remote_records(self) -> LogConfig:
+        """For a log that has records only in the store: unless their deletion is confirmed, it stays tiered.
+
+        The configs may have gone back without any disabling, as when ZooKeeper is restored from a backup.
+        """
+        if self.remote_storage_enable or self.remote_log_delete_on_disable:
+            return self
+        return replace(self, remote_storage_enable=True, remote_log_copy_disable=True)
+
     @property
     def local_size_limit(self) -> int:
         """`local.retention.bytes`, or `retention.bytes` in place of -2."""

@@ -9,6 +9,7 @@ Changes happen under `lock`; reads do not take it. An `OSError` anywhere takes t
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
@@ -40,6 +41,8 @@ if TYPE_CHECKING:
     from odradek.log.files.segment import LogSegment
     from odradek.log.records.batch import Buffer
 
+logger = logging.getLogger("log.partition_log")
+
 _LOG_END, _TXN_COMMITTED = FetchIsolation.LOG_END, FetchIsolation.TXN_COMMITTED
 
 
@@ -64,11 +67,19 @@ class PartitionLog(LogOffsets, LogDurability):
     def update_config(self, config: LogConfig) -> None:
         """Use new topic settings from the next operation on. A log that is no longer tiered starts on the disk."""
         with self.lock:
+            if self.local_log_start_offset > self.log_start_offset:
+                config, given = config.keeping_remote_records(), config
+                if config is not given:
+                    logger.error(
+                        "%s: the topic is not tiered, but offsets below %d are only in the remote store, so this "
+                        "replica stays tiered without uploads; set remote.storage.enable=true to keep them, or "
+                        "remote.log.delete.on.disable=true to delete them",
+                        self.topic_partition, self.local_log_start_offset,
+                    )  # fmt: skip
             if self.config.remote_storage_enable and not config.remote_storage_enable and not self.offline:
                 # A failing disk is reported, and must not keep the topic's other logs from their settings.
                 with suppress(StorageError), self.io("disabling tiered storage"), self.files_lock:
-                    reason = f"tiered storage is disabled (delete.on.disable={config.remote_log_delete_on_disable})"
-                    self.maybe_increment_log_start_offset(self.local_log_start_offset, reason)
+                    self.maybe_increment_log_start_offset(self.local_log_start_offset, "tiered storage is disabled")
                     self.local.truncations += 1  # local retention, if it is under way, relies on the file
                     remove_start(self.directory)
             super().update_config(config)

@@ -83,6 +83,9 @@ def open_log(
         os.makedirs(directory)
     parsed, kind = parse_dir_name(os.path.basename(directory))
     tp = topic_partition if topic_partition is not None else parsed
+    given = config
+    if kind is not DirectoryKind.DELETE and os.path.exists(os.path.join(directory, START_CHECKPOINT)):
+        config = config.keeping_remote_records()
     checkpoint = leader_epoch_checkpoint(directory, parent)
     checkpoint.create_if_absent()
     epochs = LeaderEpochCache(checkpoint)
@@ -98,6 +101,8 @@ def open_log(
     # checkpoints of a clean stop have synced the names of all.
     log.name_is_durable = not is_new and (options.clean or options.recovery_point > log_start)
     log.gap_offset = loader.gap_offset
+    if config is not given:
+        log.update_config(given)
     if topic_id is not None:
         log.assign_topic_id(topic_id)
     return log

@@ -32,6 +32,7 @@ from tests.unit.log.harness import SMALL, Harness, append, batch, contents, segm
 from tests.unit.log.management.manager_harness import A0, Broker, crash, new
 
 TIERED = replace(SMALL, remote_storage_enable=True, local_retention_bytes=0, retention_ms=-1)
+DISABLED = replace(SMALL, remote_log_delete_on_disable=True)
 EVERYTHING = 1 << 40
 NO_PRODUCERS = encode_snapshot([])
 
@@ -230,13 +231,32 @@ def test_disabling_moves_the_log_start_to_the_local_start(tmp_path: Path, while_
     log = fill(harness.open())
     delete_uploaded_segments(log, lambda: 4)
     if while_running:
+        log.update_config(DISABLED)
+    else:
+        harness.stop(log)
+        log = Harness(tmp_path, DISABLED).open()
+    assert (starts(log), log.leader_epoch_cache.earliest_entry) == ((4, 4), (2, 4))
+    harness.stop(log)
+    assert starts(harness.open()) == (4, 4)
+
+
+@pytest.mark.parametrize("while_running", [True, False])
+@pytest.mark.parametrize(("uploaded", "stays_tiered"), [(4, True), (0, False)])
+def test_configs_that_went_back_give_up_no_remote_record(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, while_running: bool, uploaded: int, stays_tiered: bool
+) -> None:
+    harness = Harness(tmp_path, TIERED)
+    log = fill(harness.open())
+    delete_uploaded_segments(log, lambda: uploaded)
+    if while_running:
         log.update_config(SMALL)
     else:
         harness.stop(log)
         log = Harness(tmp_path).open()
-    assert (starts(log), log.leader_epoch_cache.earliest_entry) == ((4, 4), (2, 4))
-    harness.stop(log)
-    assert starts(harness.open()) == (4, 4)
+    assert log.config.remote_storage_enable == log.config.remote_log_copy_disable == stays_tiered
+    assert ("stays tiered without uploads" in caplog.text) == stays_tiered
+    log.update_config(TIERED)
+    assert (starts(log), log.config) == ((0, uploaded), TIERED)
 
 
 # ---- continuing after remote segments
