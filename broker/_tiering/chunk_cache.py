@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import OrderedDict
-from collections.abc import Hashable
+from collections.abc import Hashable, Sequence
 from operator import itemgetter
 from struct import Struct
 from typing import Final
@@ -22,15 +22,30 @@ _HEAD: Final = Struct(">qi4xb").unpack_from  # offset, length, magic
 _LAST_DELTA: Final = Struct(">23xi").unpack_from
 
 
+Sizes = Sequence[tuple[Hashable, int]]
+"""The keys and sizes of consecutive chunks."""
+
+
+class Block:
+    """The chunks of one download. They share a buffer, so they are evicted together."""
+
+    __slots__ = ("__weakref__", "is_ahead", "keys", "size")
+
+    def __init__(self, sizes: Sizes, is_ahead: bool) -> None:
+        self.keys = [key for key, _ in sizes]
+        self.size = sum(size for _, size in sizes)
+        self.is_ahead = is_ahead
+        """Whether it was downloaded before a fetch asked for it."""
+
+
 class CachedChunk:
     """Whole batches. Their headers are walked only for a read that begins or ends within the chunk. Thread-safe."""
 
-    __slots__ = ("__weakref__", "_marks", "data", "is_ahead")
+    __slots__ = ("_marks", "block", "data")
 
-    def __init__(self, data: memoryview, is_ahead: bool) -> None:
+    def __init__(self, data: memoryview, block: Block) -> None:
         self.data = data
-        self.is_ahead = is_ahead
-        """Whether it was downloaded before a fetch asked for it."""
+        self.block = block
         self._marks = [(-1, 0)]
         """(lowest offset that is not before the batch, its position). Lock-free: the list is replaced in one step."""
 
@@ -60,37 +75,47 @@ class ChunkCache:
     def __init__(self, capacity: int, clock: Clock) -> None:
         self._capacity = capacity
         self._clock = clock
-        self._unread: OrderedDict[Hashable, tuple[CachedChunk, int]] = OrderedDict()  # with the time of its arrival
-        self._read: OrderedDict[Hashable, CachedChunk] = OrderedDict()
-        self._evicted: WeakSet[CachedChunk] = WeakSet()
+        self._chunks: dict[Hashable, CachedChunk] = {}
+        self._unread: OrderedDict[Block, int] = OrderedDict()  # with the time of its arrival or last use
+        self._read: OrderedDict[Block, None] = OrderedDict()
+        self._evicted: WeakSet[Block] = WeakSet()
         self._read_bytes = 0
         self.size = 0
 
     @property
     def is_overdrawn(self) -> bool:
-        """Whether unsent responses hold so many evicted chunks that further responses must not refer to any."""
-        return sum(len(chunk.data) for chunk in self._evicted) > self._capacity // 4
+        """Whether unsent responses hold so many evicted blocks that further responses must not refer to any."""
+        return bool(self._evicted) and sum(block.size for block in self._evicted) > self._capacity // 4
 
     def get(self, key: Hashable) -> CachedChunk | None:
-        unread = self._unread.get(key)
-        return self._read.get(key) if unread is None else unread[0]
+        """Needs no lock: it is one look at a dictionary."""
+        return self._chunks.get(key)
 
-    def mark_read(self, key: Hashable) -> None:
-        if key in self._unread:
-            chunk = self._read[key] = self._unread.pop(key)[0]
-            self._read_bytes += len(chunk.data)
-        elif key in self._read:
-            self._read.move_to_end(key)
+    def use(self, key: Hashable) -> None:
+        """A block counts as read once its last chunk has been used."""
+        chunk = self._chunks.get(key)
+        if chunk is None:
+            return
+        block = chunk.block
+        if block in self._read:
+            self._read.move_to_end(block)
+        elif key == block.keys[-1]:
+            self._mark_read(block)
+        else:
+            self._unread[block] = self._clock.monotonic_ms()
+            self._unread.move_to_end(block)
 
     def reserve(self, size: int) -> bool:
         """Make room for a download that a fetch waits for. `put` or `cancel` must follow."""
         while self.size and self.size + size > self._capacity:
             if not self._read and not self._give_up_oldest(PROTECTED_MS):
                 return False
-            chunk = self._read.popitem(last=False)[1]
-            self._read_bytes -= len(chunk.data)
-            self.size -= len(chunk.data)
-            self._evicted.add(chunk)
+            block = self._read.popitem(last=False)[0]
+            for key in block.keys:
+                del self._chunks[key]
+            self._read_bytes -= block.size
+            self.size -= block.size
+            self._evicted.add(block)
         self.size += size
         return True
 
@@ -100,15 +125,25 @@ class ChunkCache:
             pass
         return self.size - self._read_bytes + size <= self._capacity // 2 and self.reserve(size)
 
-    def put(self, key: Hashable, chunk: CachedChunk) -> None:
-        self._unread[key] = chunk, self._clock.monotonic_ms()
+    def put(self, sizes: Sizes, data: memoryview, is_ahead: bool) -> None:
+        """None of the chunks may be in the cache."""
+        block, position = Block(sizes, is_ahead), 0
+        for key, size in sizes:
+            self._chunks[key] = CachedChunk(data[position : position + size], block)
+            position += size
+        self._unread[block] = self._clock.monotonic_ms()
 
     def cancel(self, size: int) -> None:
         self.size -= size
 
+    def _mark_read(self, block: Block) -> None:
+        del self._unread[block]
+        self._read[block] = None
+        self._read_bytes += block.size
+
     def _give_up_oldest(self, age_ms: int) -> bool:
         oldest = next(iter(self._unread), None)
-        if oldest is None or self._clock.monotonic_ms() - self._unread[oldest][1] < age_ms:
+        if oldest is None or self._clock.monotonic_ms() - self._unread[oldest] < age_ms:
             return False
-        self.mark_read(oldest)
+        self._mark_read(oldest)
         return True

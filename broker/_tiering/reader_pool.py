@@ -13,7 +13,7 @@ from collections.abc import Callable, Hashable, Iterable
 from functools import partial
 from typing import Final, NamedTuple
 
-from odradek.broker._tiering.chunk_cache import CachedChunk, ChunkCache
+from odradek.broker._tiering.chunk_cache import ChunkCache, Sizes
 from odradek.broker._tiering.read_metrics import ReadMetrics
 from odradek.broker._tiering.shared import Tiering
 from odradek.broker.quotas.rates import SimpleRate, Window
@@ -31,17 +31,31 @@ BACKOFF_MS: Final = 500
 """Before a download that failed is repeated."""
 RECHECK_MS: Final = 100
 """Between the checks of a fetch whose download could not be started."""
+BLOCK_BYTES: Final = 4 << 20
+"""Read ahead in one request. A request for each chunk would cost more than serving the chunk."""
 _REPORTED_MS: Final = 10_000
 _MAX_FAILURES: Final = 10_000
+_AHEAD: Final = "ahead"
 
 
 class Download(NamedTuple):
-    """`run` blocks. It returns the bytes of a chunk of `size`, or None if its result is kept elsewhere."""
+    """`run` blocks. It returns the bytes of the `chunks`, or None if there is nothing to cache.
+
+    With chunks, `key` is the first one's. Only a download that reads ahead has several.
+    """
 
     key: Hashable
     partition: TopicPartition
-    size: int
     run: Callable[[], memoryview | None]
+    chunks: Sizes = ()
+
+    @property
+    def size(self) -> int:
+        return sum(size for _, size in self.chunks)
+
+    @property
+    def keys(self) -> list[Hashable]:
+        return [key for key, _ in self.chunks] or [self.key]
 
 
 def client_error(error: Exception) -> ApiError:
@@ -80,17 +94,21 @@ class ReaderPool:
         self._warnings = News(clock)
         self._lock = threading.Lock()
         self._cache = ChunkCache(settings.fetch_cache_bytes, clock)
+        self.cached = self._cache.get
+        self.block_bytes = min(BLOCK_BYTES, settings.fetch_cache_bytes // 8)
         self._queued: dict[Hashable, Download | Callable[[], None]] = {}
         self._running: set[Hashable] = set()
+        self._loading: set[Hashable] = set()
+        """The keys of the running downloads, with those of all their chunks."""
         self._failures: OrderedDict[Hashable, tuple[ApiError, int]] = OrderedDict()
         self._to_recheck: set[TopicPartition] = set()
         metrics.watch(
             lambda: len(self._queued), lambda: 1 - len(self._running) / self._threads, lambda: self._cache.size
         )
 
-    def cached(self, key: Hashable) -> CachedChunk | None:
-        with self._lock:
-            return self._cache.get(key)
+    def has(self, key: Hashable) -> bool:
+        """Whether it is in the cache or on its way. Lock-free: a download that is not needed is not started."""
+        return self.cached(key) is not None or key in self._loading or key in self._queued
 
     @property
     def is_overdrawn(self) -> bool:
@@ -102,7 +120,7 @@ class ReaderPool:
         """The chunks are being served, so others may take their place."""
         with self._lock:
             for key in keys:
-                self._cache.mark_read(key)
+                self._cache.use(key)
         if self._queued:  # lock-free: whoever adds to it starts what can start
             self._start_queued()
 
@@ -115,9 +133,9 @@ class ReaderPool:
         """Queue a download that a fetch waits for. Its partition is woken when there may be progress."""
         key, is_refused = download.key, False
         with self._lock:
-            if key in self._running:
+            if key in self._loading:
                 return
-            if key not in self._queued and self._is_due(download):
+            if not self.has(key) and self._is_due(download):
                 is_refused = len(self._queued) >= self._max_queued
                 if not is_refused:
                     self._rate.record(download.size, self._clock.monotonic_ms())
@@ -128,16 +146,21 @@ class ReaderPool:
             self._recheck_later(download.partition)
 
     def read_ahead(self, download: Download) -> bool:
-        """Start a download that nobody waits for. False if threads, memory or the quota are short."""
-        key = download.key
+        """Start a download that nobody waits for. False if threads, memory or the quota are short.
+
+        No fetch gets its error, which may concern a later chunk than the one that the fetch needs.
+        """
         with self._lock:
-            if key in self._running or key in self._queued or self._cache.get(key) is not None:
+            if any(map(self.has, download.keys)):
                 return True
             is_busy = self._queued or len(self._running) >= max(1, self._threads - 1)
-            if is_busy or not self._is_due(download) or not self._cache.reserve_ahead(download.size):
+            if is_busy or self._failure_within((_AHEAD, download.key), _REPORTED_MS) or not self._is_due(download):
+                return False
+            if not self._cache.reserve_ahead(download.size):
                 return False
             self._rate.record(download.size, self._clock.monotonic_ms())
-            self._running.add(key)
+            self._running.add(download.key)
+            self._loading.update(download.keys)
         self._executor.submit(partial(self._download, download, True))
         return True
 
@@ -168,9 +191,9 @@ class ReaderPool:
         return error if self._clock.monotonic_ms() - at_ms < age_ms else None
 
     def _is_due(self, download: Download) -> bool:
-        if self._cache.get(download.key) is not None or self._failure_within(download.key, BACKOFF_MS):
+        if self._failure_within(download.key, BACKOFF_MS):
             return False
-        if not download.size:
+        if not download.chunks:
             return True
         self._rate.bound = self._tiering.settings.fetch_quota.bytes_per_second
         now_ms = self._clock.monotonic_ms()
@@ -191,6 +214,7 @@ class ReaderPool:
                     started[key] = partial(self._run_task, key, work)
                 elif not work.size or (has_room := has_room and self._cache.reserve(work.size)):
                     started[key] = partial(self._download, work, False)
+                    self._loading.add(key)
                 else:
                     continue
                 del self._queued[key]
@@ -213,16 +237,17 @@ class ReaderPool:
             data = download.run()
         except Exception as error:
             has_failed = True
-            self._fail(download, error)
+            self._fail(download._replace(key=(_AHEAD, download.key)) if is_ahead else download, error)
         with self._lock:
-            self._running.remove(download.key)
             if not has_failed:
                 self._failures.pop(download.key, None)
             if data is None:
                 self._cache.cancel(download.size)
             else:
-                self._cache.put(download.key, CachedChunk(data, is_ahead))
-        if download.size:
+                self._cache.put(download.chunks, data, is_ahead)
+            self._running.remove(download.key)
+            self._loading.difference_update(download.keys)
+        if download.chunks:
             size = 0 if data is None else len(data)
             self._metrics.downloaded(download.partition.topic, size, self._clock.monotonic_ms() - began_ms)
         if self._queued:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -21,9 +21,12 @@ from odradek.log.offset_metadata import LogOffsetMetadata
 from odradek.log.partition_log import PartitionLog
 from odradek.network.protocol.errors import ErrorCode
 
-WINDOW_BYTES: Final = 8 << 20
-"""The most that a response has of one partition, and that is read ahead of a sequential reader."""
-WINDOW_CHUNKS: Final = 16
+RESPONSE_BYTES: Final = 8 << 20
+"""The most that a response has of one partition."""
+AHEAD_BYTES: Final = 10 << 20
+"""How far ahead of a sequential reader downloads are started."""
+MAX_CHUNKS: Final = 16
+"""Limits both, for segments that are smaller than a chunk."""
 COPIED_BYTES: Final = 128 << 10
 """Of a response that must not refer to the cache: about what a socket takes at once."""
 
@@ -98,10 +101,10 @@ class RecordReads:
         if isinstance(found, _Missing):
             failure = self._pool.failure(found.download.key)
             awaited = AwaitedRead(ErrorCode.NONE if failure is None else failure.code)
-            awaited.failure, awaited.max_bytes = failure, min(wanted.max_bytes, WINDOW_BYTES)
+            awaited.failure, awaited.max_bytes = failure, min(wanted.max_bytes, RESPONSE_BYTES)
             awaited.request = partial(self._request, log, wanted)
             return awaited
-        size = min(wanted.max_bytes, WINDOW_BYTES)
+        size = min(wanted.max_bytes, RESPONSE_BYTES)
         if wanted.is_first or found.first_batch_size <= wanted.max_bytes:
             size = max(size, found.first_batch_size)
         elif not wanted.takes_part:
@@ -112,7 +115,9 @@ class RecordReads:
                 return info
             records = MemoryRange([(memoryview(records.read_at(0, max(COPIED_BYTES, found.first_batch_size))), None)])
         self._pool.use(step.key for step in found.steps)
-        self._read_ahead(log, found.view, found.end_offset, WINDOW_BYTES if found.first.is_ahead else 1)
+        block = found.first.block
+        if len(found.steps) > 1 or found.steps[0].key == block.keys[0]:  # once for each block is enough
+            self._read_ahead(log, found.view, found.end_offset, is_sequential=block.is_ahead)
         info.records, info.aborted_transactions = records, found.aborted
         return info
 
@@ -127,7 +132,7 @@ class RecordReads:
             return True
         self._pool.request(found.download)
         if found.view is not None:
-            self._read_ahead(log, found.view, found.offset, 1)
+            self._read_ahead(log, found.view, found.offset, is_sequential=False)
         return False
 
     def _find(self, log: PartitionLog, wanted: RemoteRead) -> _Found | _Missing | int:
@@ -138,12 +143,12 @@ class RecordReads:
         end = min(wanted.limit, view.end)
         steps: list[_Step] = []
         pieces: list[Piece] = []
-        first, first_size, room, reached = None, 0, min(wanted.max_bytes, WINDOW_BYTES), offset
+        first, first_size, room, reached = None, 0, min(wanted.max_bytes, RESPONSE_BYTES), offset
         for step in self._steps(view, offset, min(end, local_start)):
             chunk = step.chunk
             cached = None if chunk is None else self._pool.cached(step.key)
             if first is None and (chunk is None or cached is None):
-                download = self._download(log, view, step)
+                download = self._download(log, view, [step])
                 return _Missing(download) if chunk is None else _Missing(download, view, chunk.last_offset + 1)
             # Only the first chunk is cut, so that the next fetch begins with a chunk and no header has to be walked.
             if chunk is None or cached is None or (first is not None and chunk.size > room):
@@ -156,7 +161,7 @@ class RecordReads:
             steps.append(step)
             pieces.append((cached.data[start:stop], cached))
             room, reached = room - (stop - start), min(chunk.last_offset + 1, end)
-            if len(steps) == WINDOW_CHUNKS:
+            if len(steps) == MAX_CHUNKS:
                 break
         if first is None or not pieces:
             return max(offset, min(end, local_start))  # the offsets up to there have no records
@@ -188,7 +193,7 @@ class RecordReads:
         try:
             remote = self._indexes.aborted(view.remote.place, view.manifest, start, end)
         except _MissingIndexError as missing:
-            return _Missing(self._download(log, view, _Step(missing.segment, None)))
+            return _Missing(self._download(log, view, [_Step(missing.segment, None)]))
         found = [txn for txn in remote if txn.last_offset < view.end]
         covered = view.manifest.position_of(view.end)
         if covered and view.manifest.segments[covered - 1].stable_offset >= end:
@@ -200,27 +205,52 @@ class RecordReads:
             return self._refresh(log, start, local_start)
         return found + [txn for txn in later if txn.last_offset >= view.end]
 
-    def _read_ahead(self, log: PartitionLog, view: View, offset: int, size: int) -> None:
-        steps = self._steps(view, offset, min(view.end, log.local_log_start_offset))
-        for _, step in zip(range(WINDOW_CHUNKS), steps, strict=False):
-            is_there = self._pool.cached(step.key) is not None or self._pool.read_ahead(self._download(log, view, step))
-            size -= step.segment.size if step.chunk is None else step.chunk.size
-            if size <= 0 or not is_there:
+    def _read_ahead(self, log: PartitionLog, view: View, offset: int, is_sequential: bool) -> None:
+        """One chunk. A reader that has reached a chunk that was read ahead is sequential, and gets several blocks."""
+        size, count = (AHEAD_BYTES, MAX_CHUNKS) if is_sequential else (1, 1)
+        block_bytes = self._pool.block_bytes if is_sequential else 0
+        block: list[_Step] = []
+        for step in self._steps(view, offset, min(view.end, log.local_log_start_offset)):
+            is_missing = not self._pool.has(step.key)
+            if block and not (is_missing and _continues(block[0], step, block_bytes)):
+                if not self._pool.read_ahead(self._download(log, view, block)):
+                    return
+                block = []
+            if not block and (size <= 0 or count <= 0):
                 return
+            if is_missing:
+                block.append(step)
+            size, count = size - (step.segment.size if step.chunk is None else step.chunk.size), count - 1
+        if block:
+            self._pool.read_ahead(self._download(log, view, block))
 
-    def _download(self, log: PartitionLog, view: View, step: _Step) -> Download:
-        remote, (segment, chunk) = view.remote, step
+    def _download(self, log: PartitionLog, view: View, steps: Sequence[_Step]) -> Download:
+        """Of an index, or of consecutive chunks of one part."""
+        remote, segment = view.remote, steps[0].segment
+        chunks = {step.key: step.chunk for step in steps if step.chunk is not None}
 
         def run() -> memoryview | None:
-            if chunk is not None:
-                return unless_expired(remote, segment, partial(self._reader.read, remote.place, segment, [chunk]))
+            if chunks:
+                read = partial(self._reader.read, remote.place, segment, list(chunks.values()))
+                return unless_expired(remote, segment, read)
             unless_expired(remote, segment, partial(self._reader.index, remote.place, segment))
             return None
 
-        return Download(step.key, log.topic_partition, 0 if chunk is None else chunk.size, run)
+        return Download(steps[0].key, log.topic_partition, run, [(key, chunk.size) for key, chunk in chunks.items()])
 
     def _refresh(self, log: PartitionLog, start: int, end: int) -> _Missing:
         def run() -> None:
             self._views.refreshed(log, start, end)
 
-        return _Missing(Download((log.topic_partition, log.topic_id), log.topic_partition, 0, run))
+        return _Missing(Download((log.topic_partition, log.topic_id), log.topic_partition, run))
+
+
+def _continues(first: _Step, step: _Step, max_bytes: int) -> bool:
+    """Whether one request of at most `max_bytes` can read from the one chunk to the other."""
+    if (
+        first.chunk is None
+        or step.chunk is None
+        or (first.segment, first.chunk.part) != (step.segment, step.chunk.part)
+    ):
+        return False
+    return step.chunk.position + step.chunk.size - first.chunk.position <= max_bytes

@@ -37,7 +37,7 @@ def with_remote_partitions(directory, count, batches=5, **settings):
 def test_every_batch_is_read_once_from_any_offset(tiered, each_bytes):
     for offset in (0, 3, 19, 20, 39, 40):
         assert tiered.consume(offset, each_bytes=each_bytes) == list(range(offset, 45))
-    assert tiered.downloads() == 8
+    assert tiered.metric("RemoteFetchBytesPerSec") == 40 * BATCH
 
 
 def test_a_fetch_waits_for_its_download_and_reports_the_offsets_of_the_log(tiered):
@@ -65,7 +65,7 @@ def test_a_sequential_reader_does_not_wait_and_a_single_fetch_downloads_little(t
         (result,) = tiered.start_fetch(offset, each_bytes=CHUNK)
         assert offsets_of(result) == list(range(offset, offset + 5))
         tiered.download()
-        assert tiered.downloads() >= 4
+    assert tiered.downloads() == 4  # the two, the rest of the first segment, and the second
 
 
 def test_a_follower_is_told_that_the_offset_has_moved(tiered):
@@ -198,6 +198,21 @@ def test_a_damaged_object_is_an_error_and_never_a_gap(tiered, file, fault):
     assert tiered.consume(20) == list(range(20, 45))
 
 
+def test_damage_that_is_read_ahead_does_not_fail_the_chunks_before_it(tiered):
+    tiered.store.damage(tiered.key(tiered.remote.manifest.segments[1]))
+    for offset in range(0, 35, 5):
+        assert offsets_of(tiered.read(offset, each_bytes=CHUNK)) == list(range(offset, offset + 5))
+    assert tiered.read(35).error is E.CORRUPT_MESSAGE
+
+
+def test_blocks_that_are_read_ahead_stay_within_the_cache(tmp_path):
+    broker = with_remote_partitions(tmp_path, 1, 500, fetch_cache_bytes=32 * CHUNK)
+    for offset in range(0, 500, 5):
+        assert offsets_of(broker.read(offset, each_bytes=CHUNK))[0] == offset
+        assert broker.metric("RemoteFetchCacheBytes", **CACHE) <= 32 * CHUNK
+    assert (broker.metric("RemoteFetchBytesPerSec"), broker.downloads()) == (500 * BATCH, 2 + 25)
+
+
 @pytest.mark.parametrize("known", ["nothing", "older", "other history"])
 def test_a_manifest_that_lacks_the_offset_is_read_again(tiered, known):
     manifest = tiered.remote.manifest
@@ -260,7 +275,7 @@ def test_downloads_are_counted_until_the_topic_goes(tiered):
     tiered.consume()
     for tags in ({}, {"topic": "t"}):
         counts = [tiered.metric(f"RemoteFetch{name}PerSec", **tags) for name in ("Requests", "Bytes")]
-        assert counts == [8, 40 * BATCH]
+        assert counts == [tiered.downloads(), 40 * BATCH]
     tiered.delete()
     assert not [name for name, _ in tiered.metrics.items() if "Remote" in str(name) and "topic=" in str(name)]
 
@@ -348,6 +363,6 @@ def test_a_chunk_finds_any_batch_in_any_order(magic):
         data += made if magic == 2 else down_convert(iter_batches(made), magic)
         offset += count
     places = [(each.last_offset, (position, each.size_in_bytes)) for position, each in batches_in(data)]
-    chunk = CachedChunk(memoryview(data), is_ahead=False)
+    chunk = CachedChunk(memoryview(data), None)
     for wanted in chance.sample(range(offset), offset):
         assert chunk.batch_at(wanted) == next(place for last, place in places if last >= wanted)
