@@ -18,6 +18,7 @@ from odradek.timer._pause import pause
 from odradek.timer.clock import Clock
 
 EARLIEST, LATEST = -2, -1
+_EARLIEST_LOCAL = -4
 CONSUMER, DEBUGGING_REPLICA = -1, -2
 """Replica ids of a request. Followers also respond to the second, with their log end offsets."""
 
@@ -109,3 +110,19 @@ def find_offsets(
             break
         pause(clock, backoff_ms)
     return result
+
+
+def maybe_remote(client: ClusterClient, clock: Clock, positions: Mapping[TopicPartition, int]) -> list[TopicPartition]:
+    """The partitions whose positions are in tiered storage only, or whose leaders do not say.
+
+    For these, an empty response below the end of the log means that a download is in progress. For the others it means
+    that compaction has removed the records.
+    """
+    wanted = dict.fromkeys(positions, _EARLIEST_LOCAL)
+    found, failures = find_offsets(
+        client, clock, wanted, 0, should_retry=lambda *_: False, topics=client.known_topics()
+    )
+    for partition, failure in failures.items():
+        if isinstance(failure, ApiError) and failure.code is ErrorCode.UNSUPPORTED_VERSION:
+            found[partition] = 0  # a broker from before tiered storage
+    return [partition for partition, offset in positions.items() if partition not in found or offset < found[partition]]

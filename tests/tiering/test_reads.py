@@ -3,15 +3,18 @@
 import contextlib
 import os
 import re
+from concurrent.futures import ThreadPoolExecutor
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
+from odradek.broker.console.records._responses import responses
 from odradek.dev.processes import free_ports
 from odradek.log.records.compression import Codec
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.fetch import FetchPartition
-from tests.support import wire
+from tests.support import commands, wire
 from tests.support.cluster import HOST, running_cluster
 from tests.support.configs import set_broker_config
 from tests.support.kafka4 import SETTINGS
@@ -159,17 +162,46 @@ def test_compressed_remote_records_are_converted_for_an_old_consumer(cluster):
     assert topic.wait_remote(200).read(version=3) == list(range(200))
 
 
+@contextlib.contextmanager
+def over_the_quota(topic):
+    """Offsets 10 to 29 cannot be downloaded."""
+    set_broker_config(topic.broker, remote_log_manager_fetch_max_bytes_per_second="1")
+    try:
+        wire.fetch(topic.broker, topic.name, 0)  # the first download may be within the quota
+        yield
+    finally:
+        set_broker_config(topic.broker, remote_log_manager_fetch_max_bytes_per_second=UNLIMITED)
+
+
+def test_the_console_does_not_take_a_pending_download_for_a_gap(cluster, topic):
+    partition = TopicPartition(topic.name, 0)
+    with cluster.client() as client:
+        with over_the_quota(topic):
+            assert "being downloaded" in responses(client, {partition: 20}, 0)[partition].problem
+        assert eventually(lambda: responses(client, {partition: 20}, 0)[partition].batches)[0].base_offset == 20
+
+
+def test_consume_waits_for_the_last_records_to_be_downloaded(cluster, topic):
+    def fetches():
+        return metric(topic.broker, f'kafka_server_brokertopicmetrics_totalfetchrequests_total{{topic="{topic.name}"')
+
+    def lift_the_quota(before):
+        eventually(lambda: fetches() >= before + 6)  # three empty responses, each after two reads
+        set_broker_config(topic.broker, remote_log_manager_fetch_max_bytes_per_second=UNLIMITED)
+
+    with over_the_quota(topic), ThreadPoolExecutor(1) as pool:
+        pool.submit(lift_the_quota, fetches())
+        done = commands.run("consume", topic.name, "-b", cluster.bootstrap, "--last", "12", "-e", "-f", "%o ")
+    assert done.out.split() == [str(offset) for offset in range(24, 36)], done.err
+
+
 def test_the_fetch_quota_holds_back_only_remote_records(topic):
     broker = topic.broker
-    set_broker_config(broker, remote_log_manager_fetch_max_bytes_per_second="1")
-    try:
-        for offset in (0, 10, 20):  # the first may be within the quota
-            answer = wire.fetch(broker, topic.name, offset)
+    with over_the_quota(topic):
+        answer = wire.fetch(broker, topic.name, 20)
         assert (answer.error_code, records_in(answer), answer.high_watermark) == (0, [], 36)
         assert topic.read(30) == list(range(30, 36))
         assert metric(broker, "kafka_server_remotelogmanager_remote_fetch_throttle_time_max") > 0
-    finally:
-        set_broker_config(broker, remote_log_manager_fetch_max_bytes_per_second=UNLIMITED)
     assert topic.read() == list(range(36))
     size = metric(broker, f'kafka_server_brokertopicmetrics_remotefetchbytes_total{{topic="{topic.name}"')
     assert 30 * len(value_of(0)) < size < 31 * len(value_of(0))

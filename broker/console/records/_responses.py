@@ -12,6 +12,7 @@ from odradek.broker.console.api.reading import BROKER_TIMEOUT_MS
 from odradek.broker.console.records._budget import give_way
 from odradek.broker.console.records.outcomes import Outcomes
 from odradek.client._fetcher import Fetcher, FetchError, FetchSettings, PartitionGone
+from odradek.client._offsets import maybe_remote
 from odradek.log.errors import LogError
 from odradek.log.records.visibility import with_visibility
 from odradek.log.topic_partition import TopicPartition
@@ -48,7 +49,7 @@ class Response:
 def responses(
     client: ClusterClient, positions: Mapping[TopicPartition, int], isolation: int, size: int = PARTITION_BYTES
 ) -> dict[TopicPartition, Response]:
-    """Up to `size` bytes of each partition. Each leader returns at least one batch if it has any, and does not wait."""
+    """Up to `size` bytes of each partition. Each leader returns at least one batch if it has any on its disk."""
     datas, problems = _request(client, positions, isolation, size)
     found = {tp: _read(data, positions[tp], isolation) for tp, data in datas.items()}
     # From the same offsets, so that the response covers the same batches.
@@ -69,7 +70,37 @@ def unreadable(offset: int, error: LogError) -> str:
 def _request(
     client: ClusterClient, positions: Mapping[TopicPartition, int], isolation: int, size: int
 ) -> tuple[dict[TopicPartition, Any], dict[TopicPartition, str]]:
-    """One response for each partition, or the reason why there is none."""
+    """One response for each partition, or the reason why there is none.
+
+    Callers take an empty response for a gap if it is the first or all are empty, so then a download is waited for.
+    """
+    deadline_ms = client.clock.monotonic_ms() + BROKER_TIMEOUT_MS
+    datas, problems = _request_once(client, positions, isolation, size)
+    while True:
+        suspects = list(positions)[:1] if any(data.records for data in datas.values()) else positions
+        empty = {
+            tp: positions[tp]
+            for tp in suspects
+            if tp in datas and not datas[tp].records and positions[tp] < _end_of(datas[tp], isolation)
+        }
+        remote = {tp: empty[tp] for tp in maybe_remote(client, client.clock, empty)} if empty else {}
+        if not remote:
+            return datas, problems
+        datas = {tp: data for tp, data in datas.items() if tp not in remote}
+        if client.clock.monotonic_ms() >= deadline_ms:
+            return datas, problems | dict.fromkeys(remote, "its records are still being downloaded; try again")
+        more, failed = _request_once(client, remote, isolation, size)
+        datas, problems = datas | more, problems | failed
+
+
+def _end_of(data: Any, isolation: int) -> int:
+    end: int = data.last_stable_offset if isolation == READ_COMMITTED else data.high_watermark
+    return end
+
+
+def _request_once(
+    client: ClusterClient, positions: Mapping[TopicPartition, int], isolation: int, size: int
+) -> tuple[dict[TopicPartition, Any], dict[TopicPartition, str]]:
     problems: dict[TopicPartition, str] = {}
 
     def note(error: FetchError) -> None:
@@ -87,7 +118,7 @@ def _request(
 
 
 def _read(data: Any, position: int, isolation: int) -> Response:
-    response = Response(position, data.last_stable_offset if isolation == READ_COMMITTED else data.high_watermark)
+    response = Response(position, _end_of(data, isolation))
     try:
         for batch, is_visible in _batches(data):
             response.outcomes.add(batch, (batch.last_offset,))

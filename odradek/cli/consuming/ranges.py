@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from operator import itemgetter
 
 from odradek.cli.consuming.fetcher import Fetcher
+from odradek.client._offsets import maybe_remote
 from odradek.client.cures import describe, out_of_range
 from odradek.client.errors import CommandError
 from odradek.client.group_offsets import EARLIEST, LATEST, list_offsets
@@ -109,5 +110,5 @@ class OffsetFinder:
             for found in results:
                 for batch in found.batches:
                     yield from found.records(batch)
-            if fetcher.is_caught_up:
+            if fetcher.is_caught_up and not maybe_remote(self._client, self._clock, fetcher.positions):
                 return
