@@ -1,7 +1,8 @@
 """Tiered storage: what it costs a producer, how fast remote data is read, how soon a replica is in sync, and memory.
 
     python -m benchmarks.tiering [--quick] [--json] [--only produce|consume|replica|memory] [--rounds 3]
-        [--seconds 2] [--consume-mb 400] [--stores folder,s3] [--replica-mb 10000] [--segments 1000,10000]
+        [--produce-s 2] [--consume-s 1] [--consume-mb 256] [--stores folder,s3] [--replica-mb 10000]
+        [--segments 1000,10000]
 
 produce  One broker without tiering, and one that uploads to a folder meanwhile. Each window has a new topic.
 consume  One partition that is only in the store, against the same records on the disk and against plain range
@@ -27,17 +28,24 @@ from odradek.dev.processes import free_ports
 from odradek.timer.clock import SystemClock
 from tests.support.zookeeper_servers import zookeeper_server
 
-FULL = {"rounds": 3, "seconds": 2.0, "consume_mb": 400, "replica_mb": 10_000, "segments": "1000,10000"}
-QUICK = {"rounds": 1, "seconds": 0.2, "consume_mb": 8, "replica_mb": 100, "segments": "10,30"}
-SPARE_S = 40.0
+FULL = {
+    "rounds": 3,
+    "produce_s": 2.0,
+    "consume_s": 1.0,
+    "consume_mb": 256,
+    "replica_mb": 10_000,
+    "segments": "1000,10000",
+}
+QUICK = {"rounds": 1, "produce_s": 0.2, "consume_s": 0.2, "consume_mb": 8, "replica_mb": 100, "segments": "10,30"}
+SPARE_S = 30.0
 STORES = ("folder", "s3")
 
 
 def parts_of(bench: Bench, options: argparse.Namespace) -> dict[str, Callable[[], None]]:
     """By the name that `--only` selects."""
-    consume = partial(throughput.consume, bench, options.consume_mb * 10**6, options.seconds)
+    consume = partial(throughput.consume, bench, options.consume_mb * 10**6, options.consume_s)
     return {
-        "produce": partial(throughput.produce, bench, options.seconds),
+        "produce": partial(throughput.produce, bench, options.produce_s),
         **{f"consume {store}": partial(consume, store) for store in options.stores.split(",")},
         "replica": partial(growth.replica, bench, options.replica_mb * 10**6),
         "memory": partial(growth.memory, bench, sorted(map(int, options.segments.split(",")))),
@@ -46,7 +54,8 @@ def parts_of(bench: Bench, options: argparse.Namespace) -> dict[str, Callable[[]
 
 def main() -> None:
     parser = parser_of(__doc__, spare=SPARE_S)
-    parser.add_argument("--seconds", type=float, help="of one window of produce and consume")
+    parser.add_argument("--produce-s", type=float, help="the seconds of one window")
+    parser.add_argument("--consume-s", type=float, help="the seconds of one window")
     parser.add_argument("--consume-mb", type=int, help="the size of the partition that is consumed")
     parser.add_argument("--stores", help="for consume; --quick leaves out s3")
     parser.add_argument("--replica-mb", type=int, help="the size of the partition that gets a new replica")
