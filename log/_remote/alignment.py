@@ -9,8 +9,8 @@ from __future__ import annotations
 import logging
 from dataclasses import replace
 
-from odradek.log._remote.batches import NO_PRODUCERS, below, snapshot_after
-from odradek.log._remote.lineage import verified_end
+from odradek.log._remote.batches import NO_PRODUCERS, batches_in, below, snapshot_after
+from odradek.log._remote.lineage import covered_end, has_batch, verified_end
 from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.manifest_format import save_displaced
 from odradek.log._remote.reader import Reader
@@ -46,7 +46,7 @@ def align(writer: ManifestWriter, reader: Reader) -> None:
         snapshot = reader.snapshot(writer.remote.place, manifest.segments[-1])
         if leadership.adopt(manifest, snapshot):
             logger.warning("%s: continuing the empty log at offset %d", log.topic_partition, manifest.end_offset)
-    common = verified_end(manifest, log)
+    common = _common_end(writer, reader, manifest)
     with log.lock:
         start, local_start = log.log_start_offset, log.local_log_start_offset
     leadership.check()
@@ -60,6 +60,24 @@ def align(writer: ManifestWriter, reader: Reader) -> None:
         aligned = _bridge(writer, aligned, local_start)
     if aligned != manifest:
         writer.commit(aligned)
+
+
+def _common_end(writer: ManifestWriter, reader: Reader, manifest: Manifest) -> int:
+    """Where the histories part, to the batch: other replicas may have the records before it only in the store."""
+    log = writer.leadership.log
+    common, covered = verified_end(manifest, log), covered_end(manifest, log)
+    segment = manifest.segment_at(max(common, manifest.log_start_offset))
+    if segment is None or covered <= max(common, segment.base_offset):
+        return common
+    for part in reader.parts(writer.remote.place, segment, common, covered):
+        for _, batch in batches_in(part):
+            if batch.last_offset >= covered:
+                return common
+            if batch.last_offset >= common:
+                if not has_batch(log, batch.last_offset, batch.crc):
+                    return common
+                common = batch.last_offset + 1
+    return common
 
 
 def _cut(writer: ManifestWriter, reader: Reader, manifest: Manifest, offset: int) -> Manifest:

@@ -7,9 +7,8 @@ exception is a leader that comes back in its epoch with another disk, so a delet
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 
-from odradek.log._remote.manifest import Manifest, Segment
+from odradek.log._remote.manifest import Manifest
 from odradek.log.files.file_records import parse_batch
 from odradek.log.leader_epoch import EpochEntry
 from odradek.log.partition_log import PartitionLog
@@ -37,18 +36,23 @@ def verified_end(manifest: Manifest, log: PartitionLog) -> int:
     """
     covered, local_start = covered_end(manifest, log), log.local_log_start_offset
     for segment in reversed(manifest.segments[manifest.position_of(local_start) : manifest.position_of(covered)]):
-        if segment.last_offset < local_start or log.reading(partial(_has_last_batch, log, segment)):
+        if segment.last_offset < local_start or has_batch(log, segment.last_offset, segment.last_checksum):
             return segment.end_offset
     return min(covered, local_start)
 
 
-def _has_last_batch(log: PartitionLog, remote: Segment) -> bool:
-    segment = log.local.segments.floor(remote.last_offset)
-    found = None if segment is None else segment.translate_offset(remote.last_offset)
-    if segment is None or found is None or found.last_offset != remote.last_offset:
-        return False
-    batches = segment.records.batches(found.position, found.position + found.size)
-    return any(parse_batch(data).crc == remote.last_checksum for _, data in batches)
+def has_batch(log: PartitionLog, last_offset: int, checksum: int) -> bool:
+    """Whether the local log has the batch with this last offset and CRC. Raises `StorageError`."""
+
+    def find() -> bool:
+        segment = log.local.segments.floor(last_offset)
+        found = None if segment is None else segment.translate_offset(last_offset)
+        if segment is None or found is None or found.last_offset != last_offset:
+            return False
+        batches = segment.records.batches(found.position, found.position + found.size)
+        return any(parse_batch(data).crc == checksum for _, data in batches)
+
+    return log.reading(find)
 
 
 def _ranges(epochs: Sequence[EpochEntry], end: int) -> dict[int, range]:

@@ -48,12 +48,13 @@ def apply_total_retention(leadership: Leadership, manifest: Manifest | None) -> 
         with log.lock:
             if not leadership.holds():
                 return False
-            start, limit, active_size = log.log_start_offset, log.high_watermark, log.active_segment.size
+            start, limit = log.log_start_offset, log.high_watermark
             covered = start if manifest is None else max(covered_end(manifest, log), start)
             if covered < log.local_log_start_offset:
                 return False  # the size and age of the oldest records are not known yet
             uploaded = Manifest() if manifest is None else manifest.ending_by(covered)
             local = list(_local_spans(log, max(uploaded.end_offset, start)))
+            active_size = _size_from(log.active_segment, uploaded.end_offset)  # segment boundaries differ by replica
         spans = [*_remote_spans(uploaded, start), *local]
         excess = sum(span.size for span in spans) + active_size - config.retention_bytes
         for span in spans:

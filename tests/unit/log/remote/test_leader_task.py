@@ -11,6 +11,7 @@ from odradek.log._remote.store import Conflict, StoreError
 from odradek.log._remote.sweep import DISPLACED_RETENTION_MS
 from odradek.log._remote.task import SWEEP_EVERY
 from odradek.log._remote.writer import Deposed
+from odradek.log.appends import append_as_follower
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.producer_snapshot import decode_snapshot
 from odradek.log.management.retention import delete_old_segments
@@ -164,6 +165,14 @@ def test_an_unclean_leader_cuts_inside_a_segment_and_keeps_what_it_displaces(rep
     assert b.unlisted() == []
 
 
+def test_an_unclean_leader_keeps_the_common_records_that_another_replica_has_only_in_the_store(replica):
+    a = replica().lead(0).write(2, 4).upload()
+    b = replica().follow(a, 4)
+    assert replica().follow(a, 3, 6).trim() == 6
+    b.configure(remote_log_copy_disable=True)
+    assert b.lead(1).upload().remote_values() == values(0, 0, 4)
+
+
 def test_offsets_that_two_unclean_elections_lost_are_skipped(replica):
     a = replica().lead(0).write(2, 2, 2).upload()
     b = replica().follow(a, 2)
@@ -246,6 +255,15 @@ def test_retention_by_size_counts_each_record_once(replica, batches, start):
     assert a.log.size == 8 * BATCH
     a.configure(retention_bytes=batches * BATCH)
     assert a.expire() == start
+
+
+def test_retention_by_size_counts_an_active_segment_once_if_an_earlier_leader_uploaded_some_of_it(replica):
+    a = replica().lead(0).write(2, 2, 2).upload()
+    b = replica().follow(a, 2)
+    for offset in range(2, 6):
+        append_as_follower(b.log, a.log.read(offset, 1, min_one_message=True).records.read())
+    b.lead(1).upload().configure(retention_bytes=4 * BATCH)
+    assert b.expire() == 2
 
 
 def test_retention_by_time_needs_no_store_but_needs_the_manifest(replica):
