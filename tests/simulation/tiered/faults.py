@@ -39,7 +39,7 @@ class Faults:
             kinds += [self._pause, self._isolate, self._depose_writer, self._depose_writer, self._replace_disk]
             kinds += [self._elect_unclean] * (5 if is_lossy else 0)
         else:
-            kinds += [self._power, self._power]
+            kinds += [self._power, self._power, self._replace_disk]
         self._kinds = rng.sample(kinds, rng.randint(3, len(kinds)))
 
     def start(self, broker: SimBroker) -> None:
@@ -138,6 +138,7 @@ class Faults:
     def _replace_disk(self, broker: SimBroker) -> None:
         def wipe() -> None:
             broker.kill()
+            self._server.observer.may_cut = self._is_lossy
             for folder in broker.log_dirs:
                 shutil.rmtree(folder)
 

@@ -116,10 +116,12 @@ class Tree:
     def before(self, log: PartitionLog, offset: int) -> Node | None:
         """The batch of the log's history that ends at `offset`."""
         candidates = self.ending_at.get(offset, [])[::-1]
+        if offset == log.local_log_start_offset:  # a leader without its disk appends again in the same epoch
+            candidates.sort(key=lambda each: each not in self.stored)
         epoch = epoch_at(log, offset - 1)
         of_epoch = [each for each in candidates if each.batch.partition_leader_epoch == epoch]
-        # Below the log start offset a log has no epochs.
-        return next(iter(of_epoch or [each for each in candidates if self.may_expire(each, log)] or candidates), None)
+        # Below the log start offset a log has no epochs, so an empty one has no certain history.
+        return next(iter(of_epoch or [each for each in candidates if self.may_expire(each, log)]), None)
 
     def tip(self, log: PartitionLog) -> Node | None:
         return self.before(log, log.log_end_offset)

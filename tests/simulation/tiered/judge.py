@@ -40,6 +40,8 @@ class Judge:
         self.counts = counts
         self.is_lossy = is_lossy
         """Whether committed records may be lost to unclean elections, power cuts and replaced disks."""
+        self.may_cut = is_lossy and len(cluster.brokers) > 1
+        """Whether a leader may lack uploaded records. A single broker has synced them, unless it loses its disks."""
         self.configs: dict[str, dict[str, str]] = {}
         """By topic name, as created."""
         self.trees: dict[tuple[bytes, int], Tree] = {}
@@ -48,6 +50,8 @@ class Judge:
         self._reader = Reader(self._store)
         self._by_manifest_key: dict[str, Tree] = {}
         self._segments: dict[str, tuple[list[Node], list[str]]] = {}
+        self._saw_disabled: dict[tuple[Task, Tree], bool] = {}
+        """At a thread's last request for a manifest: tiering may be enabled again between its read and its write."""
         self._seen: dict[tuple[int, Tree], object] = {}
 
     def install(self) -> None:
@@ -167,7 +171,7 @@ class Judge:
                     Invariant.REMOTE_COVERAGE,
                     f"{name} starts at {start} and locally at {local_start}, but the store lacks {node}",
                 )
-        if not any(node.is_lost for node in nodes):
+        if log.gap_offset is None and not any(node.is_lost for node in nodes):
             self._check_producers(name, log, [node for node in nodes if node.base >= tree.highest_log_start])
 
     def _check_producers(self, name: str, log: PartitionLog, nodes: list[Node]) -> None:
@@ -194,7 +198,9 @@ class Judge:
             if epoch is not None:
                 tree.tips[epoch] = tree.tip(log)
             if key == tree.place.manifest_key:
-                is_disabled = not log.config.remote_storage_enable
+                was_disabled = operation != "get" and self._saw_disabled.get((task, tree), False)
+                is_disabled = self._saw_disabled[task, tree] = not log.config.remote_storage_enable
+                is_disabled |= was_disabled
             if log.lock._is_owned():
                 self.broken_later(Invariant.STORE_WAITS, f"{task.name} holds a lock of {tree.place} during {operation}")
         if not task.name.startswith("remote-") and not key.startswith(_PROBES):
@@ -269,7 +275,7 @@ class Judge:
         for node in tree.stored:
             if node in stored or (node.end <= start and tree.is_deletable(node, now_ms)):
                 continue
-            if not (is_disabled or (self.is_lossy and node not in history)):
+            if not (is_disabled or (self.may_cut and node not in history)):
                 invariant = Invariant.JUSTIFIED_START if node.end <= start else Invariant.REMOTE_HISTORY
                 self.broken(invariant, f"{name} drops {node} without a reason")
             node.is_lost = is_cut = True

@@ -9,7 +9,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 from odradek.broker._tiering import deleted_topics, offset_reads, record_reads, retries
-from odradek.log._remote import alignment, manifest_format, reader, retention, task, upload, writer
+from odradek.log._remote import alignment, lineage, manifest_format, reader, retention, task, upload, writer
 from odradek.log._remote.batches import NO_PRODUCERS
 from odradek.log._remote.layout import writer_epoch
 from odradek.log._remote.store import StoreError
@@ -50,12 +50,18 @@ def a_segment_counts_as_uploaded_when_its_beginning_is(patch: Patch) -> None:
 
 @MUTATIONS.add(Invariant.REMOTE_HISTORY)
 def an_unclean_leader_continues_the_other_history(patch: Patch) -> None:
-    patch.setattr(alignment, "covered_end", lambda manifest, log: manifest.end_offset)
+    patch.setattr(alignment, "_common_end", lambda writer, reader, manifest: manifest.end_offset)
 
 
 @MUTATIONS.add(Invariant.REMOTE_HISTORY)
 def a_new_leader_cuts_at_its_local_start(patch: Patch) -> None:
-    patch.setattr(alignment, "covered_end", lambda manifest, log: log.local_log_start_offset)
+    patch.setattr(alignment, "_common_end", lambda writer, *_: writer.leadership.log.local_log_start_offset)
+
+
+@MUTATIONS.add(Invariant.REMOTE_HISTORY)
+def equal_epochs_count_as_equal_records(patch: Patch) -> None:
+    patch.setattr(lineage, "has_batch", lambda *_: True)
+    patch.setattr(alignment, "has_batch", lambda *_: True)
 
 
 @MUTATIONS.add(Invariant.MANIFEST_ORDER)
@@ -112,8 +118,8 @@ def a_restart_takes_the_local_start_for_the_log_start(patch: Patch) -> None:
 
 @MUTATIONS.add(Invariant.JUSTIFIED_START)
 def retention_counts_segments_in_both_tiers_twice(patch: Patch) -> None:
-    spans = retention.local_spans
-    patch.setattr(retention, "local_spans", lambda log, start: spans(log, 0))
+    spans = retention._local_spans
+    patch.setattr(retention, "_local_spans", lambda log, start: spans(log, 0))
 
 
 @MUTATIONS.add(Invariant.PRODUCER_STATE)

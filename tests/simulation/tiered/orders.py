@@ -114,7 +114,8 @@ class Operator(TieredClient):
         return self._noted(f"delete {PASSING}", self.ask(self._controller(), request, 6).responses[0].error_code)
 
     def _reassign(self) -> bool:
-        brokers, (topic, partition) = sorted(self.cluster.brokers), self.any_partition()
+        """Not the topic that is recreated: as in Kafka, a log left on a former replica would block its successor."""
+        brokers, (topic, partition) = sorted(self.cluster.brokers), PARTITIONS[0]
         replicas = self.rng.sample(brokers, min(len(brokers), self.rng.choice((2, 2, 3))))
         wanted = [ReassignablePartition(partition_index=partition, replicas=replicas)]
         request = AlterPartitionReassignmentsRequest(

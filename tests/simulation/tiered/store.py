@@ -20,6 +20,8 @@ FATES = ("refused", "response lost", "late", "repeated", "slow", "damaged")
 
 
 class Observer(Protocol):
+    may_cut: bool
+
     def requested(self, task: Task, operation: str, key: str) -> Callable[[], None]:
         """A thread sends a request. The result is called whenever that request has changed the store."""
 
