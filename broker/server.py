@@ -271,6 +271,10 @@ class BrokerServer:
         recover()
         self.health.add("log directories", log_dirs_check(self.log_manager))
         self._parts.add("log manager", self.log_manager.shutdown)
+        if self.context.tiering is not None:
+            from odradek.broker._tiering.restored_epochs import raise_leader_epochs
+
+            raise_leader_epochs(self.zk, self.log_manager.all_logs())
 
     def _make_metadata_cache(self) -> None:
         broker_id, cluster_id = self.context.broker_id, self.context.cluster_id

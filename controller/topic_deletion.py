@@ -10,7 +10,9 @@ import logging
 from collections.abc import Callable, Collection, Iterable
 
 from odradek.controller.core import ControllerCore
+from odradek.controller.feature_levels import TIERED_STORAGE
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
+from odradek.controller.zk.paths import DELETED_TOPIC_IDS
 
 logger = logging.getLogger("controller.topic_deletion")
 
@@ -145,6 +147,9 @@ class TopicDeletion:
         core.replicas.change(
             context.replicas_in_state(topic, ReplicaStatus.DELETION_SUCCESSFUL), ReplicaStatus.NON_EXISTENT
         )
+        if TIERED_STORAGE in context.finalized_features and topic in context.topic_ids:
+            # Only this record lets a broker remove the topic's objects from the remote store.
+            core.zk.create_recursive(f"{DELETED_TOPIC_IDS}/{context.topic_ids[topic].hex()}", fail_if_exists=False)
         core.zk.delete_topic_config(topic, core.fence)
         core.zk.delete_topic_tree(topic, core.fence)
         core.zk.delete_topic_markers([topic], core.fence)

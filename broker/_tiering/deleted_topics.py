@@ -1,7 +1,7 @@
 """Removes deleted topics from the store.
 
-The controller compares the store with ZooKeeper. So a deletion needs no leader and no record, survives an outage of the
-store, and also covers what a deposed leader writes late.
+The controller records the id of each topic that it deletes in ZooKeeper. So a deletion needs no leader and survives an
+outage of the store. A topic that ZooKeeper merely lacks, as after it is restored from a backup, keeps its objects.
 """
 
 from __future__ import annotations
@@ -12,12 +12,8 @@ from collections.abc import Callable, Iterator
 from odradek.broker._tiering.jobs import JobPool
 from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
-from odradek.broker.cluster.metadata_cache import MetadataCache
-from odradek.controller.controller import Controller
-from odradek.controller.zk.access import expect
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.ops import Check, Multi
-from odradek.controller.zk.paths import CONTROLLER_EPOCH
+from odradek.controller.zk.paths import DELETED_TOPIC_IDS
 from odradek.log._remote.layout import data_prefix, id_text, places, topics_with_data
 from odradek.log._remote.remote_logs import RemoteLogs
 from odradek.log._remote.sweep import Grace, delete_keys
@@ -25,14 +21,8 @@ from odradek.timer.clock import Clock
 
 logger = logging.getLogger("broker.tiering")
 
-
-def existing_topic_ids(zk: ZkClient, controller: Controller) -> set[bytes] | None:
-    """The ids of all topics that existed before the call; None if some topic has no id yet. Raises `ZkError`."""
-    # A write passes through ZooKeeper's leader, so the reads after it are not those of a server that lags.
-    fence = Multi((Check(CONTROLLER_EPOCH, controller.context.epoch_zk_version),))
-    expect(zk.session.submit([fence])[0], CONTROLLER_EPOCH)
-    ids = [znode.topic_id for znode in zk.topics(zk.topic_names()).values()]
-    return None if None in ids else set(filter(None, ids))
+RECORD_MS = 600_000
+"""How long the id of a topic without objects stays recorded, in case a request of its last leader lands late."""
 
 
 class DeletedTopics:
@@ -42,8 +32,7 @@ class DeletedTopics:
         self,
         remote_logs: RemoteLogs,
         is_controller: Callable[[], bool],
-        existing: Callable[[], set[bytes] | None],
-        cache: MetadataCache,
+        zk: ZkClient,
         pool: JobPool,
         settings: Callable[[], TieringSettings],
         clock: Clock,
@@ -51,12 +40,12 @@ class DeletedTopics:
         self.retries = Retries("the removal of deleted topics", settings)
         self._remote_logs = remote_logs
         self._is_controller = is_controller
-        self._existing = existing
-        self._cache = cache
+        self._zk = zk
         self._pool = pool
         self._settings = settings
         self._clock = clock
         self._grace = Grace()
+        self._without_objects = Grace()
 
     def run(self) -> Iterator[float]:
         with self.retries.attempt():
@@ -65,17 +54,23 @@ class DeletedTopics:
         self._pool.schedule(self.run, self.retries.delay_ms)
 
     def _remove(self) -> Iterator[None]:
+        recorded = self._zk.children(DELETED_TOPIC_IDS, watch=False)
+        if not recorded:
+            return
         store, cluster_id = self._remote_logs.store, self._remote_logs.cluster_id
-        # The store is listed first: a topic is in ZooKeeper before it has any object.
-        manifests = places(store, cluster_id)
-        unknown = {place.topic_id for place in manifests if self._cache.topic_name(place.topic_id) is None}
-        for topic_id in sorted(topics_with_data(store, cluster_id) - unknown):
+        manifests, with_data = places(store, cluster_id), topics_with_data(store, cluster_id)
+        with_manifests = {place.topic_id for place in manifests}
+        stored = [
+            topic_id.hex()
+            for topic_id in sorted(map(bytes.fromhex, recorded))
             # Some stores go on listing a folder after its last object is deleted.
-            if self._cache.topic_name(topic_id) is None and any(store.keys(data_prefix(cluster_id, topic_id))):
-                unknown.add(topic_id)
-        existing = self._existing() if unknown else None
-        deleted = {} if existing is None else {id_text(topic_id): topic_id for topic_id in unknown - existing}
-        for name in self._grace.expired(sorted(deleted), self._clock.monotonic_ms(), self._settings().delete_delay_ms):
-            logger.info("removing the deleted topic with id %s from the store", name)
-            yield from delete_keys(store, (each.manifest_key for each in manifests if each.topic_id == deleted[name]))
-            yield from delete_keys(store, store.keys(data_prefix(cluster_id, deleted[name])))
+            if topic_id in with_manifests
+            or (topic_id in with_data and any(store.keys(data_prefix(cluster_id, topic_id))))
+        ]
+        now_ms = self._clock.monotonic_ms()
+        for name in self._without_objects.expired(sorted({*recorded} - {*stored}), now_ms, RECORD_MS):
+            self._zk.delete_recursive(f"{DELETED_TOPIC_IDS}/{name}")
+        for topic_id in map(bytes.fromhex, self._grace.expired(stored, now_ms, self._settings().delete_delay_ms)):
+            logger.info("removing the deleted topic with id %s from the store", id_text(topic_id))
+            yield from delete_keys(store, (each.manifest_key for each in manifests if each.topic_id == topic_id))
+            yield from delete_keys(store, store.keys(data_prefix(cluster_id, topic_id)))

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import partial
 
-from odradek.broker._tiering.deleted_topics import DeletedTopics, existing_topic_ids
+from odradek.broker._tiering.deleted_topics import DeletedTopics
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.shared import Tiering
 from odradek.broker._tiering.tasks import RemoteTasks
@@ -29,8 +28,7 @@ def start_remote_tasks(context: BrokerContext, tiering: Tiering, started: Starte
         return f"{found[0]} (and {len(found) - 1} more)" if len(found) > 1 else next(iter(found), None)
 
     tasks = RemoteTasks(logs, replicas.partitions, describe, settings, clock, chance, context.metrics, context.workers)
-    existing = partial(existing_topic_ids, context.zk, context.controller)
-    deleted = DeletedTopics(logs, lambda: context.is_controller, existing, cache, tasks.expirers, settings, clock)
+    deleted = DeletedTopics(logs, lambda: context.is_controller, context.zk, tasks.expirers, settings, clock)
     tasks.expirers.schedule(deleted.run)
     health.add_warning("tiered storage", problem)
     started.add("remote tasks", tasks.shutdown)

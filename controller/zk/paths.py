@@ -17,6 +17,7 @@ FEATURE = "/feature"
 PRODUCER_ID_BLOCK = "/latest_producer_id_block"
 
 DELETE_TOPICS = "/admin/delete_topics"
+DELETED_TOPIC_IDS = "/admin/deleted_topic_ids"  # not Kafka's: only with the tiered-storage feature, in hexadecimal
 REASSIGN_PARTITIONS = "/admin/reassign_partitions"
 PREFERRED_ELECTION = "/admin/preferred_replica_election"
 

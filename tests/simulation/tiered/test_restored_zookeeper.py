@@ -1,0 +1,151 @@
+"""Whole brokers with tiered topics, after ZooKeeper has gone back to a backup."""
+
+import pytest
+
+from odradek.broker._tiering import deleted_topics
+from odradek.controller.zk import paths
+from odradek.controller.zk.ops import Create
+from odradek.controller.zk.payloads import decode_controller
+from odradek.log._remote.layout import places
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.messages.create_topics import (
+    CreatableReplicaAssignment,
+    CreatableTopic,
+    CreatableTopicConfig,
+    CreateTopicsRequest,
+)
+from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
+from odradek.timer.clock import SystemClock
+from tests.simulation.real.brokers import Cluster
+from tests.simulation.real.client import Client
+from tests.simulation.tiered.run import CONFIG, import_tiering
+from tests.simulation.zookeeper import ZooKeeperModel
+from tests.support import wire
+from tests.support.memory_store import MemoryStore
+
+TIERED = {"remote.storage.enable": "true", "local.retention.ms": "1", "retention.ms": "-1"}
+LIMIT_MS = 20_000
+
+
+class Site:
+    """Each topic has one partition, on brokers 2 and 3."""
+
+    def __init__(self, cluster):
+        self.cluster, self.objects, self.produced = cluster, {}, {}
+        cluster.new_store = lambda: MemoryStore(self.objects)
+        self.start(1, 2, 3)
+
+    def wait(self, condition):
+        assert self.cluster.runtime.poll(condition, LIMIT_MS)
+
+    def start(self, *numbers):
+        for broker in map(self.cluster.brokers.get, numbers):
+            broker.start()
+            self.wait(lambda broker=broker: broker.serving)
+
+    def stop(self, *numbers):
+        for broker in map(self.cluster.brokers.get, numbers):
+            broker.stop()
+            self.wait(lambda broker=broker: not broker.up)
+
+    def ask(self, broker, request, version):
+        client, answers = Client(self.cluster, "client", None), []
+        client.work = lambda: answers.append(client.ask(broker, request, version))
+        client.start()
+        self.wait(lambda: client.done)
+        return answers[0]
+
+    def controller(self):
+        return decode_controller(self.cluster.zookeeper.nodes[paths.CONTROLLER].data).broker_id
+
+    def create(self, topic):
+        wanted = CreatableTopic(
+            name=topic,
+            num_partitions=-1,
+            replication_factor=-1,
+            assignments=[CreatableReplicaAssignment(partition_index=0, broker_ids=[2, 3])],
+            configs=[CreatableTopicConfig(name=name, value=value) for name, value in TIERED.items()],
+        )
+        assert (
+            not self.ask(self.controller(), CreateTopicsRequest(topics=[wanted], timeout_ms=1_000), 4)
+            .topics[0]
+            .error_code
+        )
+        self.produced[topic] = []
+        self.produce(topic)
+
+    def delete(self, topic):
+        request = DeleteTopicsRequest(topics=[DeleteTopicState(name=topic)], timeout_ms=1_000)
+        assert not self.ask(self.controller(), request, 6).responses[0].error_code
+
+    def leader(self, topic):
+        self.cluster.runtime.run_for(500)
+        self.wait(lambda: len(self.cluster.state_of(TopicPartition(topic, 0)).isr) == 2)
+        return self.cluster.state_of(TopicPartition(topic, 0)).leader
+
+    def produce(self, topic):
+        """One record, which then leaves both disks."""
+        values = self.produced[topic]
+        values.append(b"%d" % len(values))
+        request = wire.produce_request(topic, wire.batch(values[-1:], timestamps=[0]))
+        assert not self.ask(self.leader(topic), request, 9).responses[0].partition_responses[0].error_code
+        logs = [self.cluster.brokers[each].server.log_manager.get_log(TopicPartition(topic, 0)) for each in (2, 3)]
+        self.wait(lambda: all(log.local_log_start_offset == len(values) for log in logs))
+
+    def consume(self, topic):
+        leader, values = self.leader(topic), []
+        for offset in range(len(self.produced[topic])):
+            answer = self.ask(leader, wire.fetch_request(topic, offset), 12).responses[0].partitions[0]
+            values += [bytes(record.value) for record in wire.records_of(answer)[:1]]
+        return values
+
+    def stored_topics(self):
+        cluster_id = self.cluster.brokers[1].server.context.cluster_id
+        return [place.topic for place in places(MemoryStore(self.objects), cluster_id)]
+
+    def backup(self):
+        return {path: node.data for path, node in self.cluster.zookeeper.nodes.items() if not node.owner}
+
+    def restore(self, backup, order=(1, 2, 3)):
+        self.stop(1, 2, 3)
+        restored = self.cluster.zookeeper = ZooKeeperModel(SystemClock())
+        for path in sorted(backup.keys() - restored.nodes.keys()):
+            assert restored.apply(0, Create(path, backup[path]), watch=False).ok
+        self.start(*order)
+
+
+@pytest.fixture
+def site(tmp_path):
+    import_tiering()
+    with Cluster(0, tmp_path, config=CONFIG | {"odradek.remote.delete.delay.ms": "0"}) as cluster:
+        yield Site(cluster)
+
+
+def test_a_topic_that_the_backup_lacks_stays_in_the_store(site):
+    older = site.backup()
+    for topic in ("newer", "deleted"):
+        site.create(topic)
+    later = site.backup()
+    site.restore(older)
+    site.cluster.runtime.run_for(2_000)
+    assert site.stored_topics() == ["deleted", "newer"]
+    site.restore(later)
+    site.cluster.patch(deleted_topics, "RECORD_MS", 1_000)
+    site.delete("deleted")
+    site.wait(lambda: site.stored_topics() == ["newer"])
+    site.wait(lambda: not site.cluster.zookeeper.nodes[paths.DELETED_TOPIC_IDS].children)
+    assert site.consume("newer") == [b"0"]
+
+
+@pytest.mark.parametrize("order", [(2, 3, 1), (1, 3, 2)], ids=["before a controller", "beside a controller"])
+def test_leader_epochs_do_not_go_back(site, order):
+    site.create("t")
+    backup = site.backup()
+    for broker in (2, 3, 2, 3):
+        site.stop(broker)
+        site.start(broker)
+        site.produce("t")
+    site.restore(backup, order)
+    assert site.consume("t") == site.produced["t"]
+    site.produce("t")
+    assert site.consume("t") == site.produced["t"]
