@@ -8,6 +8,7 @@ which none is here (KIP-1066).
 from __future__ import annotations
 
 import os
+from typing import TYPE_CHECKING
 
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.registry import Call, api
@@ -24,6 +25,9 @@ from odradek.network.protocol.messages.describe_log_dirs import (
     DescribeLogDirsTopic,
 )
 
+if TYPE_CHECKING:
+    from odradek.broker._tiering.shared import Tiering
+
 
 @api(ApiKey.DESCRIBE_LOG_DIRS, versions=(0, 5), kafka4_from=5)
 def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
@@ -39,6 +43,7 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     by_directory: dict[str, list[PartitionLog]] = {}
     for log in manager.log_manager.all_logs():
         by_directory.setdefault(os.path.realpath(os.path.dirname(log.directory)), []).append(log)
+    tiering = broker.tiering if call.request.include_tiers else None
     results = []
     for directory in broker.config.log_dirs:
         path = os.path.realpath(directory)
@@ -48,7 +53,7 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
             )
             continue
         result = DescribeLogDirsResult(log_dir=os.path.abspath(directory))
-        result.topics = _topics(manager, by_directory.get(path, []), wanted)
+        result.topics = _topics(manager, by_directory.get(path, []), wanted, tiering)
         try:
             space = os.statvfs(path)
             result.total_bytes = space.f_blocks * space.f_frsize
@@ -57,11 +62,12 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
             result.error_code = ErrorCode.KAFKA_STORAGE_ERROR
             result.topics = []
         results.append(result)
-    return DescribeLogDirsResponse(results=results)
+    store = "" if tiering is None else broker.config["odradek.remote.store"]
+    return DescribeLogDirsResponse(results=results, remote_store=store)
 
 
 def _topics(
-    manager: ReplicaManager, logs: list[PartitionLog], wanted: set[TopicPartition] | None
+    manager: ReplicaManager, logs: list[PartitionLog], wanted: set[TopicPartition] | None, tiering: Tiering | None
 ) -> list[DescribeLogDirsTopic]:
     topics: dict[str, list[DescribeLogDirsPartition]] = {}
     for log in logs:
@@ -75,7 +81,17 @@ def _topics(
                     is_future_key=log.is_future,
                 )
             )
+            if tiering is not None and log.config.remote_storage_enable and log.topic_id and not log.is_future:
+                _add_tiers(topics[tp.topic][-1], tiering, log)
     return [DescribeLogDirsTopic(name=name, partitions=partitions) for name, partitions in topics.items()]
+
+
+def _add_tiers(entry: DescribeLogDirsPartition, tiering: Tiering, log: PartitionLog) -> None:
+    from odradek.broker._tiering.task_metrics import figures_of
+
+    manifest = tiering.remote_logs.of(log).manifest
+    figures = figures_of(log, manifest)
+    entry.remote_size, entry.upload_lag = -1 if manifest is None else figures.size, figures.copy_lag_bytes
 
 
 def _lag(manager: ReplicaManager, log: PartitionLog) -> int:

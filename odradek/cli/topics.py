@@ -7,6 +7,7 @@ import re
 
 import click
 
+from odradek.cli._tiers import sizes_at_leaders, sizes_text
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.config_texts import config_value
 from odradek.cli.output import say
@@ -14,6 +15,7 @@ from odradek.cli.presence import check_targets, no_topics
 from odradek.client._configs import TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client._placements import Ongoing, ongoing
 from odradek.client._refusals import check_code
+from odradek.client._tier_sizes import TierSizes
 from odradek.client._topics import BROKER_DEFAULT, create_topic
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -94,7 +96,10 @@ def list_(bootstrap_server: str, exclude_internal: bool) -> None:
 @click.option("--under-replicated", is_flag=True, help="Only partitions with replicas out of sync.")
 @click.option("--unavailable", is_flag=True, help="Only partitions without a leader.")
 def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: bool, unavailable: bool) -> None:
-    """Describe topics and their partitions. Default: all topics."""
+    """Describe topics and their partitions. Default: all topics.
+
+    Partitions of tiered topics also show their bytes on the leader's disk, in the store, and waiting for upload.
+    """
     with cluster(bootstrap_server) as client:
         every = client.metadata(topics or None).topics
         missing = [name for name, topic in every.items() if topic.error is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
@@ -102,6 +107,10 @@ def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: 
         for name, topic in found.items():
             check_code(topic.error, name)
         configs = _overrides(client, list(found))
+        tiered = [
+            name for name, own in configs.items() if own.get("remote.storage.enable", "").strip().lower() == "true"
+        ]
+        tiers = sizes_at_leaders(client, [found[name] for name in tiered])
         running: dict[TopicPartition, Ongoing] = {}
         if any(len(p.isr) < len(p.replicas) for topic in found.values() for p in topic.partitions.values()):
             with contextlib.suppress(OSError, ApiError):  # it needs a controller and another ACL
@@ -117,13 +126,18 @@ def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: 
             continue
         own = configs.get(name, {})
         lines = [] if filtered else [_headline(topic, own, running)]
-        lines += [_line(name, partition) for partition in shown]
-        say("\n".join(lines), **_facts(topic, own, shown))
+        lines += [_line(name, p) + sizes_text(tiers.get(TopicPartition(name, p.partition))) for p in shown]
+        say("\n".join(lines), **_facts(topic, own, shown, tiers))
     if missing:
         raise CommandError(no_topics(missing))
 
 
-def _facts(topic: TopicMetadata, configs: dict[str, str], partitions: list[PartitionMetadata]) -> dict[str, object]:
+def _facts(
+    topic: TopicMetadata,
+    configs: dict[str, str],
+    partitions: list[PartitionMetadata],
+    tiers: dict[TopicPartition, TierSizes],
+) -> dict[str, object]:
     return {
         "topic": topic.name,
         "topic_id": None if topic.topic_id == ZERO_UUID else to_text(topic.topic_id),
@@ -136,6 +150,7 @@ def _facts(topic: TopicMetadata, configs: dict[str, str], partitions: list[Parti
                 "replicas": each.replicas,
                 "isr": each.isr,
                 "offline_replicas": each.offline_replicas,
+                **(sizes._asdict() if (sizes := tiers.get(TopicPartition(topic.name, each.partition))) else {}),
             }
             for each in partitions
         ],

@@ -55,9 +55,11 @@ def replica_sizes(answers: Mapping[int, Any]) -> Iterator[tuple[int, str, TopicP
                         yield broker_id, result.log_dir, name, each.partition_size, each.offset_lag
 
 
-def log_dirs(client: ClusterClient, brokers: Iterable[int]) -> tuple[dict[int, Any], dict[int, str]]:
+def log_dirs(
+    client: ClusterClient, brokers: Iterable[int], *, include_tiers: bool = False
+) -> tuple[dict[int, Any], dict[int, str]]:
     """All directories of the brokers. Needs `Describe` on the cluster."""
-    return ask_each(client, brokers, DescribeLogDirsRequest(topics=None))
+    return ask_each(client, brokers, DescribeLogDirsRequest(topics=None, include_tiers=include_tiers))
 
 
 def offsets(

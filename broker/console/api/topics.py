@@ -10,6 +10,7 @@ from odradek.broker.console.access import Problem
 from odradek.broker.console.api.configs import configs
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import EARLIEST, LATEST, log_dirs, offsets, replica_sizes
+from odradek.client._tier_sizes import tier_sizes
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata, TopicMetadata
@@ -83,7 +84,13 @@ def topic(client: ClusterClient, question: Question) -> Any:
     seen, found = visible_topic(client, name)
     names = [TopicPartition(name, number) for number in found.partitions]
     first, end = (offsets(client, seen, names, mark) for mark in (EARLIEST, LATEST))
-    answers, silent = log_dirs(client, seen.brokers)
+    answers, silent = log_dirs(client, seen.brokers, include_tiers=True)
+    tiers = {
+        tp.partition: tier._asdict()
+        for broker_id, answer in answers.items()
+        for tp, tier in tier_sizes(answer).items()
+        if tp.topic == name and (leader := seen.leader(*tp)) is not None and leader.id == broker_id
+    }
     copies: dict[int, list[Any]] = {}
     for broker_id, directory, tp, size, lag in replica_sizes(answers):
         if tp.topic == name:
@@ -102,6 +109,7 @@ def topic(client: ClusterClient, question: Question) -> Any:
                 "first": first.get(TopicPartition(name, each.partition)),
                 "end": end.get(TopicPartition(name, each.partition)),
                 "copies": copies.get(each.partition, []),
+                **tiers.get(each.partition, {}),
             }
             for each in found.partitions.values()
         ],

@@ -1,4 +1,7 @@
-"""DescribeLogDirs (key 35, versions 0 to 5): sizes and replicas of log directories."""
+"""DescribeLogDirs (key 35, versions 0 to 5): sizes and replicas of log directories.
+
+The fields with tags from 10000 on are Odradek's. Kafka skips the request's, and a response has its own only on request.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +16,7 @@ class DescribableLogDirTopic(Struct):
 
 class DescribeLogDirsRequest(Request, key=35, versions=(0, 5), flexible=2):
     topics: list[DescribableLogDirTopic] | None = array(DescribableLogDirTopic, nullable="0+")
+    include_tiers: bool = boolean("2+", ignorable=True, tag=10000)
 
 
 class DescribeLogDirsPartition(Struct):
@@ -20,6 +24,8 @@ class DescribeLogDirsPartition(Struct):
     partition_size: int = int64()
     offset_lag: int = int64()
     is_future_key: bool = boolean()
+    remote_size: int = int64("2+", default=-1, ignorable=True, tag=10000)
+    upload_lag: int = int64("2+", default=-1, ignorable=True, tag=10001)
 
 
 class DescribeLogDirsTopic(Struct):
@@ -40,3 +46,4 @@ class DescribeLogDirsResponse(Response, key=35, versions=(0, 5), flexible=2):
     throttle_time_ms: int = int32()
     error_code: int = int16("3+", ignorable=True)
     results: list[DescribeLogDirsResult] = array(DescribeLogDirsResult)
+    remote_store: str = string("2+", ignorable=True, tag=10000)

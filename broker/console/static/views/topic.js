@@ -13,6 +13,10 @@ import { partitionState } from "./partitions.js";
 import { throughput } from "./throughput.js";
 
 export const title = "Topic";
+const TIER_COLUMNS = [
+  { key: "remote_size", label: "Remote size", width: "100px", phone: false, num: true, cell: (row) => bytes(row.remote_size) },
+  { key: "upload_lag", label: "Upload lag", width: "96px", phone: false, num: true, cell: (row) => bytes(row.upload_lag) },
+];
 
 export async function show({ page, life, args, facts }) {
   const { name } = args;
@@ -35,6 +39,8 @@ export async function show({ page, life, args, facts }) {
     ],
     empty: empty("This topic has no partitions"),
   });
+  const { columns } = table.options;
+  const tieredColumns = columns.flatMap((column) => (column.key === "size" ? [{ ...column, label: "Local size" }, ...TIER_COLUMNS] : column));
   const configs = configTable(life, () => latest?.configs, facts.write ? async (row) => (await import("./actions.js")).alterConfig(name, row, load) : null);
   const consumers = tab === "consumers" ? consumerTable(life, name) : null;
   const rates = throughput();
@@ -66,17 +72,26 @@ export async function show({ page, life, args, facts }) {
     const known = partitions.filter((each) => each.first !== null && each.end !== null);
     const sum = (of) => total(partitions.map((row) => of(row) ?? 0));
     const isSized = partitions.some((row) => row.copies.length);
+    const isTiered = partitions.some((row) => "upload_lag" in row);
+    const sized = partitions.filter((row) => (row.remote_size ?? null) !== null);
     const behind = partitions.filter((row) => row.isr.length < row.replicas.length).length;
     sub.textContent = latest.internal ? "internal topic" : "";
     notices.show([notices.silent(latest.silent, "sizes and lags")]);
     replace(numbers, stats([
       ["Partitions", count(partitions.length), plural(Math.max(0, ...partitions.map((row) => row.replicas.length)), "replica") + " each"],
       ["Offsets held", known.length ? count(total(known.map((row) => minus(row.end, row.first)))) : NONE, known.length < partitions.length ? `of ${plural(known.length, "partition")}` : "from first to end"],
-      ["Size", isSized ? bytes(sum(sizeOf)) : NONE, isSized ? "of one replica" : "needs Describe on the cluster"],
+      [isTiered ? "Local size" : "Size", isSized ? bytes(sum(sizeOf)) : NONE, isSized ? "of one replica" : "needs Describe on the cluster"],
+      isTiered && ["Remote size", sized.length ? bytes(sum((row) => row.remote_size)) : NONE, sized.length < partitions.length ? `of ${plural(sized.length, "partition")}` : "in the store"],
+      isTiered && ["Upload lag", bytes(sum((row) => row.upload_lag)), "in closed segments"],
       ["In sync", count(partitions.length - behind), behind ? `${count(behind)} under-replicated` : "all partitions", behind ? "warn" : null],
     ]));
     if (produce) produce.hidden = latest.internal;
     rates.add(latest, askedAt);
+    const wanted = isTiered ? tieredColumns : columns;
+    if (table.options.columns !== wanted) {
+      table.options.columns = wanted;
+      table.columnsChanged();
+    }
     table.setRows(partitions);
     configs.draw();
   }

@@ -28,6 +28,12 @@ from tests.support.messages import structs
 
 _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 _MILLISECOND = datetime.timedelta(milliseconds=1)
+OWN_FIELDS = {
+    "DescribeLogDirsRequest": ("include_tiers",),
+    "DescribeLogDirsResponse": ("remote_store",),
+    "DescribeLogDirsPartition": ("remote_size", "upload_lag"),
+}
+"""Tagged fields that Kafka lacks. At their defaults they add no byte."""
 
 
 def kio_class(cls: type[Message], version: int) -> Any | None:
@@ -62,6 +68,8 @@ def clamp(value: int, kafka_type: str | None) -> int:
 
 def prepare(message: Struct, kio_cls: Any, version: int) -> None:
     """Bring a message's values into the ranges that kio can represent, in place."""
+    for name in OWN_FIELDS.get(type(message).__name__, ()):
+        setattr(message, name, getattr(type(message)(), name))
     for field, kio_field, hint in paired(message, kio_cls, version):
         value = getattr(message, field.name)
         kafka_type = kio_field.metadata.get("kafka_type")
@@ -76,7 +84,8 @@ def prepare(message: Struct, kio_cls: Any, version: int) -> None:
 
 
 def paired(message: Struct, kio_cls: Any, version: int) -> list[tuple[Field, Any, Any]]:
-    fields = [field for field in message.FIELDS if version in field.versions]
+    own = OWN_FIELDS.get(type(message).__name__, ())
+    fields = [field for field in message.FIELDS if version in field.versions and field.name not in own]
     kio_fields = dataclasses.fields(kio_cls)
     assert len(fields) == len(kio_fields), (kio_cls, [field.name for field in fields])
     hints = get_type_hints(kio_cls)

@@ -1,0 +1,29 @@
+"""The sizes of tiered partitions, which Odradek's brokers add to DescribeLogDirs on request."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsResponse
+
+
+class TierSizes(NamedTuple):
+    """Bytes, as one replica sees them; None where unknown. The lag counts closed segments that are not uploaded."""
+
+    local_size: int | None = None
+    remote_size: int | None = None
+    upload_lag: int | None = None
+
+
+def tier_sizes(response: DescribeLogDirsResponse) -> dict[TopicPartition, TierSizes]:
+    """Of the tiered partitions in a response to a request with `include_tiers`."""
+    return {
+        TopicPartition(topic.name, each.partition_index): TierSizes(
+            each.partition_size, None if each.remote_size < 0 else each.remote_size, each.upload_lag
+        )
+        for result in response.results
+        for topic in result.topics
+        for each in topic.partitions
+        if each.upload_lag >= 0
+    }
