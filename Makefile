@@ -23,6 +23,7 @@
 #   make console       the console in a browser
 #   make zookeeper     the embedded ZooKeeper beside Apache ZooKeeper
 #   make reference     files exchanged with Apache Kafka
+#   make tiering       tiered storage on real brokers and an S3 server
 #   make spark         the Spark source and sink
 #   make cluster-test  the Compose cluster in containers
 # make spark-versions   the Spark source and sink on PySpark 4.0 to 4.3, and the error on 3.5; downloads 2 GB
@@ -33,6 +34,7 @@
 # make cluster-upgrade      builds the image anew and replaces its brokers one by one
 # make cluster-kafka        a cluster of Apache Kafka in containers; cluster-migration puts brokers of ours in their place
 # make cluster-monitoring   the same with Prometheus and Grafana: localhost:3000
+# make cluster-tiered       the same with an S3 server for tiered topics: localhost:8333
 # make cluster-spark JOB='topic-report --topics orders'   a PySpark job in a container, on that cluster
 # make docs          the documentation as a site, in build/site
 # make clean         removes what was built, the environment too
@@ -44,10 +46,10 @@ BIN := $(VENV)/bin
 WORKERS ?= 3
 PYTEST := $(BIN)/python -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 FALLBACK_TESTS := tests/unit/log/records $(wildcard tests/unit/log/test_*append*.py) tests/unit/log/test_partition_log.py
-SUITES := applications installation clients cluster console faults fuzz campaign soak operations simulation spark docker reference zookeeper site
+SUITES := applications installation clients cluster console faults fuzz campaign soak operations simulation spark tiering docker reference zookeeper site
 
 .PHONY: help run up bench test test-system test-fallback test-long contract lock check lint types unit dependencies spark-versions docs $(SUITES) clean
-.PHONY: wheelhouse cluster-upgrade cluster-kafka cluster-migration cluster-migration-test cluster-up cluster-secure cluster-monitoring cluster-spark cluster-down cluster-logs cluster-test
+.PHONY: wheelhouse cluster-upgrade cluster-kafka cluster-migration cluster-migration-test cluster-up cluster-secure cluster-monitoring cluster-tiered cluster-spark cluster-down cluster-logs cluster-test
 
 help:
 	@sed -n '/^#/!q; s/^# //p' Makefile
@@ -167,6 +169,11 @@ cluster-migration: wheelhouse
 cluster-monitoring: wheelhouse
 	$(CLUSTER) -f docker-compose.monitoring.yml up -d --build
 
+cluster-tiered: wheelhouse
+	$(CLUSTER) -f docker-compose.tiered.yml up -d --build
+	@$(BIN)/python -m odradek.cli.wait --brokers 3 --bootstrap-server $(BOOTSTRAP)
+	$(BIN)/odradek features enable tiered-storage --force --bootstrap-server $(BOOTSTRAP)
+
 # The same on SASL_SSL with users and ACLs; what clients need is in docker/security.
 cluster-secure: wheelhouse
 	export SECURITY_DIRECTORY=$(CURDIR)/docker/security; $(CLUSTER) -f docker-compose.secure.yml up -d --build
@@ -178,7 +185,7 @@ cluster-spark:
 	$(CLUSTER) -f docker-compose.spark.yml run --rm spark $(JOB)
 
 cluster-down:
-	$(CLUSTER) -f docker-compose.spark.yml -f docker-compose.monitoring.yml down --remove-orphans $(if $(filter no,$(KEEP_DATA)),--volumes)
+	$(CLUSTER) -f docker-compose.spark.yml -f docker-compose.monitoring.yml -f docker-compose.tiered.yml down --remove-orphans $(if $(filter no,$(KEEP_DATA)),--volumes)
 
 cluster-logs:
 	$(CLUSTER) logs --follow --tail 100

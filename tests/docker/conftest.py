@@ -62,7 +62,7 @@ def kafka_image(docker: Engine, tmp_path_factory: pytest.TempPathFactory) -> str
 def spark_wheelhouse(docker: Engine) -> Iterator[Callable[[], None]]:
     """Builds the wheels of the Spark image when called; they are removed at the end, for they are large."""
     try:
-        yield lambda: build_wheelhouse(sys.executable, "wheelhouse-spark", "spark")
+        yield lambda: build_wheelhouse(sys.executable, "wheelhouse-spark", "spark,s3")
     finally:
         remove_wheelhouse("wheelhouse-spark")
 

@@ -18,7 +18,7 @@ from tests.support.prerequisites import require
 
 BUCKET, REGION, ACCESS_KEY, SECRET_KEY = "lake", "us-east-1", "testkey", "testsecret"
 VERSION = "4.18"
-_PORTS = [f"-{service}.port{grpc}" for service in ("s3", "master", "volume", "filer") for grpc in ("", ".grpc")]
+PORT_FLAGS = [f"-{service}.port{grpc}" for service in ("s3", "master", "volume", "filer") for grpc in ("", ".grpc")]
 
 
 @dataclass
@@ -46,7 +46,7 @@ class S3:
         return S3FileSystem(endpoint_override=self.endpoint, region=REGION, allow_bucket_creation=True, **keys)
 
 
-def _program():
+def weed_program():
     if found := shutil.which("weed"):
         return found
     folder = cache_folder() / f"seaweedfs-{VERSION}"
@@ -64,17 +64,17 @@ class SeaweedFs:
     def __init__(self, data):
         """`data` is a directory with a short name, because it holds Unix sockets."""
         os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
-        self._data, self._ports = data, free_ports(len(_PORTS))
+        self._data, self._ports = data, free_ports(len(PORT_FLAGS))
         self.s3 = S3(f"http://127.0.0.1:{self._ports[0]}")
         self._process = None
 
     def start(self):
         """Does not wait."""
         data = self._data
-        command = [_program(), f"-logdir={data}", "server", f"-dir={data}", "-ip=127.0.0.1", "-ip.bind=127.0.0.1"]
+        command = [weed_program(), f"-logdir={data}", "server", f"-dir={data}", "-ip=127.0.0.1", "-ip.bind=127.0.0.1"]
         command += ["-master.telemetry=false", "-master.volumeSizeLimitMB=64", "-volume.max=32", "-s3"]
         command += ["-s3.port.iceberg=0", f"-s3.localSocket={data}/s3.sock", f"-filer.localSocket={data}/filer.sock"]
-        command += [f"{flag}={port}" for flag, port in zip(_PORTS, self._ports, strict=True)]
+        command += [f"{flag}={port}" for flag, port in zip(PORT_FLAGS, self._ports, strict=True)]
         environment = {**os.environ, **self.s3.environment()}
         with open(f"{data}/out.log", "ab") as log:
             self._process = subprocess.Popen(command, env=environment, stdout=log, stderr=log, start_new_session=True)
