@@ -50,13 +50,14 @@ class BesideBrokers:
 
     def uploaded(self, range_: Range, topic_id: bytes | None) -> Uploaded | None:
         partition = range_.topic, range_.partition
-        if range_.start >= self._uploaded_ends([partition]).get(partition, 0) or not (found := self._load(range_)):
+        reported_end = self._uploaded_ends([partition]).get(partition, 0)
+        if range_.start >= reported_end or not (found := self._load(range_)):
             return None
         place, manifest = found
         if topic_id not in (None, place.topic_id):
             return None
         try:
-            end = agreed_end(manifest, lambda epoch: self._cluster.epoch_end(partition, epoch))
+            end = min(reported_end, agreed_end(manifest, lambda epoch: self._cluster.epoch_end(partition, epoch)))
             # DeleteRecords and retention move the leader's log start offset before the manifest's.
             start = max(manifest.log_start_offset, self._cluster.offsets({partition: EARLIEST})[partition])
         except ApiError as error:
