@@ -46,7 +46,7 @@ def command(offsets: tuple[str, ...], bootstrap_server: str, offset_json_file: s
         if dry_run:
             _show(client, wanted)
             return
-        results = [_delete(client, tp, offset) for tp, offset in sorted(wanted.items())]
+        results = [delete_before(client, tp, offset) for tp, offset in sorted(wanted.items())]
     done = [[*tp, mark] for tp, mark, error in results if not error]
     if done:
         rows(["TOPIC", "PARTITION", "LOW-WATERMARK"], done)
@@ -84,7 +84,7 @@ def _show(client: ClusterClient, wanted: dict[TopicPartition, int]) -> None:
     note("Nothing was deleted.")
 
 
-def _delete(client: ClusterClient, tp: TopicPartition, offset: int) -> tuple[TopicPartition, int, str | None]:
+def delete_before(client: ClusterClient, tp: TopicPartition, offset: int) -> tuple[TopicPartition, int, str | None]:
     """The partition, its first offset afterwards, and what went wrong."""
     partition = DeleteRecordsPartition(partition_index=tp.partition, offset=offset)
     request = DeleteRecordsRequest(

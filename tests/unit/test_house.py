@@ -96,6 +96,7 @@ SOURCES = {
     "odradek/cli/consuming/_epoch_members.py": 1,  # the member id
     "odradek/_registry/server.py": 1,
     "odradek/cli/sender.py": 1,  # the first partition for records without a key
+    "odradek/cli/_remote/command.py": 1,  # the names of restored segments
     "odradek/dev/processes.py": 1,  # free ports
     "controller/zk/embedded/service.py": 1,
     "spark_jobs/sink.py": 1,  # an executor's task

@@ -54,4 +54,4 @@ def test_deleting_beyond_the_end_gives_the_range(monkeypatch, is_readable, expec
     monkeypatch.setattr(delete_records, "list_offsets", list_offsets)
     result = SimpleNamespace(error_code=ErrorCode.OFFSET_OUT_OF_RANGE, low_watermark=-1)
     client = SimpleNamespace(call_leader=lambda *_: SimpleNamespace(topics=[SimpleNamespace(partitions=[result])]))
-    assert expected in delete_records._delete(client, TopicPartition("orders", 0), 11)[2]
+    assert expected in delete_records.delete_before(client, TopicPartition("orders", 0), 11)[2]

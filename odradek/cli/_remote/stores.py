@@ -1,0 +1,46 @@
+"""Opens the store that a command's options name."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from odradek.cli.config_texts import properties
+from odradek.client.errors import CommandError
+from odradek.log._remote.opening import SETTING, open_store
+from odradek.log._remote.store import Store, StoreError
+from odradek.log.files.properties_text import parse_properties
+from odradek.network.config_providers import is_provider_key, resolve
+
+
+def store_settings(url: str | None, file: Path | None) -> dict[str, str]:
+    """The store's keys in a properties file, which may be a broker's, with `url` on top. Raises CommandError."""
+    found = {} if file is None else properties(file)
+    wanted = {key: text for key, text in found.items() if _is_of_store(key) or is_provider_key(key)}
+    try:
+        settings = {key: text for key, text in resolve(wanted, parse_properties).items() if _is_of_store(key)}
+    except ValueError as error:
+        raise CommandError(f"{file}: {error}", exit_code=2) from None
+    return settings if url is None else {**settings, SETTING: url}
+
+
+def _is_of_store(key: str) -> bool:
+    return key == SETTING or key.startswith(f"{SETTING}.")
+
+
+@contextlib.contextmanager
+def opened(settings: Mapping[str, str]) -> Iterator[Store]:
+    """A store; its failures inside the block become a CommandError."""
+    if SETTING not in settings:
+        raise CommandError(f"specify the store's URL with --store, or as {SETTING} in --store-config", exit_code=2)
+    options = {key.removeprefix(f"{SETTING}."): text for key, text in settings.items() if key != SETTING}
+    try:
+        store = open_store(settings[SETTING], options)
+    except ValueError as error:
+        raise CommandError(str(error), exit_code=2) from None
+    with contextlib.closing(store):
+        try:
+            yield store
+        except StoreError as error:
+            raise CommandError(f"the remote store failed: {error}") from None

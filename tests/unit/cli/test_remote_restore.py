@@ -1,0 +1,160 @@
+"""The parts of `odradek remote restore` that need no broker. tests/tiering/test_restore.py has the rest."""
+
+import pytest
+
+from odradek.cli._remote.copying import Copier
+from odradek.cli._remote.sources import find_topic, read_source
+from odradek.cli._remote.target import check_retention
+from odradek.client.errors import CommandError
+from odradek.log._remote.batches import NO_PRODUCERS, batches_in
+from odradek.log._remote.layout import Place, id_text
+from odradek.log._remote.manifest import UNCLAIMED
+from odradek.log._remote.manifest_format import load, save_displaced
+from odradek.log._remote.reader import Reader
+from odradek.log._remote.store import Damaged, StoreError
+from odradek.log.records.record import iter_records
+from odradek.timer.chance import SystemChance
+from odradek.timer.clock import ManualClock
+from tests.support.memory_store import MemoryStore
+from tests.support.uploaded_history import PLACE, History, change_manifest, expire
+
+TO = Place("new-cluster", "t", b"n" * 16, 0)
+
+
+def source_of(store, displaced=False, by_epoch=None):
+    return read_source(Reader(store), find_topic(store, "t", None, None, TO.topic_id), displaced, by_epoch)
+
+
+def copy(store, to_store):
+    (partition,) = source_of(store).partitions
+    Copier(Reader(store), to_store, 1, ManualClock(), SystemChance(), lambda size: None).copy(partition, TO)
+    return load(to_store, TO).manifest
+
+
+def content(store, manifest):
+    """The records, and the committed ones as a reader finds them that asks for one batch at a time."""
+    reader, rows, committed = Reader(store), [], []
+    for part in (part for segment in manifest.segments for part in reader.parts(TO, segment)):
+        for _, batch in batches_in(part):
+            assert batch.partition_leader_epoch == 0
+            if not batch.is_control:
+                found = [(each.offset, each.value) for each in iter_records(batch)]
+                found = [row for row in found if row[0] >= manifest.log_start_offset]
+                aborted = reader.aborted(TO, manifest, batch.base_offset, batch.next_offset)
+                rows += found
+                committed += [] if any(txn.producer_id == batch.producer_id for txn in aborted) else found
+    return rows, committed
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_the_copy_has_the_records_and_nothing_of_the_old_cluster(seed):
+    store, history = MemoryStore(), History().grow(seed, 30, epoch=4).grow(seed + 50, 30, epoch=9)
+    history.upload(store)
+    expire(store, PLACE, 19)
+    before = dict(store.objects)
+    manifest = copy(store, store)
+    assert before.items() <= store.objects.items()
+    assert content(store, manifest) == (history.rows(19, history.end), history.rows(19, history.end, True))
+    assert (manifest.leader_epoch, manifest.epochs) == (UNCLAIMED, ((0, 19),))
+    assert manifest.stable_offset == manifest.end_offset == history.end + len(history.open_from)
+    assert {Reader(store).snapshot(TO, each) for each in manifest.segments} == {NO_PRODUCERS}
+
+
+@pytest.mark.parametrize("failure", ["fail", "lose_response"])
+@pytest.mark.parametrize("start", [0, 25])
+def test_a_second_run_continues_after_any_failed_write(failure, start):
+    history, whole = History().grow(3, 28), MemoryStore()
+    history.append(9, [b"open"])
+    original = MemoryStore()
+    history.upload(original)
+    copy(original, whole)
+    writes = sum(operation != "get" for operation, _ in whole.requests)
+    for number in range(2, writes + 2):
+        store, to_store = MemoryStore(dict(original.objects)), MemoryStore()
+        to_store.before = lambda *_, at=to_store, n=number: len(at.requests) == n and getattr(at, failure)()
+        with pytest.raises(StoreError, match="timed out"):
+            copy(store, to_store)
+        expire(store, PLACE, start)
+        rows = history.rows(start, history.end), history.rows(start, history.end, True)
+        assert content(to_store, copy(store, to_store)) == rows
+        repeated = sum(not operation.startswith("get") for operation, _ in to_store.requests) - writes
+        assert repeated <= 7, "one commit, and the three parts, two other objects and commit of one segment"
+
+
+def test_the_copy_of_another_source_is_replaced():
+    first, second, to_store, history = MemoryStore(), MemoryStore(), MemoryStore(), History().grow(2, 20)
+    History().grow(1, 40).upload(first)
+    history.upload(second)
+    copy(first, to_store)
+    assert content(to_store, copy(second, to_store))[0] == history.rows(0, history.end)
+
+
+def test_a_manifest_of_a_leader_is_left_alone():
+    store = MemoryStore()
+    for place in (PLACE, TO):
+        History().grow(0, 5).upload(store, place)
+    with pytest.raises(CommandError, match="has been tiered before"):
+        copy(store, store)
+
+
+def test_a_damaged_or_missing_object_stops_the_copy():
+    store = MemoryStore()
+    key = PLACE.key(History().grow(0, 20).upload(store).segments[1].name, "00001.log")
+    store.damage(key)
+    with pytest.raises(Damaged):
+        copy(store, MemoryStore())
+    store.delete([key])
+    with pytest.raises(CommandError, match="run the command again"):
+        copy(store, MemoryStore())
+
+
+def test_the_source_must_be_unambiguous():
+    store, other = MemoryStore(), PLACE._replace(cluster_id="other", topic_id=b"x" * 16)
+    History().grow(0, 5).upload(store)
+    with pytest.raises(CommandError, match="is the source itself"):
+        find_topic(store, "t", None, None, PLACE.topic_id)
+    for name, cluster_id in (("u", None), ("../t", None), ("t", "other")):
+        with pytest.raises(CommandError, match="no manifest of a topic"):
+            find_topic(store, name, cluster_id, None, None)
+    History().grow(0, 5).upload(store, other)
+    with pytest.raises(CommandError, match=f"several topics.*--cluster-id=other --topic-id={id_text(other.topic_id)}"):
+        find_topic(store, "t", None, None, None)
+    assert find_topic(store, "t", "other", None, None) == find_topic(store, "t", None, id_text(b"x" * 16), None)
+    assert find_topic(store, "t", None, None, PLACE.topic_id) == [other]
+
+
+def test_the_newest_manifest_has_the_configs_and_any_the_partition_count():
+    store, history = MemoryStore(), History().grow(0, 5)
+    history.upload(store, written_ms=1, partition_count=4, configs={"a": "old"})
+    history.upload(store, PLACE._replace(partition=2), written_ms=2, partition_count=3, configs={"a": "new"})
+    source = source_of(store)
+    assert (source.configs, [each.is_known for each in source.partitions]) == ({"a": "new"}, [True, False, True, False])
+
+
+def test_displaced_records_are_chosen_by_the_election():
+    store = MemoryStore()
+    manifest = History().grow(0, 28).upload(store)
+    with pytest.raises(CommandError, match="no records of topic t that were displaced"):
+        source_of(store, True)
+    starts = {3: manifest.segments[2].base_offset, 5: manifest.segments[1].base_offset}
+    for epoch, start in starts.items():
+        save_displaced(store, PLACE, manifest.starting_at(start), epoch, SystemChance())
+    with pytest.raises(CommandError, match="one of the leader epochs 3, 5"):
+        source_of(store, True)
+    assert {epoch: source_of(store, True, epoch).partitions[0].manifest.log_start_offset for epoch in starts} == starts
+
+
+def test_retention_may_expire_records_only_if_the_command_sets_it():
+    store = MemoryStore()
+    manifest = History().grow(0, 28).upload(store)
+    source, oldest = source_of(store), manifest.segments[0]
+    now_ms = oldest.max_timestamp + 1000
+    for key, enough in (("retention.ms", 1000), ("retention.bytes", manifest.size - oldest.size + 1)):
+        for harmless in (enough, -1):
+            check_retention(source, {key: str(harmless)}, {}, now_ms)
+        limit = {key: str(enough - 1)}
+        check_retention(source, limit, limit, now_ms)
+        with pytest.raises(CommandError, match=f"--config {key}=-1"):
+            check_retention(source, limit, {}, now_ms)
+    change_manifest(store, PLACE, lambda each: each.starting_at(each.end_offset))
+    check_retention(source_of(store), {"retention.ms": "0"}, {}, now_ms)
