@@ -31,6 +31,8 @@ def main() -> int:
             is_violation = isinstance(outcome.error, InvariantBroken)
             problem = outcome.error if is_violation else "".join(traceback.format_exception(outcome.error))
             print(f"seed {seed} fails: {problem}", flush=True)
+        if (seed - options.first) % 50 == 49:
+            print(f"up to seed {seed}: {failed} failed", file=sys.stderr, flush=True)
     totals = "".join(f", {what}: {count}" for what, count in sorted(counts.items()))
     print(f"{options.count - failed} of {options.count} seeds pass{totals}")
     return 1 if failed else 0

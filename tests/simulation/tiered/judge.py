@@ -52,6 +52,7 @@ class Judge:
         self._segments: dict[str, tuple[list[Node], list[str]]] = {}
         self._saw_disabled: dict[tuple[Task, Tree], bool] = {}
         """At a thread's last request for a manifest: tiering may be enabled again between its read and its write."""
+        self._highest_starts: dict[tuple[int, Tree], int] = {}
         self._seen: dict[tuple[int, Tree], object] = {}
 
     def install(self) -> None:
@@ -149,9 +150,11 @@ class Judge:
                 state = start, local_start, log.local.truncations, epoch, revision, log.config, broker.process
                 if state != self._seen.get((broker.id, tree)) and self.exists(tree):
                     self._seen[broker.id, tree] = state
-                    self._check_replica(f"{tree.place} on {broker.host}", tree, log, epoch)
+                    earlier_start = self._highest_starts.get((broker.id, tree), 0)
+                    self._highest_starts[broker.id, tree] = max(start, earlier_start)
+                    self._check_replica(f"{tree.place} on {broker.host}", tree, log, epoch, earlier_start)
 
-    def _check_replica(self, name: str, tree: Tree, log: PartitionLog, epoch: int | None) -> None:
+    def _check_replica(self, name: str, tree: Tree, log: PartitionLog, epoch: int | None, earlier_start: int) -> None:
         start, local_start, now_ms = log.log_start_offset, log.local_log_start_offset, self.now_ms()
         tip = tree.tip(log)
         if epoch is not None:
@@ -161,6 +164,8 @@ class Judge:
         tree.highest_log_start = max(tree.highest_log_start, start)
         nodes = path(tip)
         for node in nodes:
+            # As in Kafka, a replica keeps its log start offset when an unclean election gives it another history.
+            node.is_released |= self.is_lossy and len(self.cluster.brokers) > 1 and node.end <= earlier_start
             if node.end <= start:
                 if not tree.is_deletable(node, now_ms):
                     self.broken(
