@@ -114,6 +114,12 @@ def test_dynamic_values_reach_the_parts():
     assert (now.copy_quota.bytes_per_second, now.fetch_quota.bytes_per_second) == (3, 4)
 
 
+def test_the_index_cache_is_small_unless_its_size_is_set():
+    assert TieringSettings.of(config(ON)).index_cache_bytes == 32 << 20
+    given = config(ON | {"remote.log.index.file.cache.total.size.bytes": str(1 << 30)})
+    assert TieringSettings.of(given).index_cache_bytes == 1 << 30
+
+
 class AtOnce:
     def schedule_once(self, name, task):
         task()
