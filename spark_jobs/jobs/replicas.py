@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from odradek.log.errors import LogError
+from odradek.log.files._start_checkpoint import START_CHECKPOINT
 from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT, OffsetCheckpoint
 from odradek.log.files.names import parse_dir_name
 from odradek.log.records.batch import RecordBatch
@@ -77,7 +78,10 @@ def _replica(directory: Path) -> _Replica:
                         batches[batch.base_offset] = place
             except LogError:
                 continue  # The check of the single replica reports it.
-    return _Replica(directory, batches, log_start_offset(directory), end)
+    start = log_start_offset(directory)
+    if (directory / START_CHECKPOINT).exists():  # tiered: the offsets before its first segment are in the store
+        start = max(start, segments_of(directory)[0].base_offset)
+    return _Replica(directory, batches, start, end)
 
 
 def _high_watermark(directories: Sequence[Path]) -> int:
