@@ -76,6 +76,10 @@ class LogTable:
         with self.lock:
             return [*self.current.values(), *self.future.values()]
 
+    def has_topic(self, topic: str) -> bool:
+        with self.lock:
+            return bool(self._by_topic.get(topic))
+
     def of_topic(self, topic: str) -> list[PartitionLog]:
         """Current and future logs of one topic."""
         with self.lock:

@@ -439,7 +439,7 @@ class LogManager:
         log = self._table.pop(tp, is_future)
         if log is None:
             return None
-        self._configs.forget(tp.topic)
+        self._configs.forget(tp.topic, is_last=not self._table.has_topic(tp.topic))
         if is_future:
             # The copy for a move is given up, so the log itself may be cleaned again.
             self.moves.resume_cleaning(tp)

@@ -20,6 +20,7 @@ class TopicConfigs:
         self._read = read
         self._lock = Lock()
         self._overrides: dict[str, Mapping[str, str]] = {}
+        self._latest: dict[str, Mapping[str, str]] = {}  # as `_overrides`, but kept until the topic's last log is gone
         self._configs: dict[str, LogConfig] = {}  # one for all logs of a topic
 
     def get(self, topic: str) -> LogConfig:
@@ -35,7 +36,7 @@ class TopicConfigs:
 
     def overrides(self, topic: str) -> Mapping[str, str]:
         """The overrides of `topic`. Those that had to be read are not kept: its last log may be gone by now."""
-        known = self._overrides.get(topic)
+        known = self._latest.get(topic)
         return self._read(topic) if known is None else known
 
     def update(self, topic: str, overrides: Mapping[str, str]) -> LogConfig:
@@ -43,6 +44,8 @@ class TopicConfigs:
         with self._lock:
             if topic in self._overrides:
                 return self._keep(topic, overrides)
+            if topic in self._latest:
+                self._latest[topic] = overrides
         return LogConfig.from_mapping(overrides, self.defaults)
 
     def set_defaults(self, defaults: LogConfig) -> None:
@@ -51,13 +54,15 @@ class TopicConfigs:
             self.defaults = defaults
             self._configs.clear()
 
-    def forget(self, topic: str) -> None:
+    def forget(self, topic: str, *, is_last: bool = False) -> None:
         """A log of the topic is gone: the next one reads again."""
         with self._lock:
             self._overrides.pop(topic, None)
             self._configs.pop(topic, None)
+            if is_last:
+                self._latest.pop(topic, None)
 
     def _keep(self, topic: str, overrides: Mapping[str, str]) -> LogConfig:
-        self._overrides[topic] = overrides
+        self._overrides[topic] = self._latest[topic] = overrides
         config = self._configs[topic] = LogConfig.from_mapping(overrides, self.defaults)
         return config

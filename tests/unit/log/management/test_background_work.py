@@ -231,3 +231,19 @@ def test_a_deleted_log_found_at_the_start_does_not_set_the_configs_of_a_later_to
     manager = broker.start()
     broker.topic_configs["a"] = {"retention.ms": "-1"}
     assert new(manager, A0).config.retention_ms == -1
+
+
+def test_the_overrides_of_a_topic_that_has_lost_one_log_need_no_read(tmp_path: Path) -> None:
+    broker = Broker(tmp_path)
+    manager = broker.start()
+    broker.topic_configs["a"] = {"retention.ms": "1"}
+    other = TopicPartition("a", 1)
+    new(manager, A0)
+    new(manager, other)
+    manager.async_delete(other)
+    broker.topic_configs["a"] = {"retention.ms": "3"}
+    assert manager.topic_overrides("a") == {"retention.ms": "1"}
+    manager.update_topic_config("a", {"retention.ms": "2"})
+    assert manager.topic_overrides("a") == {"retention.ms": "2"}
+    manager.async_delete(A0)
+    assert manager.topic_overrides("a") == {"retention.ms": "3"}
