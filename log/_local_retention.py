@@ -42,7 +42,7 @@ def delete_uploaded_segments(log: PartitionLog, covered_end: Callable[[], int]) 
 def _expired(log: PartitionLog) -> list[LogSegment]:
     """The oldest segments that are past local retention and wholly below the high watermark."""
     config = log.config
-    if log.offline or not (config.remote_storage_enable and config.delete):
+    if log.offline or not config.remote_storage_enable:
         return []
     by_size = deletable(log, over_size(log, config.local_size_limit))
     # Size goes first, as in total retention: an old segment behind younger ones goes when those have gone.

@@ -121,9 +121,13 @@ class PartitionJobs:
 
     def _expire(self) -> Iterator[float]:
         shared, log, leadership = self._shared, self.partition.log, self.leadership
+        if self._is_closed:
+            return
+        if log is None or not log.config.remote_storage_enable:
+            # It may be tiered again before a scan has noticed either change.
+            shared.expirers.schedule(self._expire, shared.settings().task_interval_ms)
+            return
         with self._expiring.attempt():
-            if self._is_closed or log is None or not log.config.remote_storage_enable:
-                return
             remote = shared.remote_logs.of(log)
             if leadership is not None and apply_total_retention(leadership, remote.manifest):
                 self.partition.environment.delayed.check_all(log.topic_partition)

@@ -24,6 +24,8 @@ logger = logging.getLogger("log.remote")
 
 SWEEP_EVERY = 20
 """Runs between sweeps without a known reason. They find what a deposed leader wrote late."""
+DELETIONS_PER_RUN = 100
+"""Segments, so that uploads continue while a long history expires."""
 
 
 class LeaderTask:
@@ -42,7 +44,7 @@ class LeaderTask:
     ) -> None:
         self.leadership = leadership
         self.has_more = False
-        """Whether the last run has uploaded a segment, so that another may be waiting."""
+        """Whether the last run has uploaded a segment or left deletions, so that more work may be waiting."""
         self._remote = remote
         self._reader = reader
         self._count = count
@@ -118,10 +120,11 @@ class LeaderTask:
         with self._counted("Delete", is_request=False):
             names = unlisted(store, place, self._writer.manifest, displaced_since_ms)
         expired = self._grace.expired(names, self.leadership.log.env.clock.monotonic_ms(), delay_ms)
-        for name in expired:
+        for name in expired[:DELETIONS_PER_RUN]:
             with self._counted("Delete"):
                 yield from (0 for _ in delete_keys(store, store.keys(place.key(name))))
-        if len(expired) == len(names):
+        self.has_more = len(expired) > DELETIONS_PER_RUN
+        if len(expired) == len(names) and not self.has_more:
             self._runs_until_sweep = SWEEP_EVERY
 
     def _copy(self) -> Iterator[int]:

@@ -90,7 +90,7 @@ def test_only_what_is_uploaded_and_committed_is_deleted(
         ({"local.retention.ms": "999"}, 8),
         ({"local.retention.ms": "1000"}, 0),
         ({"retention.ms": "999"}, 8),
-        ({"local.retention.ms": "999", "cleanup.policy": "compact"}, 0),
+        ({"local.retention.ms": "999", "cleanup.policy": "compact"}, 8),
         ({"local.retention.ms": "999", "remote.storage.enable": "false"}, 0),
     ],
 )

@@ -278,3 +278,18 @@ def test_retention_by_time_needs_no_store_but_needs_the_manifest(replica):
     assert a.expire() == 0
     a.remote.manifest = manifest
     assert a.expire() == 2
+
+
+def test_uploads_do_not_wait_for_the_end_of_a_long_sweep(replica, monkeypatch):
+    monkeypatch.setattr("odradek.log._remote.task.DELETIONS_PER_RUN", 2)
+    a = replica().lead(0).write(*[1] * 7).upload().write(1)
+    a.log.maybe_increment_log_start_offset(7, "test")
+    list(a.task.run(0))
+    assert (a.bounds(), len(a.unlisted())) == ([(7, 8)], 7 + 2 - 2)  # with two pages
+    assert a.upload().unlisted() == []
+
+
+def test_a_tiered_log_frees_its_disk_whatever_its_cleanup_policy(replica):
+    a = replica().lead(0).write(2, 2).upload()
+    a.configure(cleanup_policy=frozenset(), retention_bytes=0)
+    assert (a.trim(), a.expire()) == (4, 0)
