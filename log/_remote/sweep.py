@@ -6,6 +6,7 @@ still uploading. So a leader sweeps only between its own uploads, and only objec
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator
 from itertools import islice
 
@@ -13,9 +14,15 @@ from odradek.log._remote.layout import Place, writer_epoch
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.manifest_format import load_displaced
 from odradek.log._remote.store import Store
+from odradek.log.config import LogConfig
 
 DISPLACED_RETENTION_MS = 7 * 86_400_000
 _KEYS_AT_ONCE = 1_000
+
+
+def displaced_retention_ms(config: LogConfig) -> float:
+    """Displaced segments may be a topic's whole history, so they do not go before its retention time."""
+    return math.inf if config.retention_ms < 0 else max(config.retention_ms, DISPLACED_RETENTION_MS)
 
 
 def unlisted(store: Store, place: Place, manifest: Manifest, displaced_since_ms: float) -> list[str]:

@@ -13,7 +13,7 @@ from odradek.log._remote.manifest import UNCLAIMED, Manifest
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.remote_logs import RemoteLog
 from odradek.log._remote.store import StoreError
-from odradek.log._remote.sweep import DISPLACED_RETENTION_MS, Grace, delete_keys, unlisted
+from odradek.log._remote.sweep import Grace, delete_keys, displaced_retention_ms, unlisted
 from odradek.log._remote.upload import Upload
 from odradek.log._remote.writer import Leadership, ManifestWriter
 from odradek.log._remote_start import producer_snapshot_at
@@ -68,7 +68,7 @@ class LeaderTask:
                 self._claim()
         self._synchronize()
         try:
-            yield from self._sweep(delete_delay_ms, self._now_ms() - DISPLACED_RETENTION_MS)
+            yield from self._sweep(delete_delay_ms, self._now_ms() - displaced_retention_ms(config))
             failure = None
         except StoreError as error:
             failure = error  # a store that refuses to delete must not fill the disks

@@ -102,7 +102,7 @@ class Run:
             (upload, "PART_BYTES", rng.choice((700, 1 << 20))),
             (upload, "CHUNK_BYTES", rng.choice((300, 1 << 20))),
             (manifest_format, "PAGE_SEGMENTS", rng.choice((3, 256))),
-            (task, "DISPLACED_RETENTION_MS", 2_000),
+            (task, "displaced_retention_ms", lambda config: 2_000),
             (task, "SWEEP_EVERY", 4),
         ):
             cluster.patch(module, name, value)

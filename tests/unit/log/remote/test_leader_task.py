@@ -160,9 +160,12 @@ def test_an_unclean_leader_cuts_inside_a_segment_and_keeps_what_it_displaces(rep
     sweep(b)
     [displaced] = load_displaced(b.store, b.place).values()
     assert b.remote_values(displaced) == [b"t", *values(0, 3, 5), *values(0, 6, 9)]
-    b.harness.tick(DISPLACED_RETENTION_MS + 1)
-    sweep(b)
-    assert b.unlisted() == []
+    b.harness.tick(DISPLACED_RETENTION_MS)
+    for retention_ms, is_kept in ((1, True), (-1, True), (DISPLACED_RETENTION_MS + 2, True), (1, False)):
+        b.configure(retention_ms=retention_ms)
+        sweep(b)
+        assert bool(b.unlisted()) == is_kept
+        b.harness.tick(1)
 
 
 def test_an_unclean_leader_keeps_the_common_records_that_another_replica_has_only_in_the_store(replica):
