@@ -64,7 +64,9 @@ def _start_rebuilds(context: BrokerContext, tiering: Tiering, started: Started) 
 
 
 def _configured(config: KafkaConfig) -> Store:
-    given = {name.removeprefix(f"{SETTING}."): config.originals.get(name, "") for name in _OPTIONS}
+    """Unknown options are refused: with a misspelled `endpoint`, the records would go to Amazon S3."""
+    names = {*_OPTIONS, *(name for name in config.originals if name.startswith(f"{SETTING}."))}
+    given = {name.removeprefix(f"{SETTING}."): config.originals.get(name, "") for name in names}
     try:
         return open_store(config.get_str(SETTING), given)
     except ValueError as error:

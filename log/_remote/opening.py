@@ -26,7 +26,9 @@ _FORMS = f"{SETTING} must be s3://BUCKET, s3://BUCKET/PREFIX or file:///PATH"
 def open_store(url: str, options: Mapping[str, str]) -> Store:
     """The store at `url`, without any request. An empty option counts as not set. Raises `ValueError`."""
     if unknown := sorted(options.keys() - OPTIONS):
-        raise ValueError(f"{SETTING}.{unknown[0]} is not a setting; the options are {', '.join(OPTIONS)}")
+        # In a line without its `=`, the value is part of the name.
+        name = next((f"{each}..." for each in SECRET_OPTIONS if unknown[0].startswith(each)), unknown[0])
+        raise ValueError(f"{SETTING}.{name} is not a setting; the options are {', '.join(OPTIONS)}")
     given = {name: value.strip() for name, value in options.items() if value.strip()}
     parts = _split(url.strip(), SETTING)
     timeout = given.pop("request.timeout.ms", str(DEFAULT_TIMEOUT_MS))

@@ -87,7 +87,7 @@ class S3Store:
         try:
             from obstore import store
         except ImportError:
-            raise ValueError(f"{self} needs the extra s3: pip install 'odradek[s3]'") from None
+            raise ValueError(f"{self} needs the `s3` extra: pip install '.[s3]' in a clone of Odradek") from None
         settings: dict[str, Any] = {
             "prefix": prefix or None,
             "config": {

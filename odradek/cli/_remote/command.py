@@ -13,7 +13,7 @@ from rich.filesize import decimal
 from odradek.cli._remote import verification
 from odradek.cli._remote.copying import Copier
 from odradek.cli._remote.sources import Source, find_topic, read_source
-from odradek.cli._remote.stores import opened, store_settings
+from odradek.cli._remote.stores import opened, store_settings, target_settings
 from odradek.cli._remote.target import TIERED, Target, check_retention
 from odradek.cli._remote.verification import DAMAGED, MISSING, UNLISTED, Report
 from odradek.cli.client import F, bootstrap_option, cluster
@@ -72,9 +72,10 @@ def verify(
                 totals.update(finding.kind for finding in report.findings)
                 totals["intact"] += report.objects
     if absent := [name for name in topics if name not in seen]:
-        raise CommandError(f"the store has no manifest of {', '.join(absent)}")
+        raise CommandError(f"the store {store} has no manifest of {', '.join(absent)}")
     if not seen:
-        raise CommandError("the store has no manifests" + ("" if cluster_id is None else f" of cluster {cluster_id}"))
+        chosen = "" if cluster_id is None else f" of cluster {cluster_id}"
+        raise CommandError(f"the store {store} has no manifests{chosen}; check the URL, or wait for the first upload")
     summary = ", ".join(f"{totals[kind]} {kind}" for kind in ("intact", MISSING, DAMAGED, UNLISTED))
     if totals[MISSING] or totals[DAMAGED] or (strict and totals[UNLISTED]):
         raise CommandError(f"the verification failed; objects: {summary}")
@@ -150,7 +151,7 @@ def restore(topic: str, bootstrap_server: str, **options: Any) -> None:
         raise CommandError(f"--config cannot set {TIERED}: a restored topic is tiered", exit_code=2)
     settings = to_settings = store_settings(options["url"], options["store_config"])
     if has_own_store := bool(options["to_store"] or options["to_store_config"]):
-        to_settings = store_settings(options["to_store"], options["to_store_config"] or options["store_config"])
+        to_settings = target_settings(options["to_store"], options["to_store_config"], options["store_config"])
     with opened(settings) as store, opened(to_settings) as to_store, cluster(bootstrap_server) as client:
         target = Target(client, options["new_name"] or topic, options["timeout"] * 1000)
         target_id, reader = target.topic_id(), Reader(store)
@@ -187,7 +188,8 @@ def _check_store(of_brokers: str, url: str, is_explicit: bool) -> None:
     if not of_brokers and not is_explicit:
         raise CommandError("the target cluster does not reveal its store; name it with --to-store", exit_code=2)
     if of_brokers and not (is_explicit and of_brokers.startswith("file:") and url.startswith("file:")):
-        raise CommandError(f"the target cluster uses the store {of_brokers}; name it with --to-store", exit_code=2)
+        advice = "name it with --to-store or --to-store-config"
+        raise CommandError(f"the target cluster uses the store {of_brokers}; {advice}", exit_code=2)
     if of_brokers:
         warn(f"the target cluster uses the store {of_brokers}; the restore fails unless {url} is the same folder")
 

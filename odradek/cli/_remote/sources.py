@@ -52,7 +52,7 @@ def find_topic(
     ]
     if not found:
         chosen = " with these ids" if cluster_id or topic_id else ""
-        raise CommandError(f"the store has no manifest of a topic {topic}{chosen}")
+        raise CommandError(f"the store {store} has no manifest of a topic {topic}{chosen}")
     found = [place for place in found if place.topic_id != target_id]
     if not found:
         raise CommandError(f"the cluster's topic {topic} is the source itself; name the copy with --as")

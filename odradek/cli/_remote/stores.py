@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
@@ -25,6 +26,20 @@ def store_settings(url: str | None, file: Path | None) -> dict[str, str]:
     return settings if url is None else {**settings, SETTING: url}
 
 
+def target_settings(url: str | None, file: Path | None, source_file: Path | None) -> dict[str, str]:
+    """Without its own file, the target has the options of the source. A folder does not: they are those of S3."""
+    is_folder = url is not None and not url.strip().lower().startswith("s3:")
+    return store_settings(url, file or (None if is_folder else source_file))
+
+
+def _folder_hint(url: str) -> str:
+    """The URL of a folder that was given as a path, or as a relative URL."""
+    path = url.removeprefix("file:").removeprefix("//")
+    if url.startswith("file:///") or not os.path.isdir(path):
+        return ""
+    return f"; this folder is {Path(path).resolve().as_uri()}"
+
+
 def _is_of_store(key: str) -> bool:
     return key == SETTING or key.startswith(f"{SETTING}.")
 
@@ -38,7 +53,7 @@ def opened(settings: Mapping[str, str]) -> Iterator[Store]:
     try:
         store = open_store(settings[SETTING], options)
     except ValueError as error:
-        raise CommandError(str(error), exit_code=2) from None
+        raise CommandError(f"{error}{_folder_hint(settings[SETTING])}", exit_code=2) from None
     with contextlib.closing(store):
         try:
             yield store

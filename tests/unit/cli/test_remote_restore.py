@@ -4,6 +4,7 @@ import pytest
 
 from odradek.cli._remote.copying import Copier
 from odradek.cli._remote.sources import find_topic, read_source
+from odradek.cli._remote.stores import store_settings, target_settings
 from odradek.cli._remote.target import check_retention
 from odradek.client.errors import CommandError
 from odradek.log._remote.batches import NO_PRODUCERS, batches_in
@@ -158,3 +159,11 @@ def test_retention_may_expire_records_only_if_the_command_sets_it():
             check_retention(source, limit, {}, now_ms)
     change_manifest(store, PLACE, lambda each: each.starting_at(each.end_offset))
     check_retention(source_of(store), {"retention.ms": "0"}, {}, now_ms)
+
+
+def test_only_a_bucket_takes_the_options_of_the_source(tmp_path):
+    file = tmp_path / "store.properties"
+    file.write_text("odradek.remote.store=s3://old\nodradek.remote.store.endpoint=http://127.0.0.1:1\n")
+    assert target_settings("s3://new", None, file) == {**store_settings(None, file), "odradek.remote.store": "s3://new"}
+    assert target_settings("file:///new", None, file) == {"odradek.remote.store": "file:///new"}
+    assert target_settings(None, file, None) == store_settings(None, file)

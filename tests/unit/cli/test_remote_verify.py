@@ -129,3 +129,20 @@ def test_the_settings_come_from_a_brokers_file(tmp_path):
     ]:
         done = run("remote", "verify", *arguments)
         assert (done.code, text in done.err) == (2, True)
+
+
+def test_a_folder_without_a_scheme_is_answered_with_its_url(tmp_path, monkeypatch):
+    folder = tmp_path / "my store"
+    folder.mkdir()
+    History().grow(0, 5).upload(open_store(folder.as_uri(), {}))
+    monkeypatch.chdir(tmp_path)
+    for given in ("my store", str(folder), "file://my store", "file:./my store"):
+        done = run("remote", "verify", "--store", given)
+        assert (done.code, done.err.split()[-1]) == (2, folder.resolve().as_uri())
+    assert run("remote", "verify", "--store", done.err.split()[-1]).code == 0
+
+
+def test_a_store_without_manifests_is_named(tmp_path):
+    done = run("remote", "verify", "--store", tmp_path.as_uri())
+    assert done.code == 1
+    assert f"the store {tmp_path.as_uri()} has no manifests" in done.err

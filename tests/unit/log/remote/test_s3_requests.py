@@ -166,7 +166,7 @@ def test_a_closed_store_sends_nothing(server):
 
 def test_the_extra_is_named_if_it_is_missing(server, monkeypatch):
     monkeypatch.setitem(sys.modules, "obstore", None)
-    with pytest.raises(ValueError, match=r"odradek\[s3\]"):
+    with pytest.raises(ValueError, match=r"pip install '\.\[s3\]' in a clone"):
         server.open()
 
 
@@ -206,6 +206,8 @@ class TestWithoutAClient:
             ("file:///a", {"secret.access.key": "HIDDEN"}, "applies only to an s3:// store"),
             ("file:///a", {"instance.role": "true"}, "instance.role applies only"),
             ("file:///a", {"timeout": "HIDDEN"}, "timeout is not a setting"),
+            ("file:///a", {"secret.access.keyHIDDEN": ""}, r"secret.access.key\.\.\. is not a setting"),
+            ("file:///a", {"session.token-HIDDEN": "="}, r"session.token\.\.\. is not a setting"),
             ("file:///a", {"request.timeout.ms": "0"}, "must be a number"),
             ("file:///a", {"request.timeout.ms": "HIDDEN"}, "must be a number"),
             ("s3://", KEYS, "must be s3://BUCKET"),
