@@ -216,6 +216,12 @@ def check_dynamic(name: str, text: str) -> None:
     check_honoured(name, text)
 
 
+def _up_to_secret(name: str) -> str | None:
+    """The start of `name` through the key of a secret. The rest may be that secret."""
+    secret = next((key for key, each in BROKER_KEYS.items() if each.sensitive and key in name), None)
+    return None if secret is None else name[: name.index(secret)] + secret
+
+
 def warnings(properties: Mapping[str, str]) -> Iterator[str]:
     """A line for each key that is not honoured, or not known, and is set to more than its default."""
     for name, text in properties.items():
@@ -230,6 +236,8 @@ def warnings(properties: Mapping[str, str]) -> Iterator[str]:
             yield from (f"{name}: {item} has no effect: {why}" for item, why in _PROTOCOLS.items() if item in listed)
         elif plain.startswith("group.streams."):
             yield f"{name} has no effect: {_STREAMS}"
+        elif plain not in BROKER_KEYS and (secret := _up_to_secret(name)):
+            yield f"{secret}... is not a known broker config; is its `=` missing?"
         elif plain not in BROKER_KEYS:
             close = get_close_matches(plain, BROKER_KEYS, 1, 0.8)
             yield f"{name} is not a known broker config and has no effect" + (

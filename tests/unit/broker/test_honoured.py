@@ -236,3 +236,8 @@ def test_the_daemon_ends_in_one_line(tmp_path: Path) -> None:
 def test_a_row_says_what_happens_instead() -> None:
     rows: list[Unkept] = [*NOT_HONOURED.values(), *TOPIC_NOT_HONOURED.values()]
     assert all(row.instead and "\n" not in row.instead for row in rows)
+
+
+@pytest.mark.parametrize("key", ["odradek.remote.store.secret.access.key", "listener.name.a.ssl.keystore.password"])
+def test_a_secret_whose_line_lacks_its_separator_is_not_logged(key: str) -> None:
+    assert list(warnings({f"{key}Hunter2": ""})) == [f"{key}... is not a known broker config; is its `=` missing?"]
