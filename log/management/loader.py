@@ -100,6 +100,8 @@ def open_log(
     # One that a process left behind, which was killed before it flushed anything, may never have been synced. The
     # checkpoints of a clean stop have synced the names of all.
     log.name_is_durable = not is_new and (options.clean or options.recovery_point > log_start)
+    if not (options.clean or epochs.is_empty):
+        epochs.is_durable = False  # the same holds for this file
     log.gap_offset = loader.gap_offset
     if config is not given:
         log.update_config(given)

@@ -89,3 +89,17 @@ def test_an_old_segment_whose_index_is_rebuilt_drops_no_later_epochs(tmp_path: P
     (harness.partition_dir / LEADER_EPOCH_CHECKPOINT).write_text("0\n2\n2 0\n3 1\n")
     os.unlink(log.segments[0].offset_index.path)
     assert harness.open().latest_epoch == 3
+
+
+def test_leader_epochs_that_a_killed_process_wrote_are_synced_by_the_next_flush(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    harness = Harness(tmp_path)
+    log = harness.open()
+    append(log, b"a", epoch=3)
+    log.store_leader_epochs()
+    log.close_handles()
+    log = harness.open(clean=False)
+    synced = syncs(monkeypatch)
+    log.flush()
+    assert "leader-epoch-checkpoint.tmp" in synced
