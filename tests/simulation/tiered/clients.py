@@ -263,8 +263,8 @@ class Consumer(TieredClient):
         if answer.error_code or not judge.exists(tree) or node not in history:
             return False
         deleted = [each.batch.max_timestamp for each in history if each.base < tree.highest_log_start]
-        if answer.offset == -1 and max(deleted, default=-1) >= timestamp:
-            return True  # as in Kafka, only the first local segment with such a timestamp is searched
+        if answer.offset == -1 and (max(deleted, default=-1) >= timestamp or any(each.is_lost for each in history)):
+            return True  # as in Kafka, one local segment is searched: its records may be deleted, or lost in a crash
         for each in history:
             is_found, is_late_enough = each.base <= answer.offset < each.end, each.batch.max_timestamp >= timestamp
             if is_found and is_late_enough:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from odradek.log._remote.layout import Place
 from odradek.log._remote.manifest import Manifest
@@ -14,6 +15,7 @@ from odradek.log.partition_log import PartitionLog
 from odradek.log.records._markers import marker_of
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType
+from tests.support.batches import iter_batches
 
 
 @dataclass(eq=False, slots=True)
@@ -142,6 +144,13 @@ class Tree:
     def release_uploaded(self) -> None:
         for node in self.nodes.values():
             node.is_released |= node.was_uploaded
+
+
+def local_nodes(tree: Tree, log: PartitionLog) -> list[Node | None]:
+    """The batches in the log's files; None for one that nobody appended."""
+    files = (Path(log.directory) / f"{each.base_offset:020}.log" for each in log.local.segments)
+    data = b"".join(file.read_bytes() for file in files if file.exists())
+    return [tree.nodes.get(bytes(batch.view)) for batch in iter_batches(memoryview(data))]
 
 
 def epoch_at(log: PartitionLog, offset: int) -> int | None:

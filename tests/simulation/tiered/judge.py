@@ -22,7 +22,7 @@ from odradek.network.protocol.api import ApiKey
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster, SimBroker
 from tests.simulation.real.runtime import Process, Task
-from tests.simulation.tiered.histories import Node, Tree, markers_of, path, shown
+from tests.simulation.tiered.histories import Node, Tree, local_nodes, markers_of, path, shown
 from tests.support.batches import iter_batches
 from tests.support.memory_store import MemoryStore
 
@@ -53,6 +53,7 @@ class Judge:
         self._saw_disabled: dict[tuple[Task, Tree], bool] = {}
         """At a thread's last request for a manifest: tiering may be enabled again between its read and its write."""
         self._highest_starts: dict[tuple[int, Tree], int] = {}
+        self._led: set[PartitionLog] = set()
         self._seen: dict[tuple[int, Tree], object] = {}
 
     def install(self) -> None:
@@ -83,7 +84,9 @@ class Judge:
         return None if node is None else decode_topic(topic, node.data).topic_id
 
     def exists(self, tree: Tree) -> bool:
-        return self.topic_id(tree.place.topic) == tree.place.topic_id
+        """A topic that is marked for deletion does not."""
+        is_marked = f"{paths.DELETE_TOPICS}/{tree.place.topic}" in self.cluster.zookeeper.nodes
+        return not is_marked and self.topic_id(tree.place.topic) == tree.place.topic_id
 
     def config(self, topic: str) -> dict[str, str]:
         node = self.cluster.zookeeper.nodes.get(f"/config/topics/{topic}")
@@ -163,6 +166,11 @@ class Judge:
             tree.release_uploaded()
         tree.highest_log_start = max(tree.highest_log_start, start)
         nodes = path(tip)
+        if self.is_lossy and epoch is not None and log not in self._led:
+            self._led.add(log)
+            local = set(local_nodes(tree, log))
+            for node in nodes:  # a power cut can leave a gap between segments, which a leader keeps
+                node.is_lost |= node.base >= local_start and node not in local and node not in tree.stored
         for node in nodes:
             # As in Kafka, a replica keeps its log start offset when an unclean election gives it another history.
             node.is_released |= self.is_lossy and len(self.cluster.brokers) > 1 and node.end <= earlier_start
@@ -298,7 +306,8 @@ class Judge:
 
     def _check_transactions(self, name: str, tree: Tree, manifest: Manifest) -> None:
         """A `read_committed` read of the store alone, as Spark does it."""
-        if any(segment.size == 0 for segment in manifest.segments):
+        has_gap = not all(following.follows(one) for one, following in pairwise(tree.stored))
+        if has_gap or any(segment.size == 0 for segment in manifest.segments):
             return  # markers may be lost
         start, end = manifest.log_start_offset, manifest.stable_offset
         aborted = [

@@ -6,6 +6,7 @@ import argparse
 import os
 import sys
 from dataclasses import replace
+from itertools import count, islice
 from types import SimpleNamespace
 
 from odradek.broker._tiering import deleted_topics, offset_reads, record_reads, retries
@@ -18,9 +19,12 @@ from tests.simulation.invariants import Invariant
 from tests.simulation.planted import MutantSurvived, Mutations, Patch
 from tests.simulation.real.run import freeze_modules
 from tests.simulation.real.runtime import runtime
-from tests.simulation.tiered.run import import_tiering, run
+from tests.simulation.tiered import store as simulated_store
+from tests.simulation.tiered.run import has_one_broker, import_tiering, run
 
 MUTATIONS = Mutations()
+ON_ONE_BROKER = ("equal_epochs_count_as_equal_records",)
+"""Tried only on the seeds with one broker, which leads on in its epoch after it has lost its disks."""
 
 
 def _is_broker() -> bool:
@@ -150,6 +154,7 @@ def chunks_are_not_verified(patch: Patch) -> None:
         def __ne__(self, other):
             return False
 
+    patch.setattr(simulated_store, "FATES", ("damaged",))  # too rare among the others
     read = reader.Reader.read
     patch.setattr(
         reader.Reader,
@@ -205,8 +210,9 @@ def main() -> int:
     options = parser.parse_args()
     missed = 0
     for name in options.names or MUTATIONS:
+        seeds = filter(has_one_broker, count()) if name in ON_ONE_BROKER else count()
         try:
-            seed, violation = MUTATIONS[name].find(simulate, range(options.seeds))
+            seed, violation = MUTATIONS[name].find(simulate, islice(seeds, options.seeds))
             print(f"{name}: seed {seed}: {violation}", flush=True)
         except MutantSurvived as survived:
             missed += 1

@@ -26,11 +26,10 @@ from tests.simulation.real.brokers import Cluster, SimBroker
 from tests.simulation.real.watchdog import watched
 from tests.simulation.tiered.clients import LEDGER, PARTITIONS, PASSING, Consumer, LastConsumer, Writer
 from tests.simulation.tiered.faults import Faults
-from tests.simulation.tiered.histories import path
+from tests.simulation.tiered.histories import local_nodes, path
 from tests.simulation.tiered.judge import Judge
 from tests.simulation.tiered.orders import Operator, topic_config
 from tests.simulation.tiered.store import Server, SimulatedStore
-from tests.support.batches import iter_batches
 
 DURATION_MS = 6_000
 REST_MS = 20_000
@@ -75,12 +74,16 @@ class Outcome:
     error: Exception | None = None
 
 
+def has_one_broker(seed: int) -> bool:
+    return Run(seed, Path()).is_alone
+
+
 class Run:
     """One seed in eight has a single broker. Those and four in ten of the others may lose committed records."""
 
     def __init__(self, seed: int, directory: Path) -> None:
         self.rng = rng = Random(f"{seed} tiered")
-        is_alone = rng.random() < 1 / 8
+        self.is_alone = is_alone = rng.random() < 1 / 8
         is_lossy = is_alone or rng.random() < 0.4
         config = CONFIG | {name: rng.choice(values) for name, values in VARIED.items()}
         if is_lossy and not is_alone:
@@ -210,10 +213,8 @@ class Run:
         history = path(tree.tip(next(iter(logs.values()))), tree.highest_log_start)
         for broker, log in logs.items():
             start = max(log.local_log_start_offset, tree.highest_log_start)
-            files = (Path(log.directory) / f"{each.base_offset:020}.log" for each in log.local.segments)
-            batches = iter_batches(memoryview(b"".join(file.read_bytes() for file in files if file.exists())))
-            nodes = [tree.nodes.get(bytes(batch.view)) for batch in batches if batch.next_offset > start]
-            if nodes != [node for node in history if node.end > start]:
+            nodes = [node for node in local_nodes(tree, log) if node is None or (node.end > start and not node.is_lost)]
+            if nodes != [node for node in history if node.end > start and not node.is_lost]:
                 self.judge.broken(Invariant.REPLICAS_AGREE, f"{partition} on {broker.host} differs from the leader")
 
     def _check_acknowledged(self, writer: Writer) -> None:
