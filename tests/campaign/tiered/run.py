@@ -41,6 +41,8 @@ CONFIG = {
     "local.retention.bytes": str(loads.LOCAL_RETENTION_BYTES),
     "retention.ms": "-1",
 }
+PRODUCER = LIBRDKAFKA | {"batch.size": loads.SEGMENT_BYTES // 4}
+"""After a stall, a batch of the default size would exceed a segment and be refused."""
 _TOPIC = 2
 Rows = list[tuple[int, int, bytes]]
 """Partition, offset and value."""
@@ -64,7 +66,7 @@ class Run:
         cluster, rng = self.cluster, random.Random(self.seed)
         for topic, partitions in TOPICS.items():
             create_topic(cluster, topic, [rng.sample(range(BROKERS), 3) for _ in range(partitions)], config=CONFIG)
-        queue = loads.PaddedLoad(cluster.bootstrap, ONCE, PARTITIONS, INTERVAL_S, security=LIBRDKAFKA)
+        queue = loads.PaddedLoad(cluster.bootstrap, ONCE, PARTITIONS, INTERVAL_S, security=PRODUCER)
         bank = Bank(cluster.bootstrap, self.history.transfers, self.seed)
         bank.start()
         queue.wait_progress(4 * loads.SEGMENT_BYTES // 200)
@@ -75,6 +77,7 @@ class Run:
             backfill = loads.Backfill(cluster.bootstrap, ONCE, PARTITIONS)
             self.faults.round(min(ROUND_S, left_s))
             eventually(lambda: self.disks.largest() <= loads.SETTLED_LIMIT, "local retention", PATIENCE_S)
+            queue.wait_progress(1)
             for number, values in backfill.stop().items():
                 self._expect(values[: len(seen[number])] == seen[number][: len(values)], f"{ONCE}-{number} changed")
                 seen[number] = max(seen[number], values, key=len)
