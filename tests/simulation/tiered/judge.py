@@ -288,7 +288,9 @@ class Judge:
         for node in tree.stored:
             if node in stored or (node.end <= start and tree.is_deletable(node, now_ms)):
                 continue
-            if not (is_disabled or (self.may_cut and node not in history)):
+            # A crash can bring back deleted records without their leader epochs, so that they count as another history.
+            was_deleted = node.end <= tree.highest_log_start and tree.is_deletable(node, now_ms)
+            if not (is_disabled or was_deleted or (self.may_cut and node not in history)):
                 invariant = Invariant.JUSTIFIED_START if node.end <= start else Invariant.REMOTE_HISTORY
                 self.broken(invariant, f"{name} drops {node} without a reason")
             node.is_lost = is_cut = True
