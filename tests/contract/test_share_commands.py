@@ -202,4 +202,5 @@ def test_features_read_as_words_and_levels(kafka4):
     described = run("cluster", "describe", "-b", kafka4.bootstrap).out
     assert re.search(r"^Features: +(\S+=\d+, )+transaction.version=2$", described, re.MULTILINE), described
     if kafka4.brokers[0].kind == "odradek":
-        assert run("features", "list", "-b", kafka4.bootstrap).out.split()[3:] == ["kafka4", "yes", "-"]
+        listed = run("features", "list", "-b", kafka4.bootstrap).out.split()[3:]
+        assert listed == ["kafka4", "yes", "-", "tiered-storage", "no", "0"]

@@ -27,6 +27,8 @@ _TAGS_OF_KAFKA_4 = {
     "next_producer_id",
     "client_transaction_version",
 }
+# Kafka 3.9 passes these through as unknown tags, so it is no reference for their values.
+_UNKNOWN_TAGS = _TAGS_OF_KAFKA_4 | {"include_tiers", "remote_store", "remote_size", "upload_lag"}
 _LAYOUTS_OF_KAFKA_4 = ("ConsumerGroupRegularExpression", "ConsumerGroupMetadataValue", "Share")
 PAYLOADS = [
     cls
@@ -43,7 +45,7 @@ def _tags(draw, tags):
 
 
 def _struct(draw, cls, version, flexible):
-    known = [each for each in cls.FIELDS if version in each.versions and each.name not in _TAGS_OF_KAFKA_4]
+    known = [each for each in cls.FIELDS if version in each.versions and each.name not in _UNKNOWN_TAGS]
     fields = [(each.tag, _value(draw, each, version, flexible)) for each in known]
     tagged = [(tag, body) for tag, body in fields if tag is not None and draw.pick(True, False)]
     return b"".join(body for tag, body in fields if tag is None) + (_tags(draw, tagged) if flexible else b"")
