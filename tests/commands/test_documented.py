@@ -39,6 +39,8 @@ SHORT_FORMS = {
     "tests.peers.kgo": ["--brokers 1 -run ^TestClient_Produce$"],
     "tests.simulation": ["1 1"],
     "tests.simulation.real.mutations": ["--seeds 40 an_abort_commits"],
+    "tests.simulation.tiered": ["0 1"],
+    "tests.simulation.tiered.mutations": ["local_retention_does_not_wait_for_the_upload"],
     "tests.site.generated": [""],
     "tests.soak": ["--hours 0.001 --every 5"],  # one sample, because a broker that has just started grows
     "tests.spark.differential": ["--count 1 --parallel 1"],
