@@ -87,9 +87,9 @@ def writer_epoch(name: str) -> int | None:
     return None if match is None else int(match[1])
 
 
-def clusters(store: Store) -> list[str]:
-    """The ids of the clusters that have manifests."""
-    return sorted(unquote(name.replace("=", "%")) for name in store.folders("manifests/"))
+def clusters(store: Store, below: str = "manifests/") -> list[str]:
+    """The ids of the clusters that have manifests, or with `data/` other objects."""
+    return sorted(unquote(name.replace("=", "%")) for name in store.folders(below))
 
 
 def places(store: Store, cluster_id: str, topic: str | None = None) -> list[Place]:

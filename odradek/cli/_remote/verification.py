@@ -8,7 +8,6 @@ from functools import partial
 from itertools import groupby
 from operator import attrgetter
 from typing import NamedTuple, TypeVar
-from urllib.parse import unquote
 
 from odradek.log._remote import layout
 from odradek.log._remote.layout import INDEX_FILE, LIST_FILE, SNAPSHOT_FILE, Place, part_file
@@ -43,7 +42,7 @@ class Report:
 
 def clusters_in(store: Store) -> list[str]:
     """Also those that have lost all their manifests."""
-    return sorted({*layout.clusters(store), *map(unquote, store.folders("data/"))})
+    return sorted({*layout.clusters(store), *layout.clusters(store, "data/")})
 
 
 def verify(store: Store, cluster_id: str, topics: Collection[str] = ()) -> Iterator[Report]:

@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from odradek.cli._remote.verification import clusters_in
 from odradek.log._remote.layout import Place, clusters, places
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.manifest_format import load, save
@@ -63,6 +64,10 @@ def test_any_cluster_id_is_found_again(cluster_id):
     store, place = MemoryStore(), Place(cluster_id, "a.b", b"\xff" * 16, 10)
     save(store, place, Manifest(), None, random.Random(0))
     assert (clusters(store), places(store, cluster_id), places(store, cluster_id, "a")) == ([cluster_id], [place], [])
+    store.put(place.key("name", "index"), b"")
+    assert clusters_in(store) == [cluster_id]
+    store.delete([place.manifest_key])
+    assert clusters_in(store) == [cluster_id]
 
 
 @pytest.mark.parametrize("seed", range(5))
