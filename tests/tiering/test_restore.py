@@ -227,7 +227,7 @@ def test_the_commands_of_the_manual_after_an_unclean_election(make_cluster, tmp_
     verify, dry_run, restore, displaced = (
         line.replace("file:///srv/tiered", folder.as_uri()).replace("factor 3", "factor 1").split()[1:]
         for line in commands_in(ROOT / "docs" / "operations" / "tiered-storage.md")
-        if line.startswith("odradek remote ")
+        if line.startswith("odradek remote ") and "file:///srv/tiered" in line
     )
     assert run(*verify).code == 0
     assert "is the source itself" in run(*restore, "-b", second.address).err

@@ -44,7 +44,8 @@ def test_the_set_up_of_the_manual(make_cluster, tmp_path):
     restart(cluster, second, store)
     assert "odradek features enable tiered-storage" in refusal(*CREATE)
     for line in commands_in(PAGE):
-        if line.split()[1] in ("features", "topics", "configs"):
+        # The topic `trial` belongs to the recipe for `odradek dev`.
+        if line.split()[1] in ("features", "topics", "configs") and "trial" not in line.split():
             done = run(*shlex.split(line)[1:], "-b", cluster.bootstrap)
             assert done.code == 0, (line, done.err)
     assert run("features", "list", "--output", "json", "-b", cluster.bootstrap).json[1]["enabled"]
