@@ -180,10 +180,11 @@ class ProducerStateManager:
 
     def last_stable_offset(self, completed: CompletedTxn) -> int:
         """The last stable offset once `completed` has ended: the oldest open transaction of another producer, or the
-        offset behind the marker."""
+        offset behind the marker if that is lower. A follower knows of transactions that began later in the same append.
+        """
         unstable = self._unstable
         first = None if unstable is None else unstable.first_offset_of_others(completed.producer_id)
-        return completed.last_offset + 1 if first is None else first
+        return completed.last_offset + 1 if first is None else min(first, completed.last_offset + 1)
 
     def has_late_transaction(self, now_ms: int) -> bool:
         """Whether the oldest open transaction was last written longer ago than any timeout allows."""

@@ -15,6 +15,7 @@ from odradek.log._remote.manifest import NO_ABORT, Manifest, Segment
 from odradek.log._remote.segment_index import Chunk, SegmentIndex, decode_index
 from odradek.log._remote.store import Damaged, Store
 from odradek.log._time_search import first_record
+from odradek.log.files._abort_search import ends_search
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.offset_metadata import TimestampAndOffset
 from odradek.log.records.checksum import crc32c
@@ -99,7 +100,7 @@ class Reader:
                 for txn in islice(aborted, bisect_left(aborted, start, key=attrgetter("last_offset")), None):
                     if txn.first_offset < end:
                         found.append(txn)
-                    if txn.last_stable_offset >= end:
+                    if ends_search(txn.last_offset, txn.last_stable_offset, end):
                         return found
             if segment.stable_offset >= end:
                 break
