@@ -48,7 +48,11 @@ def _expired(log: PartitionLog) -> list[LogSegment]:
     # Size goes first, as in total retention: an old segment behind younger ones goes when those have gone.
     is_old = too_old(log, config.local_age_limit_ms)
     kept_from = _end_of(log, by_size[-1]) if by_size else -1
-    return deletable(log, lambda segment, following: segment.base_offset < kept_from or is_old(segment, following))
+
+    def is_expired(segment: LogSegment, following: LogSegment | None) -> bool:
+        return segment.base_offset < kept_from or segment.size == 0 or is_old(segment, following)
+
+    return deletable(log, is_expired)
 
 
 def _uploaded(log: PartitionLog, covered_end: Callable[[], int]) -> list[LogSegment]:

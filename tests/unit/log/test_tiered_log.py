@@ -102,6 +102,19 @@ def test_the_limits_of_local_retention(tmp_path: Path, settings: dict[str, str],
     assert segment_bases(log)[0] == kept_from
 
 
+def test_a_segment_that_a_power_failure_emptied_does_not_keep_older_records(tmp_path: Path) -> None:
+    """Its age would be that of its file, which recovery has just written."""
+    harness = Harness(tmp_path, replace(TIERED, local_retention_bytes=-1, local_retention_ms=999))
+    harness.stop(fill(harness.open()))
+    for suffix in ("log", "index", "timeindex"):
+        (harness.partition_dir / f"{2:020}.{suffix}").write_bytes(b"")
+    log = harness.open(recovery_point=8)
+    log.update_high_watermark(8)
+    harness.tick(1000)
+    delete_uploaded_segments(log, lambda: EVERYTHING)
+    assert segment_bases(log) == [8]
+
+
 def test_a_tiered_log_is_not_compacted() -> None:
     assert not replace(TIERED, cleanup_policy=frozenset({"compact", "delete"})).compact
 
