@@ -4,26 +4,25 @@ leader epochs and the producers."""
 from __future__ import annotations
 
 import logging
-import os
 from collections.abc import Sequence
+from contextlib import suppress
+from itertools import chain
 
 from odradek.log._offset_moved import OffsetMovedError
+from odradek.log._producer_replay import replayed
 from odradek.log.errors import CorruptSnapshotError, LogError
 from odradek.log.files._start_checkpoint import read_start, write_start
+from odradek.log.files._stored_batches import stored_batches
 from odradek.log.files.checkpoint import fsync_directory
-from odradek.log.files.file_records import parse_batch
 from odradek.log.files.producer_snapshot import (
     decode_snapshot,
-    encode_snapshot,
     list_snapshots,
     read_snapshot,
 )
 from odradek.log.files.segment import delete_segment_files
 from odradek.log.leader_epoch import EpochEntry
-from odradek.log.management.recovery import load_producers
 from odradek.log.partition_log import PartitionLog
-from odradek.log.producer_state import ProducerStateManager
-from odradek.log.records.batch import RecordBatch
+from odradek.log.producer_state import ProducerStateEntry
 
 logger = logging.getLogger("log.truncation")
 
@@ -105,20 +104,14 @@ def producer_snapshot_at(log: PartitionLog, offset: int) -> bytes:
 
 def _replay(log: PartitionLog, offset: int) -> bytes:
     segments = log.local.segments.between(0, offset)
-    start = segments[0].base_offset if segments else offset
-    state = ProducerStateManager(log.topic_partition, os.devnull, log.env.clock, log.producers.config)
-    for taken_at in reversed([each for each in list_snapshots(log.directory) if start <= each <= offset]):
-        try:
-            entries = read_snapshot(log.producers.snapshot_path(taken_at))
-        except CorruptSnapshotError:
-            continue
-        for entry in entries:
-            state.load_entry(entry)
-        start = taken_at
-        break
-    for segment in segments if start < offset else ():
-        first = segment.translate_offset(max(start, segment.base_offset))
-        if first is not None:
-            batches = (parse_batch(data) for _, data in segment.records.batches(first.position))
-            load_producers(state, (b for b in batches if isinstance(b, RecordBatch) and b.base_offset < offset))
-    return encode_snapshot(state.entries())
+    start, entries = _newest_snapshot(log, segments[0].base_offset if segments else offset, offset)
+    later = (stored_batches(each, max(start, each.base_offset), offset) for each in segments if start < offset)
+    return replayed(log.topic_partition, entries, chain.from_iterable(later))
+
+
+def _newest_snapshot(log: PartitionLog, start: int, end: int) -> tuple[int, list[ProducerStateEntry]]:
+    """The offset and entries of the last intact snapshot from `start` to `end`, or `start` and no entries."""
+    for taken_at in reversed([each for each in list_snapshots(log.directory) if start <= each <= end]):
+        with suppress(CorruptSnapshotError):
+            return taken_at, read_snapshot(log.producers.snapshot_path(taken_at))
+    return start, []

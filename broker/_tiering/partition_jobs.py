@@ -91,7 +91,6 @@ class PartitionJobs:
                 partition.start_after_remote(manifest.end_offset, start, manifest.epochs, snapshot)
                 log.maybe_assign_epoch_start_offset(epoch, manifest.end_offset)
                 partition.leader_epoch_start_offset = manifest.end_offset
-                partition.end_rests()
             partition.environment.delayed.check_all(partition.topic_partition)
             return True
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError, InvalidRecordError
-from odradek.log.files.file_records import parse_batch
+from odradek.log.files._stored_batches import stored_batches
 from odradek.log.files.salvage import is_torn_write, salvage_tail
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.log.files.segments import LogSegments
@@ -224,22 +224,9 @@ def rebuild_producer_state(
             producers.map_end_offset = start
             if segment.base_offset in snapshot_at:
                 producers.take_snapshot()
-            load_producers(producers, _batches(segment, start, end_offset))
+            load_producers(producers, stored_batches(segment, start, end_offset))
     producers.map_end_offset = end_offset
     producers.take_snapshot()
-
-
-def _batches(segment: LogSegment, start: int, end: int) -> Iterable[RecordBatch]:
-    """The magic 2 batches of `segment` from the one holding `start` to the last one below `end`."""
-    first = segment.translate_offset(start)
-    if first is None:
-        return
-    for _, data in segment.records.batches(first.position):
-        batch = parse_batch(data)
-        if batch.base_offset >= end:
-            return
-        if isinstance(batch, RecordBatch):
-            yield batch
 
 
 def load_producers(producers: ProducerStateManager, batches: Iterable[RecordBatch]) -> None:
