@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
@@ -11,7 +12,7 @@ from typing import Any
 
 import click
 
-from odradek.spark_jobs.cluster import ClusterMetadata
+from odradek.spark_jobs.cluster import ClusterMetadata, SubscriptionError
 from odradek.spark_jobs.jobs.checkpoint import Checkpoint
 from odradek.spark_jobs.jobs.isolation import committed_by_default
 from odradek.spark_jobs.jobs.session import Files, is_connect, say
@@ -161,5 +162,7 @@ def reported_errors() -> Iterator[None]:
     except Exception as error:
         if not type(error).__module__.startswith("pyspark.errors"):
             raise
+        if missing := re.search(rf"\b{SubscriptionError.__name__}: (.+)", str(error)):  # raised in a worker of Spark
+            raise click.ClickException(f"cannot read the topics: {missing[1]}") from None
         lines = str(error).partition("JVM stacktrace:")[0].splitlines()
         raise click.ClickException("\n".join(each for each in lines if not each.startswith("\tat ")).strip()) from None

@@ -49,7 +49,10 @@ class Settings:
 
     def apply(self, table: Table) -> None:
         """Check an existing table, and give it the retention if it has none. Raises click.ClickException."""
-        if self.partitioning and self.partitioning != table.partitioning:
+        is_different = bool(self.partitioning) and self.partitioning != table.partitioning
+        if is_different and table.awaits_columns():  # the first records may have shown that a name was mistyped
+            table.await_instead(self.partitioning)
+        elif is_different:
             found = " ".join(f"--partition-by '{each}'" for each in table.partitioning)
             raise click.ClickException(
                 f"the table was created {f'with {found}' if found else 'without --partition-by'}; "

@@ -132,6 +132,11 @@ class Table(ABC):
         """Whether it is not yet partitioned, because no record has supplied the columns."""
         return bool(self.partitioning) and self.properties().get(_UNPARTITIONED) == "true"
 
+    def await_instead(self, parts: tuple[Part, ...]) -> None:
+        """Change the partitioning of a table that `awaits_columns`."""
+        self.set_properties({_PARTITIONING: " ".join(map(str, parts))})
+        self.partitioning = parts
+
     def partition(self) -> None:
         """Replace a table that has the awaited columns now with a partitioned one. Its rows are only tombstones."""
         rows = self.read()

@@ -94,6 +94,20 @@ def test_partitioning_by_columns_that_arrive_after_the_first_rows(job, kind, clu
     assert "but the table has it's ours" in job.fail(*plain, "--table-property", "team=theirs")
 
 
+def test_a_mistyped_topic_or_column_is_named_and_can_be_corrected(job, kind, cluster, tmp_path):
+    topic, path, schemas = make_topic(cluster, 1), tmp_path / "t", AvroFolder(tmp_path / "schemas")
+    send(cluster, topic, [Record(None, schemas.register(1, country="string")(country="de"))])
+    options = ["--registry", schemas.path, "--partition-by"]
+    error = job.fail(*table_command(cluster, kind, path, f"{topic}-typo", *options, "contry"))
+    assert error.strip().endswith(f"cannot read the topics: {topic}-typo: UNKNOWN_TOPIC_OR_PARTITION")
+    command = table_command(cluster, kind, path, topic, *options)
+    assert "the records have no column contry" in job.fail(*command, "contry")
+    assert job.run(*command, "country", "--partition-by", "day")["records"] == 1
+    assert values(read_table(kind, path)) == [{"country": "de"}]
+    assert "country=de/_kafka_timestamp_day=2023-11-14" in data_directories(path)
+    assert "created with --partition-by" in job.fail(*command, "day")
+
+
 def test_files_are_deleted_only_with_a_retention(job, kind, cluster, tmp_path):
     topic, path = make_topic(cluster, 1), tmp_path / "t"
     command = table_command(cluster, kind, path, topic, "--upsert", "--partition-by", "day")
