@@ -233,7 +233,7 @@ class Consumer(TieredClient):
             if node.base >= history[-1].end or (node.end <= history[0].base and history[0].parent is None):
                 continue  # the model does not know this part of the leader's history
             if node.end <= uncompared_end and node not in history:
-                expected = (each for each in history if each.end > uncompared_end)
+                expected = iter([each for each in expected if each.end > node.end])
                 continue
             for each in expected:
                 if each is node:
