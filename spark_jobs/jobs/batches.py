@@ -159,10 +159,16 @@ def reported_errors() -> Iterator[None]:
         yield
     except OptionError as error:
         raise click.ClickException(str(error)) from None
+    except SubscriptionError as error:
+        raise _unreadable(str(error)) from None
     except Exception as error:
         if not type(error).__module__.startswith("pyspark.errors"):
             raise
         if missing := re.search(rf"\b{SubscriptionError.__name__}: (.+)", str(error)):  # raised in a worker of Spark
-            raise click.ClickException(f"cannot read the topics: {missing[1]}") from None
+            raise _unreadable(missing[1]) from None
         lines = str(error).partition("JVM stacktrace:")[0].splitlines()
         raise click.ClickException("\n".join(each for each in lines if not each.startswith("\tat ")).strip()) from None
+
+
+def _unreadable(reason: str) -> click.ClickException:
+    return click.ClickException(f"cannot read the topics: {reason}")

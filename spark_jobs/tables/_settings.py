@@ -50,9 +50,7 @@ class Settings:
     def apply(self, table: Table) -> None:
         """Check an existing table, and give it the retention if it has none. Raises click.ClickException."""
         is_different = bool(self.partitioning) and self.partitioning != table.partitioning
-        if is_different and table.awaits_columns():  # the first records may have shown that a name was mistyped
-            table.await_instead(self.partitioning)
-        elif is_different:
+        if is_different and not table.awaits_columns():  # the first records may show that a name was mistyped
             found = " ".join(f"--partition-by '{each}'" for each in table.partitioning)
             raise click.ClickException(
                 f"the table was created {f'with {found}' if found else 'without --partition-by'}; "
@@ -69,6 +67,8 @@ class Settings:
                     f"{option} asks for {key}={value}, but the table has {current or 'no such property'}; "
                     "remove the option, or change the table with ALTER TABLE ... SET TBLPROPERTIES"
                 )
+        if is_different:
+            table.await_instead(self.partitioning)
 
 
 def _retention(kind: str, text: str) -> dict[str, str]:

@@ -101,7 +101,8 @@ def test_a_mistyped_topic_or_column_is_named_and_can_be_corrected(job, kind, clu
     error = job.fail(*table_command(cluster, kind, path, f"{topic}-typo", *options, "contry"))
     assert error.strip().endswith(f"cannot read the topics: {topic}-typo: UNKNOWN_TOPIC_OR_PARTITION")
     command = table_command(cluster, kind, path, topic, *options)
-    assert "the records have no column contry" in job.fail(*command, "contry")
+    assert "--table-property asks for" in job.fail(*command, "country", "--table-property", "team=ours")
+    assert "the records have no column contry" in job.fail(*command[:-1])
     assert job.run(*command, "country", "--partition-by", "day")["records"] == 1
     assert values(read_table(kind, path)) == [{"country": "de"}]
     assert "country=de/_kafka_timestamp_day=2023-11-14" in data_directories(path)

@@ -1,0 +1,13 @@
+"""How the jobs report errors of their query."""
+
+import click
+import pytest
+
+from odradek.spark_jobs.cluster import SubscriptionError
+from odradek.spark_jobs.jobs.batches import reported_errors
+
+
+def test_a_topic_that_the_driver_cannot_read_is_named():
+    with pytest.raises(click.ClickException) as raised, reported_errors():
+        raise SubscriptionError("orders: TOPIC_AUTHORIZATION_FAILED")
+    assert raised.value.message == "cannot read the topics: orders: TOPIC_AUTHORIZATION_FAILED"
