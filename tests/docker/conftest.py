@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from odradek.dev.processes import free_ports
 from tests.docker.engine import (
     BASE_TAG,
     KAFKA_SCRIPT,
@@ -16,6 +17,7 @@ from tests.docker.engine import (
     EngineUnavailableError,
     build_base,
     build_java_image,
+    build_program_image,
     build_wheelhouse,
     compose_command,
     engine,
@@ -24,6 +26,7 @@ from tests.docker.engine import (
 )
 from tests.docker.stack import Stack
 from tests.reference import kafka
+from tests.spark.s3 import weed_program
 from tests.support.prerequisites import unavailable
 
 
@@ -96,4 +99,18 @@ def secured(docker: Engine, tmp_path: Path) -> Iterator[Stack]:
         yield made
     finally:
         docker.environment.pop("ODRADEK_COMMAND_CONFIG", None)
+        made.down()
+
+
+@pytest.fixture
+def tiered(docker: Engine, tmp_path: Path) -> Iterator[Stack]:
+    """Up, with the S3 server."""
+    build_program_image(docker, tmp_path, "odradek-test-s3:1", Path(weed_program()))
+    files = ("docker-compose.tiered.yml",)
+    made = Stack(docker, base_image=BASE_TAG, zookeeper_image="odradek-test-zookeeper:1", files=files)
+    made.variables |= {"S3_IMAGE": "odradek-test-s3:1", "S3_PORT": str(free_ports(1)[0])}
+    try:
+        made.up()
+        yield made
+    finally:
         made.down()

@@ -185,6 +185,13 @@ def build_java_image(own: Engine, directory: Path, tag: str, jars: Sequence[Path
     own.run("docker", "build", "-q", "-t", tag, str(context), timeout_s=600)
 
 
+def build_program_image(own: Engine, directory: Path, tag: str, program: Path) -> None:
+    """An image with one program on its PATH: stands in for an image that an overlay pulls."""
+    shutil.copy(program, directory)
+    (directory / "Dockerfile").write_text(f"FROM {BASE_TAG}\nCOPY {program.name} /usr/bin/\n")
+    own.run("docker", "build", "-q", "-t", tag, str(directory), timeout_s=600)
+
+
 ZOOKEEPER_SCRIPT = """\
 mkdir -p /data /datalog
 cat > /tmp/zoo.cfg <<CFG

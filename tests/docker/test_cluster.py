@@ -160,6 +160,26 @@ def test_a_secured_cluster(secured: Stack, tmp_path: Path) -> None:
     assert secured.left_behind() == ""
 
 
+def test_a_tiered_topic_is_read_from_the_s3_container_after_a_restart(tiered):
+    def command(*words):
+        return tiered.exec("broker-0", "odradek", *words, "-b", "broker-0:19092")
+
+    command("features", "enable", "tiered-storage", "--force")
+    tiered.create_topic("history", **{"remote.storage.enable": "true", "local.retention.ms": "1000"})
+    load = Load(tiered, "history")
+    load.send(300)
+    load.finish()
+    is_uploaded = wait_until(
+        lambda: command("topics", "describe", "history").count("LocalSize: 0") == 3, CLOCK, 240_000
+    )
+    assert is_uploaded, tiered.logs("broker-0")
+    tiered.compose("stop", "--timeout", "60")
+    tiered.up()
+    assert tiered.read_all("history") == load.acknowledged
+    tiered.down()
+    assert tiered.left_behind() == ""
+
+
 def test_the_image_in_place_of_another(docker: Engine) -> None:
     """What only a real container shows: mounts, owners, links and process 1. tests/container has the rest."""
     image, name, port = "odradek-test:alone", "odradek-test-alone", free_ports(1)[0]
