@@ -63,10 +63,9 @@ class AlterPartitionManager:
         channel: Channel,
         scheduler: Scheduler,
     ) -> None:
-        """`topic_name` resolves the topic ids of an answer."""
+        """`topic_name` is ignored: metadata may have lost the topic id of a response, which the request still has."""
         self._broker_id = broker_id
         self._broker_epoch = broker_epoch
-        self._topic_name = topic_name
         self._channel = channel
         self._scheduler = scheduler
         self._lock = threading.Lock()
@@ -111,11 +110,12 @@ class AlterPartitionManager:
             raise
 
     def _request(self, items: dict[TopicPartition, _Item], version: int) -> AlterPartitionRequest:
-        topics: dict[str, TopicDataRequest] = {}
+        topics: dict[str | bytes, TopicDataRequest] = {}
         for tp, item in items.items():
-            topic = topics.get(tp.topic)
+            key = tp.topic if version <= _WITHOUT_TOPIC_IDS else item.topic_id  # a recreated topic has two ids
+            topic = topics.get(key)
             if topic is None:
-                topic = topics[tp.topic] = TopicDataRequest(topic_name=tp.topic, topic_id=item.topic_id)
+                topic = topics[key] = TopicDataRequest(topic_name=tp.topic, topic_id=item.topic_id)
             topic.partitions.append(partition_data(tp.partition, item.proposal, version))
         return AlterPartitionRequest(
             broker_id=self._broker_id, broker_epoch=self._broker_epoch(), topics=list(topics.values())
@@ -128,7 +128,7 @@ class AlterPartitionManager:
             if response.error_code != ErrorCode.NONE:
                 logger.info("AlterPartition was refused with %s; trying again", ErrorCode.of(response.error_code).name)
             else:
-                answers = self._answers(response)
+                answers = self._answers(response, {item.topic_id: tp.topic for tp, item in sent.items()})
         finally:
             # Whatever the answer was, the next request may go.
             with self._lock:
@@ -149,10 +149,12 @@ class AlterPartitionManager:
         if complete:
             self._maybe_send()
 
-    def _answers(self, response: AlterPartitionResponse) -> dict[TopicPartition, LeaderAndIsr | ErrorCode]:
+    def _answers(
+        self, response: AlterPartitionResponse, names: dict[bytes, str]
+    ) -> dict[TopicPartition, LeaderAndIsr | ErrorCode]:
         answers: dict[TopicPartition, LeaderAndIsr | ErrorCode] = {}
         for topic in response.topics:
-            name = topic.topic_name or self._topic_name(topic.topic_id)
+            name = topic.topic_name or names.get(topic.topic_id)
             if name is None:
                 continue
             for partition in topic.partitions:
