@@ -36,6 +36,7 @@ from odradek.log.files.segments import LogSegments
 from odradek.log.files.split import split_overflowed_segment
 from odradek.log.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
 from odradek.log.local_log import LocalLog, LogEnvironment, open_segment
+from odradek.log.management._lost_epochs import restore_epochs
 from odradek.log.management.recovery import rebuild_producer_state, recover_segment
 from odradek.log.offset_metadata import LogOffsetMetadata
 from odradek.log.partition_log import PartitionLog
@@ -171,6 +172,8 @@ class _Loader:
         log_start = local_start
         if self.config.remote_storage_enable:
             log_start = max(start_checkpoint, self._start_by_epochs(first) if stored_start is None else stored_start)
+            if not self.deleting:
+                restore_epochs(self.epochs, self.segments, local_start, end)
         if self.was_tiered:
             self.epochs.truncate_from_start(log_start)
         self.producers.remove_stray_snapshots(self.segments.base_offsets())

@@ -220,6 +220,23 @@ def test_a_restart_keeps_the_log_start(tmp_path: Path, clean: bool, lost: tuple[
     manager.shutdown()
 
 
+@pytest.mark.parametrize("start", range(3, 9))
+@pytest.mark.parametrize("is_file_lost", [False, True])
+def test_local_records_that_a_crash_brings_back_have_their_epochs(
+    tmp_path: Path, start: int, is_file_lost: bool
+) -> None:
+    harness = Harness(tmp_path, TIERED)
+    log = fill(harness.open())
+    delete_uploaded_segments(log, lambda: 2)
+    log.maybe_increment_log_start_offset(start, "DeleteRecords")
+    log.flush_leader_epochs()
+    log.close_handles()
+    if is_file_lost:
+        (harness.partition_dir / LEADER_EPOCH_CHECKPOINT).unlink()
+    log = harness.open(clean=False, recovery_point=8)
+    assert (starts(log), log.leader_epoch_cache.entries) == ((0, 2), [(1, 2), (2, 4), (3, 6)])
+
+
 def test_a_restart_does_not_take_segments_deleted_below_the_log_start_for_uploaded(tmp_path: Path) -> None:
     harness = Harness(tmp_path, TIERED)
     log = fill(harness.open())
