@@ -218,23 +218,17 @@ class Consumer(TieredClient):
         if None in nodes:
             judge.broken(Invariant.TIERED_READS, f"{name} returns a batch that nobody appended")
         if nodes and history:
-            # As in Kafka, a follower cannot compare its records below the leader's log start offset, and a crash can
-            # bring them back. After an unclean election they may be of another history than the rest of its log.
-            uncompared_end = tree.highest_log_start if judge.may_cut and not is_remote else 0
-            self._compare(name, tree, nodes, history, uncompared_end)
+            self._compare(name, tree, nodes, history)
             judge.counts["remote reads"] += is_remote
             if isolation:
                 self._check_isolation(name, tree, nodes, history, answer)
         return answer, nodes
 
-    def _compare(self, name: str, tree: Tree, nodes: list[Node], history: list[Node], uncompared_end: int) -> None:
+    def _compare(self, name: str, tree: Tree, nodes: list[Node], history: list[Node]) -> None:
         expected = iter(history)
         for node in nodes:
             if node.base >= history[-1].end or (node.end <= history[0].base and history[0].parent is None):
                 continue  # the model does not know this part of the leader's history
-            if node.end <= uncompared_end and node not in history:
-                expected = iter([each for each in expected if each.end > node.end])
-                continue
             for each in expected:
                 if each is node:
                     break

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import pairwise
 from pathlib import Path
 
 from odradek.log._remote.layout import Place
@@ -127,6 +128,13 @@ class Tree:
 
     def tip(self, log: PartitionLog) -> Node | None:
         return self.before(log, log.log_end_offset)
+
+    def follow_joins(self, log: PartitionLog) -> None:
+        """As in Kafka, a follower cannot compare its records below the leader's log start offset, and appends to them
+        even if an unclean election has replaced them. A crash can bring them back: then they are its history."""
+        for one, following in pairwise(filter(None, local_nodes(self, log))):
+            if log.log_start_offset < one.end and following.base <= self.highest_log_start:
+                following.parent = one
 
     def may_expire(self, node: Node, log: PartitionLog) -> bool:
         return self.is_deletable(node, log.env.clock.wall_ms())

@@ -165,8 +165,11 @@ class Judge:
         if not log.config.remote_storage_enable or self._is_disabled(tree):
             tree.release_uploaded()
         tree.highest_log_start = max(tree.highest_log_start, start)
+        is_new_leader = self.is_lossy and epoch is not None and log not in self._led
+        if is_new_leader and self.may_cut:
+            tree.follow_joins(log)
         nodes = path(tip)
-        if self.is_lossy and epoch is not None and log not in self._led:
+        if is_new_leader:
             self._led.add(log)
             local = set(local_nodes(tree, log))
             for node in nodes:  # a power cut can leave a gap between segments, which a leader keeps
@@ -288,9 +291,7 @@ class Judge:
         for node in tree.stored:
             if node in stored or (node.end <= start and tree.is_deletable(node, now_ms)):
                 continue
-            # A crash can bring back deleted records without their leader epochs, so that they count as another history.
-            was_deleted = node.end <= tree.highest_log_start and tree.is_deletable(node, now_ms)
-            if not (is_disabled or was_deleted or (self.may_cut and node not in history)):
+            if not (is_disabled or (self.may_cut and node not in history)):
                 invariant = Invariant.JUSTIFIED_START if node.end <= start else Invariant.REMOTE_HISTORY
                 self.broken(invariant, f"{name} drops {node} without a reason")
             node.is_lost = is_cut = True
