@@ -140,7 +140,7 @@ KEEP_DATA ?= yes
 # As the brokers are seen from this machine: ports of the shell, else of docker/.env.
 BOOTSTRAP = $$(eval "$$(sed -n 's/^\(PORT_[0-9]\)=\(.*\)/: $${\1:=\2}/p' docker/.env)"; echo localhost:$$PORT_0,localhost:$$PORT_1,localhost:$$PORT_2)
 
-# The extras are those of docker/Dockerfile and the registry's; EXTRAS='[kerberos]' adds to them.
+# The extras are those of docker/Dockerfile, the tiered cluster and the registry; EXTRAS='[kerberos]' adds to them.
 COMMA := ,
 wheelhouse: $(VENV)/.dev
 	rm -rf docker/wheelhouse && mkdir -p docker/wheelhouse

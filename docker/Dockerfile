@@ -1,4 +1,4 @@
-# The broker's image: Python, and odradek with the extras that Kafka's security settings and S3 need (and EXTRAS, if any).
+# The broker's image: Python, and odradek with the extras that Kafka's security settings need (and EXTRAS, if any).
 # Nothing is written but to the log directory and /tmp: docker run --read-only --tmpfs /tmp.
 # Build from the repository's root: docker build -f docker/Dockerfile .
 # It installs the wheel in docker/wheelhouse (make wheelhouse); with PIP_ARGS=--no-index, its dependencies too.
@@ -14,7 +14,7 @@ RUN set -- /wheelhouse/odradek-*.whl \
     && wheel="/tmp/$(basename "$1" | cut -d- -f1,2)-py3-none-any.whl" && cp "$1" "$wheel" \
     && python3 -m venv /opt/odradek \
     && /opt/odradek/bin/python -m pip install --no-cache-dir --disable-pip-version-check --find-links /wheelhouse ${PIP_ARGS} \
-        "$wheel[security,oauth,zookeeper-sasl,s3$(echo "${EXTRAS}" | tr '[' , | tr -d ']')]" \
+        "$wheel[security,oauth,zookeeper-sasl$(echo "${EXTRAS}" | tr '[' , | tr -d ']')]" \
     && /opt/odradek/bin/python -m pip uninstall --yes --quiet pip setuptools
 # The C module is compiled here if the wheel has none that this platform loads. The compiler stays in this stage.
 RUN cd /opt/odradek/lib/python3*/site-packages && python=/opt/odradek/bin/python \

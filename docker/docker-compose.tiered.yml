@@ -2,6 +2,12 @@
 # The store is http://localhost:8333 from the host, and http://s3:8333 between containers. Its keys are in docker/.env.
 
 x-tiered: &tiered
+  # The brokers have an image of their own, because the `s3` extra adds 15 MB.
+  image: ${ODRADEK_IMAGE}-tiered:${ODRADEK_VERSION}
+  build:
+    context: ..
+    args:
+      EXTRAS: "[s3]"
   environment:
     KAFKA_REMOTE_LOG_STORAGE_SYSTEM_ENABLE: "true"
     KAFKA_ODRADEK_REMOTE_STORE: s3://odradek
