@@ -173,7 +173,8 @@ class Judge:
             self._led.add(log)
             local = set(local_nodes(tree, log))
             for node in nodes:  # a power cut can leave a gap between segments, which a leader keeps
-                node.is_lost |= node.base >= local_start and node not in local and node not in tree.stored
+                is_missing = node.base >= local_start and node not in local
+                node.is_lost |= is_missing and (self.may_cut or node not in tree.stored)
         for node in nodes:
             # As in Kafka, a replica keeps its log start offset when an unclean election gives it another history.
             node.is_released |= self.is_lossy and len(self.cluster.brokers) > 1 and node.end <= earlier_start
@@ -291,7 +292,7 @@ class Judge:
         for node in tree.stored:
             if node in stored or (node.end <= start and tree.is_deletable(node, now_ms)):
                 continue
-            if not (is_disabled or (self.may_cut and node not in history)):
+            if not (is_disabled or (self.may_cut and (node.is_lost or node not in history))):
                 invariant = Invariant.JUSTIFIED_START if node.end <= start else Invariant.REMOTE_HISTORY
                 self.broken(invariant, f"{name} drops {node} without a reason")
             node.is_lost = is_cut = True
