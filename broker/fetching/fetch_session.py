@@ -94,8 +94,8 @@ class CachedPartition:
     def note_sent(self, result: LogReadResult) -> bool:
         """Whether the fetcher has to hear of `result`, which from now on it is taken to know."""
         is_news = self.high_watermark != result.high_watermark or self.log_start_offset != result.log_start_offset
-        # After an error the next good result is sent in full.
-        self.high_watermark = -1 if result.error else result.high_watermark
+        # After an error or a divergence the next good result is sent in full.
+        self.high_watermark = -1 if result.error or result.diverging_epoch else result.high_watermark
         self.log_start_offset = result.log_start_offset
         return is_news or result.size > 0 or not result.is_nothing
 

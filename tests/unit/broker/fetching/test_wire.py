@@ -145,3 +145,10 @@ def test_what_is_encoded_is_what_the_codec_encodes(version, file):
 )
 def test_errors_and_divergence_are_left_to_the_codec(result):
     assert encode_topics(17, [(CachedPartition(PartitionKey("a", bytes(16), 0), None), result)], 0) is None
+
+
+def test_the_high_watermark_is_sent_again_after_a_divergence():
+    """A follower only truncates on such a response, and may have nothing left to fetch."""
+    cached = CachedPartition(PartitionKey("a", bytes(16), 0), None)
+    cached.note_sent(LogReadResult(high_watermark=12, diverging_epoch=EpochEndOffset(1, 12)))
+    assert [cached.note_sent(LogReadResult(high_watermark=12)) for _ in range(2)] == [True, False]
