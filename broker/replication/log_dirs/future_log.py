@@ -76,6 +76,8 @@ def copy_slice(partition: Partition, max_bytes: int) -> Slice:
         current, future = partition.log, partition.future_log
         if current is None or future is None:
             return Slice(Progress.GONE)
+        if current.gap_offset is not None:  # a copy would hide the offsets that this replica has to fetch again
+            return Slice(Progress.CAUGHT_UP)
         _align(partition, current, future)
         cuts = partition.truncations
         offset = future.log_end_offset
@@ -98,7 +100,7 @@ def exchange(partition: Partition, log_manager: LogManager, max_bytes: int) -> b
     """
     with partition.lock:
         current, future = partition.log, partition.future_log
-        if current is None or future is None:
+        if current is None or future is None or current.gap_offset is not None:
             return False
         _align(partition, current, future)
         if future.log_end_offset < current.log_end_offset:

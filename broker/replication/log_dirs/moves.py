@@ -61,6 +61,7 @@ class LogDirMover:
         self._backoff_ms = backoff_ms
         self._lock = threading.Lock()
         self._partitions: set[TopicPartition] = set()
+        self._stalled: set[TopicPartition] = set()  # with a gap that only a leader or a new record ends; for `step`
         self._worker = Worker(name, self.step, clock, backoff_ms=backoff_ms, workers=workers)
 
     # ---- life
@@ -100,7 +101,10 @@ class LogDirMover:
             return None
         if self._quota.is_exceeded():
             return self._backoff_ms
-        tp = waiting[0]
+        tp = next((each for each in waiting if each not in self._stalled), None)
+        if tp is None:
+            self._stalled.clear()
+            return self._backoff_ms
         partition = self._all.get(tp)
         try:
             if partition is None or self._copy(partition):
@@ -128,6 +132,8 @@ class LogDirMover:
         if future is not None:
             future.flush()  # what is durable in the old directory is so in the new one before it goes
         if not future_log.exchange(partition, self._log_manager, LAST_SLICE_BYTES):
+            if not size:
+                self._stalled.add(partition.topic_partition)
             return partition.future_log is None
         self._on_moved(partition.topic_partition)
         return True

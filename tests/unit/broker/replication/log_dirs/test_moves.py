@@ -9,6 +9,7 @@ import pytest
 
 from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.log_dirs.future_log import Progress
+from odradek.broker.replication.log_dirs.moves import LogDirMover
 from odradek.broker.replication.partition import Partition
 from odradek.log._local_retention import delete_uploaded_segments
 from odradek.log.cleaner.cleaner_threads import CleanerConfig
@@ -272,6 +273,31 @@ def test_what_was_read_before_a_cut_is_not_appended(broker: Broker, monkeypatch:
     assert future_log.exchange(partition, broker.log_manager, 1 << 16)
     assert partition.log is not None
     assert contents(partition.log)[9:11] == [(9, b"9"), (10, b"other 0")]
+
+
+@pytest.mark.parametrize("is_kept", [False, True])
+def test_a_move_waits_at_offsets_that_a_power_failure_took(broker: Broker, is_kept: bool) -> None:
+    """A leader keeps the gap. A follower is going to fetch the offsets again, and must not forget that."""
+    partition = broker.lead()
+    append(partition, b"before")
+    partition.log.roll(5)
+    partition.log.local.update_log_end_offset(5)
+    if not is_kept:
+        append(partition, b"after")
+        partition.log.gap_offset = 1
+    broker.begin(partition)
+    moved: list[TopicPartition] = []
+    quota: Any = SimpleNamespace(is_exceeded=lambda: False, record=lambda size: None)
+    mover = LogDirMover("mover", {TP: partition}, broker.log_manager, moved.append, quota, broker.clock, 1_000)
+    mover._partitions.add(TP)
+    assert 1_000 in [mover.step() for _ in range(4)]
+    assert (moved, partition.future_log.log_end_offset) == ([], int(is_kept))
+    partition.log.gap_offset = None
+    append(partition, b"next")
+    expected = contents(partition.log)
+    for _ in range(4):
+        mover.step()
+    assert (moved, partition.log.parent_dir, contents(partition.log)) == ([TP], broker.y, expected)
 
 
 def test_given_up(broker: Broker) -> None:
