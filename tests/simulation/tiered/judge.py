@@ -262,7 +262,8 @@ class Judge:
         tree.manifest = manifest
         if missing := sorted(self.named_by(tree) - self._objects.keys()):
             self.broken(Invariant.MANIFEST_OBJECTS, f"{name} names {missing[0]}, which does not exist")
-        self._check_change(name, tree, stored, set(path(tips.get(manifest.leader_epoch))), is_disabled)
+        start = max(manifest.log_start_offset, 0 if before is None else before.log_start_offset)
+        self._check_change(name, tree, stored, start, set(path(tips.get(manifest.leader_epoch))), is_disabled)
         tree.stored = stored
         tree.highest_remote_start = max(tree.highest_remote_start, manifest.log_start_offset)
         if is_disabled or self._is_disabled(tree):
@@ -284,10 +285,10 @@ class Judge:
         return self._segments[segment.name][0]
 
     def _check_change(
-        self, name: str, tree: Tree, stored: dict[Node, None], history: set[Node], is_disabled: bool
+        self, name: str, tree: Tree, stored: dict[Node, None], start: int, history: set[Node], is_disabled: bool
     ) -> None:
-        """`history` is the writer's."""
-        now_ms, start = self.now_ms(), tree.manifest.log_start_offset
+        """`start` is the higher log start offset of the two manifests, and `history` is the writer's."""
+        now_ms = self.now_ms()
         is_cut = False
         for node in tree.stored:
             if node in stored or (node.end <= start and tree.is_deletable(node, now_ms)):
