@@ -8,6 +8,7 @@ from functools import partial
 from itertools import pairwise
 from typing import Any, NoReturn
 
+from odradek.broker.replication.partition import Partition
 from odradek.controller.zk import paths
 from odradek.controller.zk.payloads import decode_config, decode_topic
 from odradek.log._remote.layout import INDEX_FILE, LIST_FILE, SNAPSHOT_FILE, Place, part_file
@@ -30,8 +31,13 @@ LOOK_MS = 25
 _PROBES = "probes/"
 
 
+def _raise(error: Exception) -> NoReturn:
+    raise error
+
+
 class Judge:
-    """Observes appends, DeleteRecords requests and the store, and looks at every replica every `LOOK_MS`."""
+    """Observes appends, DeleteRecords requests and the store, and looks at every replica every `LOOK_MS`
+    and before a truncation."""
 
     response_apis = ()
 
@@ -57,13 +63,21 @@ class Judge:
         self._seen: dict[tuple[int, Tree], object] = {}
 
     def install(self) -> None:
-        append = LocalLog.append
+        append, truncate_to = LocalLog.append, Partition.truncate_to
 
         def observed(local: LocalLog, *arguments: Any) -> None:
             self._appending(local, arguments[-1])  # first, since a crash may interrupt the write
             append(local, *arguments)
 
+        def truncated(partition: Partition, *arguments: Any, **options: Any) -> None:
+            try:
+                self.check_replicas()  # a log start offset is judged by the history in which it was raised
+            except InvariantBroken as error:
+                self.cluster.runtime.after(0, partial(_raise, error))
+            truncate_to(partition, *arguments, **options)
+
         self.cluster.patch(LocalLog, "append", observed)
+        self.cluster.patch(Partition, "truncate_to", truncated)
         self.cluster.net.taps.append(self)
         self._look()
 
