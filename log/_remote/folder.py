@@ -116,11 +116,12 @@ class FolderStore:
 
     def _check_root(self) -> None:
         """Raises `StoreError` unless the store is there, so that what is missing from it is known not to exist."""
+        was_marked = self._is_marked  # first, because another thread may be making the first write
         if os.path.isdir(self._own):
             self._is_marked = True
         elif not os.path.isdir(self._root):
             raise StoreError(f"the folder of {self} does not exist or is not accessible")
-        elif self._is_marked:
+        elif was_marked:
             raise StoreError(f"{self} has lost its content, including {_OWN_FOLDER}; is its disk mounted?")
 
     @contextmanager

@@ -192,3 +192,17 @@ def test_a_listing_does_not_follow_a_link_out_of_the_store(store, root):
     (outside / "file").touch()
     (root / "link").symlink_to(outside)
     assert "link/file" not in store.keys("")
+
+
+def test_a_first_write_of_another_thread_is_no_loss_of_content(store, monkeypatch):
+    is_directory = os.path.isdir
+
+    def overtaken(path):
+        found = is_directory(path)
+        monkeypatch.undo()
+        store.put("other", b"")
+        return found
+
+    monkeypatch.setattr(os.path, "isdir", overtaken)
+    store.put("key", b"value")
+    assert sorted(store.keys("")) == ["key", "other"]
