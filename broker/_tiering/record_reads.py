@@ -199,11 +199,14 @@ class RecordReads:
         if covered and view.manifest.segments[covered - 1].stable_offset >= end:
             return found
         local = log.local
-        later = log.reading(lambda: local.collect_aborted(start, end, local.segments.higher(-1)))
+        # A stored last stable offset may be too high within its segment, so the search ends at a segment's boundary.
+        following = local.segments.higher(end - 1)
+        bound = log.log_end_offset if following is None else following.base_offset
+        later = log.reading(lambda: local.collect_aborted(start, bound, local.segments.higher(-1)))
         # Read afterwards: a segment that was deleted meanwhile took its markers along.
         if (local_start := log.local_log_start_offset) > view.end:
             return self._refresh(log, start, local_start)
-        return found + [txn for txn in later if txn.last_offset >= view.end]
+        return found + [txn for txn in later if txn.last_offset >= view.end and txn.first_offset < end]
 
     def _read_ahead(self, log: PartitionLog, view: View, offset: int, is_sequential: bool) -> None:
         """One chunk. A reader that has reached a chunk that was read ahead is sequential, and gets several blocks."""

@@ -15,7 +15,6 @@ from odradek.log._remote.manifest import NO_ABORT, Manifest, Segment
 from odradek.log._remote.segment_index import Chunk, SegmentIndex, decode_index
 from odradek.log._remote.store import Damaged, Store
 from odradek.log._time_search import first_record
-from odradek.log.files._abort_search import ends_search
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.offset_metadata import TimestampAndOffset
 from odradek.log.records.checksum import crc32c
@@ -100,7 +99,8 @@ class Reader:
                 for txn in islice(aborted, bisect_left(aborted, start, key=attrgetter("last_offset")), None):
                     if txn.first_offset < end:
                         found.append(txn)
-                    if ends_search(txn.last_offset, txn.last_stable_offset, end):
+                    # Followers of Kafka and of earlier releases may have stored an offset beyond the marker.
+                    if min(txn.last_stable_offset, txn.last_offset + 1) >= end:
                         return found
             if segment.stable_offset >= end:
                 break

@@ -14,7 +14,6 @@ from threading import RLock
 from typing import NamedTuple
 
 from odradek.log.errors import CorruptIndexError, InconsistentMetadataError
-from odradek.log.files._abort_search import ends_search
 from odradek.log.files.file_range import OpenFile
 from odradek.log.files.handles import MovableFile, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
@@ -77,7 +76,9 @@ class TransactionIndex(MovableFile):
                 os.ftruncate(file.fd, end)
                 raise OSError(f"{self.path}: only {written} of {ENTRY_SIZE} bytes could be written")
             self._last_offset = txn.last_offset
-            if last is None:
+            if txn.last_stable_offset > txn.last_offset + 1:
+                self._is_ordered = False
+            elif last is None:
                 self._is_ordered = True
 
     def entries(self) -> list[AbortedTxn]:
@@ -95,7 +96,7 @@ class TransactionIndex(MovableFile):
             for _, txn in self._iterate(fetch_offset if fetch_offset < upper_bound else None):
                 if txn.last_offset >= fetch_offset and txn.first_offset < upper_bound:
                     found.append(txn)
-                if ends_search(txn.last_offset, txn.last_stable_offset, upper_bound):
+                if txn.last_stable_offset >= upper_bound:
                     return found, True
         return found, False
 
@@ -207,7 +208,7 @@ class TransactionIndex(MovableFile):
 def _are_ordered(entries: Iterator[AbortedTxn]) -> bool:
     previous = -1
     for txn in entries:
-        if txn.last_offset <= previous:
+        if txn.last_offset <= previous or txn.last_stable_offset > txn.last_offset + 1:
             return False
         previous = txn.last_offset
     return True
