@@ -35,10 +35,16 @@ def verified_end(manifest: Manifest, log: PartitionLog) -> int:
     Reads the disk without the lock, so the caller checks that the log was not truncated. Raises `StorageError`.
     """
     covered, local_start = covered_end(manifest, log), log.local_log_start_offset
-    for segment in reversed(manifest.segments[manifest.position_of(local_start) : manifest.position_of(covered)]):
-        if segment.last_offset < local_start or has_batch(log, segment.last_offset, segment.last_checksum):
-            return segment.end_offset
-    return min(covered, local_start)
+    segments = manifest.segments[manifest.position_of(local_start) : manifest.position_of(covered)]
+    count = len(segments)
+    for position in reversed(range(count)):
+        segment = segments[position]
+        if segment.last_offset < local_start:
+            continue  # it has no batch to compare, so the segments before it decide
+        if has_batch(log, segment.last_offset, segment.last_checksum):
+            break
+        count = position
+    return segments[count - 1].end_offset if count else min(covered, local_start)
 
 
 def has_batch(log: PartitionLog, last_offset: int, checksum: int) -> bool:

@@ -8,8 +8,8 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from odradek.log._local_retention import delete_uploaded_segments
-from odradek.log._remote.lineage import covered_end, verified_end
-from odradek.log._remote.manifest import Manifest
+from odradek.log._remote.lineage import verified_end
+from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.remote_logs import RemoteLog
 from odradek.log._remote.writer import Leadership
 from odradek.log.files.segment import LogSegment
@@ -44,18 +44,19 @@ def apply_total_retention(leadership: Leadership, manifest: Manifest | None) -> 
     config, now_ms = log.config, log.env.clock.wall_ms()
     if not (config.remote_storage_enable and config.delete) or max(config.retention_bytes, config.retention_ms) < 0:
         return False
+    # Until the leader's task has aligned it, the manifest may describe other records at the same offsets.
+    uploaded = () if manifest is None else manifest.segments[: manifest.position_of(verified_end(manifest, log))]
     with log.io(f"applying retention to {log.topic_partition}"):
         with log.lock:
             if not leadership.holds():
                 return False
             start, limit = log.log_start_offset, log.high_watermark
-            covered = start if manifest is None else max(covered_end(manifest, log), start)
+            covered = max(uploaded[-1].end_offset, start) if uploaded else start
             if covered < log.local_log_start_offset:
                 return False  # the size and age of the oldest records are not known yet
-            uploaded = Manifest() if manifest is None else manifest.ending_by(covered)
-            local = list(_local_spans(log, max(uploaded.end_offset, start)))
-            active_size = _size_from(log.active_segment, uploaded.end_offset)  # segment boundaries differ by replica
-        spans = [*_remote_spans(uploaded, start), *local]
+            local = list(_local_spans(log, covered))
+            active_size = _size_from(log.active_segment, covered)  # segment boundaries differ by replica
+        spans = [*(_remote_span(each) for each in uploaded if each.end_offset > start), *local]
         excess = sum(span.size for span in spans) + active_size - config.retention_bytes
         for span in spans:
             is_over_size = config.retention_bytes >= 0 and excess >= span.size
@@ -67,9 +68,9 @@ def apply_total_retention(leadership: Leadership, manifest: Manifest | None) -> 
             return leadership.holds() and log.maybe_increment_log_start_offset(start, "retention of both tiers")
 
 
-def _remote_spans(manifest: Manifest, start: int) -> Iterator[Span]:
-    for each in manifest.segments[manifest.position_of(start) :]:
-        yield Span(each.end_offset, each.size, each.max_timestamp if each.max_timestamp >= 0 else each.uploaded_ms)
+def _remote_span(segment: Segment) -> Span:
+    timestamp = segment.max_timestamp if segment.max_timestamp >= 0 else segment.uploaded_ms
+    return Span(segment.end_offset, segment.size, timestamp)
 
 
 def _local_spans(log: PartitionLog, start: int) -> Iterator[Span]:

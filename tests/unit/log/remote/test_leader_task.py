@@ -204,6 +204,63 @@ def test_a_disk_that_was_replaced_within_one_epoch_is_not_taken_for_the_uploaded
     assert b.trim() == kept + written
 
 
+@pytest.mark.parametrize("kept", [0, 2], ids=["lost", "restored from a backup"])
+@pytest.mark.parametrize("limit", ["retention_ms", "retention_bytes"])
+def test_retention_on_a_replaced_disk_ignores_the_age_and_size_of_the_uploaded_records(replica, kept, limit):
+    a = replica().lead(0).write(2, 3, 2).upload()
+    b = replica().follow(a, kept).lead(0)
+    b.harness.tick(100)
+    for _ in range(9):
+        append(b.log, b"", timestamp=b.harness.clock.wall_ms())
+    b.roll()
+    b.remote.refresh()
+    b.configure(**{limit: 50 if limit == "retention_ms" else b.log.size - 2 * BATCH})
+    assert b.expire() == kept
+    assert b.upload().expire() == kept
+
+
+def test_retention_on_a_replaced_disk_ignores_the_uploaded_log_start_offset(replica):
+    a = replica().lead(0).write(2, 2)
+    a.log.maybe_increment_log_start_offset(2, "test")
+    a.upload()
+    b = replica().lead(0)
+    for age_ms in (0, 0, 100):
+        append(b.log, b"new", timestamp=b.harness.clock.wall_ms() - age_ms)
+        b.roll()
+    b.remote.refresh()
+    b.configure(retention_ms=50)
+    assert b.expire() == 0
+
+
+def test_retention_waits_while_the_oldest_records_are_in_a_segment_that_the_leader_has_yet_to_cut(replica):
+    a = replica().lead(0).write(2, 4).upload()
+    b = replica().follow(a, 4, 6)
+    b.configure(local_retention_bytes=2 * BATCH)
+    assert b.trim() == 4
+    truncate_to(b.log, 4)
+    append(b.lead(1).log, b"late", epoch=1, timestamp=b.harness.clock.wall_ms() - 100)
+    b.roll()
+    b.log.maybe_increment_log_start_offset(2, "test")
+    b.configure(retention_ms=50)
+    assert b.expire() == 2
+    b.upload().harness.tick(51)
+    assert b.expire() == 5
+
+
+def test_a_remote_segment_without_records_does_not_vouch_for_those_before_it(replica):
+    a = replica().lead(0).write(2, 2, 2).upload()
+    b = replica().follow(a, 2)
+    assert a.trim() == 6
+    b.lead(1).upload()
+    assert a.lead(2).upload().bounds() == [(0, 2), (2, 6)]
+    replaced = replica().lead(0)
+    for _ in range(6):
+        append(replaced.log, b"new")
+    replaced.roll()
+    assert replaced.trim() == 0
+    assert replaced.lead(3).upload().remote_values() == [b"new"] * 6
+
+
 def test_a_leader_takes_over_its_predecessors_log_start_offset(replica):
     a = replica().lead(0).write(2, 2, 2).upload()
     b = replica().follow(a, 6)
