@@ -9,8 +9,12 @@ from odradek.broker._tiering.chunk_cache import CachedChunk
 from odradek.broker._tiering.settings import Quota
 from odradek.broker.replication.results import ClientMetadata
 from odradek.broker.replication.waiting._delayed_remote_fetch import MAX_DOWNLOADS
-from odradek.log._remote.batches import NO_PRODUCERS, batches_in
+from odradek.log._local_retention import delete_uploaded_segments
+from odradek.log._remote.batches import NO_PRODUCERS, batches_in, below
+from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.upload import Upload
+from odradek.log._remote_start import producer_snapshot_at
+from odradek.log.files.txn_index import ENTRY
 from odradek.log.leader_epoch import EpochEntry
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
@@ -341,6 +345,32 @@ def test_aborted_transactions_are_those_of_both_tiers(tmp_path, seed):
         assert {txn for txn in found if txn[1] <= last} == {
             txn for txn in aborted if txn[1] <= last and txn[2] >= offset
         }
+
+
+def test_a_stored_last_stable_offset_beyond_the_marker_hides_no_local_abort_of_remote_records(tmp_path):
+    """Another leader's segment ends inside a local one, whose index a follower of Kafka wrote."""
+    broker = TieredBroker(tmp_path)
+    log = broker.log()
+    broker.fill(1)
+    log.roll()
+    log.producers.config = replace(log.producers.config, transaction_verification_enable=False)
+    for producers in ([1], [2, 3]):
+        for producer in producers:
+            broker.write(batch(b"v", transactional=True, producer_id=producer, producer_epoch=0, base_sequence=0))
+        for producer in producers:
+            marker = build_end_txn_marker(producer, 0, EndTxnMarker(ControlType.ABORT, 0), TIME)
+            broker.write(marker, origin=AppendOrigin.COORDINATOR)
+    index = log.active_segment.txn_index
+    with open(index.path, "r+b") as file:
+        file.write(ENTRY.pack(0, *index.entries()[0]._replace(last_stable_offset=4)))
+    upload = Upload(broker.store, broker.remote.place, 0, 1, broker.chance)
+    upload.add(below(b"".join(each.records.range(0, each.size).read() for each in log.segments), 4))
+    segment = upload.finish(4, index.entries(), producer_snapshot_at(log, 4), TIME)
+    broker.commit(Manifest().with_segment(segment, log.leader_epoch_cache.entries))
+    assert delete_uploaded_segments(log, lambda: 4) == 1
+    result = broker.read(0, committed=True)
+    assert offsets_of(result) == [0, 1, 2, 3]
+    assert [txn[:3] for txn in result.aborted_transactions] == [(1, 1, 2), (2, 3, 5)]
 
 
 def test_read_committed_without_aborts_needs_no_later_index(tmp_path):
