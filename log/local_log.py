@@ -318,7 +318,7 @@ class LocalLog:
         """Drop everything from `offset` on; returns the segments that left the map (deleted in the background)."""
         self.truncations += 1
         doomed = [segment for segment in self.segments if segment.base_offset > offset]
-        self.remove_and_delete(doomed, asynchronously=True, reason=f"truncation to {offset}")
+        self._remove_tail(doomed, f"truncation to {offset}")
         active = self.segments.active
         active.truncate_to(offset)
         active.become_active()
@@ -329,13 +329,17 @@ class LocalLog:
         """Drop everything and go on with one empty segment at `offset`; returns the segments that left the map."""
         self.truncations += 1
         doomed = list(self.segments)
-        self.remove_and_delete(doomed, asynchronously=True, reason=f"full truncation to {offset}")
+        self._remove_tail(doomed, f"full truncation to {offset}")
         delete_segment_files(self.directory, offset)
         segment = self.new_segment(offset)
         segment.records.unused = False  # what it takes the place of may be on the disk
         self.segments.add(segment)
         self.update_log_end_offset(offset)
         return doomed
+
+    def _remove_tail(self, segments: Sequence[LogSegment], reason: str) -> None:
+        """Newest first: a crash must not leave a gap, or a tiered log that takes missing segments for uploaded."""
+        self.remove_and_delete(segments[::-1], asynchronously=True, reason=reason)
 
     def remove_and_delete(self, segments: Sequence[LogSegment], *, asynchronously: bool, reason: str) -> None:
         """Take `segments` out of the map and delete their files, in the background after `file.delete.delay.ms`."""

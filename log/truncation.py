@@ -6,7 +6,7 @@ import logging
 from collections.abc import Iterable
 
 from odradek.log._snapshot_removal import discard_snapshots
-from odradek.log.files._start_checkpoint import remove_start
+from odradek.log.files._start_checkpoint import remove_start, write_start
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.segment import LogSegment
 from odradek.log.management.recovery import rebuild_producer_state
@@ -59,13 +59,17 @@ def truncate_fully_and_start_at(log: PartitionLog, offset: int, log_start_offset
 
 def _start_over(log: PartitionLog, offset: int, log_start_offset: int | None) -> None:
     logger.info("%s: truncating fully and starting at %d", log.topic_partition, offset)
+    start = offset if log_start_offset is None else log_start_offset
+    if log.config.remote_storage_enable:
+        # After a crash, the offsets between an older start and the new segment would count as uploaded.
+        write_start(log.directory, max(start, log.log_start_offset))
     log.local.truncate_fully_and_start_at(offset)
     log.producers.truncate_fully_and_start_at(offset)
     _sync_cut(log)
     log.leader_epoch_cache.clear()
     if log.config.remote_storage_enable:
         remove_start(log.directory)
-    log.log_start_offset = offset if log_start_offset is None else log_start_offset
+    log.log_start_offset = start
     if log_start_offset is not None:
         rebuild_producer_state(log.producers, log.local.segments, log_start_offset, offset, log.env.clock.wall_ms())
     log.update_high_watermark(log.local.end)

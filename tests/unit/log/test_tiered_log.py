@@ -27,7 +27,7 @@ from odradek.log.offset_lookup import EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTA
 from odradek.log.partition_log import PartitionLog
 from odradek.log.records.record import EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
-from odradek.log.truncation import truncate_to
+from odradek.log.truncation import truncate_fully_and_start_at, truncate_to
 from tests.unit.log.harness import SMALL, Harness, append, batch, contents, segment_bases
 from tests.unit.log.management.manager_harness import A0, Broker, crash, new
 
@@ -385,7 +385,31 @@ def test_a_crash_during_a_truncation_below_the_local_start(tmp_path: Path) -> No
     harness = Harness(tmp_path / "log", TIERED)
     log = fill(harness.open())
     delete_uploaded_segments(log, lambda: 4)
-    assert {each.log_start_offset for each in crash_points(harness, lambda: truncate_to(log, 3))} == {0}
+    found = crash_points(harness, lambda: truncate_to(log, 3))
+    assert {(*starts(each), each.log_end_offset) for each in found} == {(0, 4, 8), (0, 4, 6), (0, 0, 0)}
+
+
+@pytest.mark.parametrize("config", [TIERED, SMALL], ids=["tiered", "not tiered"])
+def test_a_crash_during_a_truncation_leaves_no_gap(tmp_path: Path, config: LogConfig) -> None:
+    harness = Harness(tmp_path / "log", config)
+    log = fill(harness.open())
+    before = contents(log)
+    found = crash_points(harness, lambda: truncate_to(log, 2))
+    for each in found:
+        assert contents(each) == before[: each.log_end_offset]
+    assert {each.log_end_offset for each in found} == {2, 4, 6, 8}
+
+
+@pytest.mark.parametrize("uploaded", [0, 4])
+def test_a_crash_while_skipping_to_the_leaders_start_claims_no_remote_records(tmp_path: Path, uploaded: int) -> None:
+    harness = Harness(tmp_path / "log", TIERED)
+    log = fill(harness.open())
+    log.flush_leader_epochs()
+    delete_uploaded_segments(log, lambda: uploaded)
+    found = crash_points(harness, lambda: truncate_fully_and_start_at(log, 100))
+    assert {starts(each) for each in found} == {(0, uploaded), (100, 100)}
+    for each in found:
+        assert all(entry.start_offset >= each.log_start_offset for entry in each.leader_epoch_cache.entries)
 
 
 # ---- against a log that keeps everything
