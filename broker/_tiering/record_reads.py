@@ -140,11 +140,11 @@ class RecordReads:
         view = self._views.known(log)
         if view is None or not view.covers(offset, offset + 1):
             return self._refresh(log, offset, offset + 1)
-        end = min(wanted.limit, view.end)
+        end = min(wanted.limit, view.end, local_start)  # until it is aligned, the manifest may differ from there on
         steps: list[_Step] = []
         pieces: list[Piece] = []
         first, first_size, room, reached = None, 0, min(wanted.max_bytes, RESPONSE_BYTES), offset
-        for step in self._steps(view, offset, min(end, local_start)):
+        for step in self._steps(view, offset, end):
             chunk = step.chunk
             cached = None if chunk is None else self._pool.cached(step.key)
             if first is None and (chunk is None or cached is None):
@@ -164,7 +164,7 @@ class RecordReads:
             if len(steps) == MAX_CHUNKS:
                 break
         if first is None or not pieces:
-            return max(offset, min(end, local_start))  # the offsets up to there have no records
+            return max(offset, end)  # the offsets up to there have no records
         aborted = self._aborted(log, view, offset, reached) if wanted.committed else None
         if isinstance(aborted, _Missing):
             return aborted
@@ -189,24 +189,24 @@ class RecordReads:
                     return
 
     def _aborted(self, log: PartitionLog, view: View, start: int, end: int) -> list[AbortedTxn] | _Missing:
-        """A transaction's marker may be in a later remote segment, or only in the local log."""
+        """A transaction's marker may be in a later remote segment, or in the local log, which then decides."""
         try:
             remote = self._indexes.aborted(view.remote.place, view.manifest, start, end)
         except _MissingIndexError as missing:
             return _Missing(self._download(log, view, [_Step(missing.segment, None)]))
-        found = [txn for txn in remote if txn.last_offset < view.end]
-        covered = view.manifest.position_of(view.end)
-        if covered and view.manifest.segments[covered - 1].stable_offset >= end:
-            return found
         local = log.local
-        # A stored last stable offset may be too high within its segment, so the search ends at a segment's boundary.
-        following = local.segments.higher(end - 1)
-        bound = log.log_end_offset if following is None else following.base_offset
-        later = log.reading(lambda: local.collect_aborted(start, bound, local.segments.higher(-1)))
-        # Read afterwards: a segment that was deleted meanwhile took its markers along.
-        if (local_start := log.local_log_start_offset) > view.end:
-            return self._refresh(log, start, local_start)
-        return found + [txn for txn in later if txn.last_offset >= view.end and txn.first_offset < end]
+        while True:
+            local_start = log.local_log_start_offset
+            boundary = min(view.end, local_start)
+            found = [txn for txn in remote if txn.last_offset < boundary]
+            covered = view.manifest.position_of(boundary)
+            if covered and view.manifest.segments[covered - 1].stable_offset >= end:
+                return found
+            if local_start > view.end:
+                return self._refresh(log, start, local_start)
+            later = log.reading(lambda: local.collect_aborted(start, end, local.segments.higher(-1)))
+            if log.local_log_start_offset == local_start:  # or a deleted segment took its markers along
+                return found + [txn for txn in later if txn.last_offset >= boundary]
 
     def _read_ahead(self, log: PartitionLog, view: View, offset: int, is_sequential: bool) -> None:
         """One chunk. A reader that has reached a chunk that was read ahead is sequential, and gets several blocks."""

@@ -347,7 +347,7 @@ def test_aborted_transactions_are_those_of_both_tiers(tmp_path, seed):
         }
 
 
-def test_a_stored_last_stable_offset_beyond_the_marker_hides_no_local_abort_of_remote_records(tmp_path):
+def test_a_stored_last_stable_offset_beyond_the_marker_hides_no_abort_where_the_tiers_overlap(tmp_path):
     """Another leader's segment ends inside a local one, whose index a follower of Kafka wrote."""
     broker = TieredBroker(tmp_path)
     log = broker.log()
@@ -368,9 +368,9 @@ def test_a_stored_last_stable_offset_beyond_the_marker_hides_no_local_abort_of_r
     segment = upload.finish(4, index.entries(), producer_snapshot_at(log, 4), TIME)
     broker.commit(Manifest().with_segment(segment, log.leader_epoch_cache.entries))
     assert delete_uploaded_segments(log, lambda: 4) == 1
-    result = broker.read(0, committed=True)
-    assert offsets_of(result) == [0, 1, 2, 3]
-    assert [txn[:3] for txn in result.aborted_transactions] == [(1, 1, 2), (2, 3, 5)]
+    remote, local = (broker.read(offset, committed=True) for offset in (0, 1))
+    assert (offsets_of(remote), remote.aborted_transactions) == ([0], [])
+    assert [txn[:3] for txn in local.aborted_transactions] == [(1, 1, 2), (2, 3, 5), (3, 4, 6)]
 
 
 def test_read_committed_without_aborts_needs_no_later_index(tmp_path):
@@ -396,3 +396,21 @@ def test_a_chunk_finds_any_batch_in_any_order(magic):
     chunk = CachedChunk(memoryview(data), None)
     for wanted in chance.sample(range(offset), offset):
         assert chunk.batch_at(wanted) == next(place for last, place in places if last >= wanted)
+
+
+def test_an_abort_marker_is_found_if_local_retention_deletes_it_during_the_read(tmp_path, monkeypatch):
+    broker = TieredBroker(tmp_path)
+    log = broker.log()
+    log.producers.config = replace(log.producers.config, transaction_verification_enable=False)
+    broker.write(batch(b"v", transactional=True, producer_id=5, producer_epoch=0, base_sequence=0))
+    broker.upload()
+    broker.write(build_end_txn_marker(5, 0, EndTxnMarker(ControlType.ABORT, 0), TIME), origin=AppendOrigin.COORDINATOR)
+    broker.upload(deletes=False)
+    assert broker.read(0, committed=True).size  # the next read needs no download
+
+    def deleted_first(*_):
+        assert delete_uploaded_segments(log, lambda: 2) == 1
+        return []
+
+    monkeypatch.setattr(type(log.local), "collect_aborted", deleted_first)
+    assert [txn[:3] for txn in broker.read(0, committed=True).aborted_transactions] == [(5, 0, 1)]
