@@ -41,7 +41,10 @@ def refuse_wrong_store(manifest: Manifest | None, log: PartitionLog) -> None:
 
 
 def align(writer: ManifestWriter, reader: Reader) -> None:
-    """Afterwards the manifest holds only the leader's records, and reaches its local log. Raises as `commit` does."""
+    """Afterwards the manifest holds only the leader's records, and reaches its local log.
+
+    Raises as `commit` and `has_batch` do.
+    """
     leadership, manifest = writer.leadership, writer.manifest
     log = leadership.log
     if manifest.segments and log.log_start_offset == log.log_end_offset < manifest.end_offset:

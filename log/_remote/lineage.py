@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from odradek.log._remote.manifest import Manifest
+from odradek.log._remote.manifest import Manifest, Segment
+from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_records import parse_batch
 from odradek.log.leader_epoch import EpochEntry
 from odradek.log.partition_log import PartitionLog
@@ -39,24 +40,46 @@ def verified_end(manifest: Manifest, log: PartitionLog) -> int:
     count = len(segments)
     for position in reversed(range(count)):
         segment = segments[position]
-        if segment.last_offset < local_start:
-            continue  # it has no batch to compare, so the segments before it decide
-        if has_batch(log, segment.last_offset, segment.last_checksum):
+        if not _ends_alike(log, segment, local_start):
+            count = position
+        elif segment.last_offset >= local_start:  # without a batch to compare, the segments before it decide
             break
-        count = position
     return segments[count - 1].end_offset if count else min(covered, local_start)
 
 
+def _ends_alike(log: PartitionLog, segment: Segment, local_start: int) -> bool:
+    """Whether the local log has the segment's last batch intact, and no later one below the segment's end."""
+    start, end = max(segment.base_offset, segment.last_offset + 1, local_start), segment.end_offset
+
+    def has_later_batch() -> bool:
+        firsts = (each.translate_offset(start) for each in log.local.segments.between(start, end))
+        return any(found is not None and found.last_offset < end for found in firsts)
+
+    try:
+        if start < end and log.reading(has_later_batch):
+            return False
+        return segment.last_offset < local_start or has_batch(log, segment.last_offset, segment.last_checksum)
+    except CorruptRecordError:
+        return False
+
+
 def has_batch(log: PartitionLog, last_offset: int, checksum: int) -> bool:
-    """Whether the local log has the batch with this last offset and CRC. Raises `StorageError`."""
+    """Whether the local log has the batch with this last offset and CRC.
+
+    Raises `StorageError`, and `CorruptRecordError` so that damage is not taken for another history.
+    """
 
     def find() -> bool:
         segment = log.local.segments.floor(last_offset)
         found = None if segment is None else segment.translate_offset(last_offset)
         if segment is None or found is None or found.last_offset != last_offset:
             return False
-        batches = segment.records.batches(found.position, found.position + found.size)
-        return any(parse_batch(data).crc == checksum for _, data in batches)
+        for _, data in segment.records.batches(found.position, found.position + found.size):
+            batch = parse_batch(data)
+            if batch.crc == checksum:
+                return True
+            batch.ensure_valid()
+        return False
 
     return log.reading(find)
 

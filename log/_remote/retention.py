@@ -44,6 +44,8 @@ def apply_total_retention(leadership: Leadership, manifest: Manifest | None) -> 
     config, now_ms = log.config, log.env.clock.wall_ms()
     if not (config.remote_storage_enable and config.delete) or max(config.retention_bytes, config.retention_ms) < 0:
         return False
+    if not leadership.holds():
+        return False
     # Until the leader's task has aligned it, the manifest may describe other records at the same offsets.
     uploaded = () if manifest is None else manifest.segments[: manifest.position_of(verified_end(manifest, log))]
     with log.io(f"applying retention to {log.topic_partition}"):
