@@ -175,6 +175,8 @@ class FetchSession:
                 cached = partitions[self.identity(key)] = CachedPartition(key, request)
                 cached.standby = standby
             else:
+                if standby is not None and request.current_leader_epoch != cached.wanted.current_leader_epoch:
+                    cached.high_watermark = -1  # a follower discards a response to a request of its former epoch
                 cached.wanted = request
                 if cached.entry is not None:
                     cached.entry = cached.entry[0], request

@@ -58,7 +58,7 @@ class Wanted:
         # Sets that keep an order, so that one seed of a simulation is one sequence of requests.
         self._unsettled: dict[TopicPartition, None] = {}
         # Fetched, but not known to be in sync. After a new leader epoch the lag of an idle partition can stay unknown,
-        # because an incremental fetch response leaves it out, so these may be all partitions.
+        # because Kafka's incremental fetch response leaves it out, so these may be all partitions.
         self._lagging: dict[TopicPartition, None] = {}
         self._changes: dict[TopicPartition, None] = {}
         self._all_again_ms = 0

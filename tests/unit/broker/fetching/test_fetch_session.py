@@ -140,3 +140,15 @@ def test_full_cache_prefers_followers_and_evicts_the_idle() -> None:
     sessions.clock.advance(EVICTION_MS + 1)
     assert sessions.open(key(0)) != 0, "an idle session gives way to anybody"
     assert sessions.cache.evictions == NUM_SHARDS + 1
+
+
+def test_a_follower_gets_the_high_watermark_again_in_a_new_leader_epoch() -> None:
+    """It has discarded the response to its last request in the old epoch. Consumers are served as by Kafka."""
+    for is_follower, expected in ((True, [[0], []]), (False, [[], []])):
+        sessions, sent = Sessions(), []
+        session_id = sessions.open(key(0), privileged=is_follower)
+        asked = [(key(0), wanted()._replace(current_leader_epoch=6))]
+        for epoch in (1, 2):
+            context = sessions.manager.context(VERSION, session_id, epoch, is_follower, asked, (), sessions.names.get)
+            sent.append(partitions(context.finish([(key(0), answer(0))])[2]))
+        assert sent == expected
