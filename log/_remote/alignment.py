@@ -47,8 +47,8 @@ def align(writer: ManifestWriter, reader: Reader) -> None:
     """
     leadership, manifest = writer.leadership, writer.manifest
     log = leadership.log
-    if manifest.segments and log.log_start_offset == log.log_end_offset < manifest.end_offset:
-        snapshot = reader.snapshot(writer.remote.place, manifest.segments[-1])
+    if log.log_start_offset == log.log_end_offset < manifest.end_offset:
+        snapshot = _final_snapshot(writer, reader, manifest)
         if leadership.adopt(manifest, snapshot):
             logger.warning("%s: continuing the empty log at offset %d", log.topic_partition, manifest.end_offset)
     common = _common_end(writer, reader, manifest)
@@ -65,6 +65,10 @@ def align(writer: ManifestWriter, reader: Reader) -> None:
         aligned = _bridge(writer, aligned, local_start)
     if aligned != manifest:
         writer.commit(aligned)
+
+
+def _final_snapshot(writer: ManifestWriter, reader: Reader, manifest: Manifest) -> bytes:
+    return reader.snapshot(writer.remote.place, manifest.segments[-1]) if manifest.segments else NO_PRODUCERS
 
 
 def _common_end(writer: ManifestWriter, reader: Reader, manifest: Manifest) -> int:
@@ -96,7 +100,7 @@ def _cut(writer: ManifestWriter, reader: Reader, manifest: Manifest, offset: int
     save_displaced(remote.store, remote.place, displaced, epoch, writer.chance)
     if kept.end_offset >= offset:
         return kept
-    before = reader.snapshot(remote.place, kept.segments[-1]) if kept.segments else NO_PRODUCERS
+    before = _final_snapshot(writer, reader, kept)
     return kept.with_segment(_beginning(writer, reader, displaced.segments[0], offset, before), manifest.epochs)
 
 

@@ -353,3 +353,11 @@ def test_a_tiered_log_frees_its_disk_whatever_its_cleanup_policy(replica):
     a = replica().lead(0).write(2, 2).upload()
     a.configure(cleanup_policy=frozenset(), retention_bytes=0)
     assert (a.trim(), a.expire()) == (4, 0)
+
+
+def test_an_empty_leader_does_not_reuse_the_offsets_of_expired_records(replica):
+    a = replica().lead(0).write(2, 3).upload()
+    a.log.maybe_increment_log_start_offset(5, "test")
+    assert a.upload().bounds() == []
+    b = replica().lead(1).upload().write(1).upload()
+    assert (b.log.log_start_offset, b.remote_values()) == (5, values(1, 5, 6))
