@@ -69,10 +69,6 @@ class Copier:
             commit(manifest.with_segment(self._segment(source.place, segment, to), _EPOCHS))
         if source.open_transactions:
             commit(manifest.with_segment(self._markers(source, to), _EPOCHS))
-        elif not manifest.segments and (start := manifest.log_start_offset):
-            # A leader adopts only a manifest with a segment. `Target.start` then deletes this one.
-            empty = self._upload(to, start - 1).finish(start, (), NO_PRODUCERS, self.clock.wall_ms())
-            commit(Manifest(log_start_offset=start - 1).with_segment(empty, _EPOCHS))
 
     def _upload(self, to: Place, base_offset: int) -> Upload:
         return Upload(self.to_store, to, base_offset, _EPOCH, self.chance)

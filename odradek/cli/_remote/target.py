@@ -12,7 +12,6 @@ from typing import Any
 
 from odradek.cli._remote.copying import is_copy
 from odradek.cli._remote.sources import Source
-from odradek.cli.delete_records import delete_before
 from odradek.cli.topics import DYNAMIC_TOPIC_CONFIG
 from odradek.client._configs import TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client._refusals import check_code
@@ -132,18 +131,10 @@ class Target:
             lambda: self._ends(len(expected)) == expected,
             f"the brokers have not adopted the copy; check that it is in their {SETTING} and that they can reach it",
         )
-        for each in source.partitions:
-            if not each.manifest.segments and each.restored_end:
-                _, _, error = delete_before(self.client, self._partition(each.place.partition), each.restored_end)
-                if error:
-                    raise CommandError(error)
         self._alter({_BATCH_LIMIT: configs.get(_BATCH_LIMIT)})
 
     def first_offsets(self, partitions: int) -> list[int]:
         return self._offsets(partitions, EARLIEST)
-
-    def _partition(self, number: int) -> TopicPartition:
-        return TopicPartition(self.name, number)
 
     def _ends(self, partitions: int) -> list[int]:
         if (count := len(self.client.topic(self.name, refresh=True).partitions)) != partitions:
@@ -151,7 +142,7 @@ class Target:
         return self._offsets(partitions, LATEST)
 
     def _offsets(self, partitions: int, mark: int) -> list[int]:
-        wanted = list(map(self._partition, range(partitions)))
+        wanted = [TopicPartition(self.name, number) for number in range(partitions)]
         found: dict[TopicPartition, int] = {}
 
         def is_complete() -> bool:
