@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from pathlib import PurePosixPath
 from urllib.parse import SplitResult, unquote, urlsplit
 
 from odradek.log._remote.folder import FolderStore
@@ -45,6 +46,12 @@ def open_store(url: str, options: Mapping[str, str]) -> Store:
     if given or role == "true":
         raise ValueError(f"{SETTING}.{min(given, default='instance.role')} applies only to an s3:// store")
     return FolderStore(path, SystemClock(), int(timeout))
+
+
+def location_of(url: str) -> tuple[str, str, PurePosixPath]:
+    """Equal for all spellings of a URL that `open_store` accepts."""
+    parts = _split(url.strip(), SETTING)
+    return parts.scheme, "" if parts.scheme == "file" else parts.netloc, PurePosixPath("/", unquote(parts.path))
 
 
 def _split(url: str, setting: str) -> SplitResult:

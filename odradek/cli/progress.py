@@ -39,7 +39,7 @@ class ByteProgress:
 
     def __init__(self, what: str, total: int) -> None:
         self._what = what
-        self._total = max(1, total)
+        self._total = total
         self._shown = -1
         self._bar: Progress | None = None
         if sys.stderr.isatty():
@@ -62,7 +62,7 @@ class ByteProgress:
         if self._bar is not None:
             self._bar.update(self._task, completed=done)
             return
-        step = done * _LINES // self._total
+        step = done * _LINES // max(1, self._total)
         if step > self._shown:
             self._shown = step
             click.echo(f"{self._what}: {decimal(done)} of {decimal(self._total)}", err=True)

@@ -24,7 +24,7 @@ from odradek.cli.progress import ByteProgress
 from odradek.client._topics import BROKER_DEFAULT
 from odradek.client.errors import CommandError
 from odradek.log._remote.layout import id_text
-from odradek.log._remote.opening import SETTING
+from odradek.log._remote.opening import SETTING, location_of
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.store import Store
 from odradek.timer.chance import SystemChance
@@ -183,7 +183,7 @@ def restore(topic: str, bootstrap_server: str, **options: Any) -> None:
 
 def _check_store(of_brokers: str, url: str, is_explicit: bool) -> None:
     """A folder that the command names itself may be the brokers' under another mount point."""
-    if of_brokers.strip().rstrip("/") == url.strip().rstrip("/"):
+    if location_of(of_brokers) == location_of(url):
         return
     if not of_brokers and not is_explicit:
         raise CommandError("the target cluster does not reveal its store; name it with --to-store", exit_code=2)

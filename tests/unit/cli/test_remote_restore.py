@@ -2,10 +2,12 @@
 
 import pytest
 
+from odradek.cli._remote.command import _check_store
 from odradek.cli._remote.copying import Copier
 from odradek.cli._remote.sources import find_topic, read_source
 from odradek.cli._remote.stores import store_settings, target_settings
 from odradek.cli._remote.target import check_retention
+from odradek.cli.progress import ByteProgress
 from odradek.client.errors import CommandError
 from odradek.log._remote.batches import NO_PRODUCERS, batches_in
 from odradek.log._remote.layout import Place, id_text
@@ -167,3 +169,17 @@ def test_only_a_bucket_takes_the_options_of_the_source(tmp_path):
     assert target_settings("s3://new", None, file) == {**store_settings(None, file), "odradek.remote.store": "s3://new"}
     assert target_settings("file:///new", None, file) == {"odradek.remote.store": "file:///new"}
     assert target_settings(None, file, None) == store_settings(None, file)
+
+
+@pytest.mark.parametrize("url", ["file:///a b/c", "FILE:/a%20b/c/", " file://localhost/a b//./c"])
+@pytest.mark.parametrize("is_explicit", [False, True])
+def test_the_target_store_may_be_spelled_differently(url, is_explicit, capsys):
+    _check_store("file:///a%20b/c", url, is_explicit)
+    assert capsys.readouterr().err == ""
+    with pytest.raises(CommandError, match="uses the store"):
+        _check_store("file:///a%20b/d", url, False)
+
+
+def test_a_copy_of_nothing_shows_its_true_size(capsys):
+    ByteProgress("Copying", 0).show(0)
+    assert capsys.readouterr().err == "Copying: 0 bytes of 0 bytes\n"
