@@ -254,6 +254,7 @@ class ReplicaFetcher:
             self._mark_failed(tp)
             return
         done = target.completed or self._truncates_on_fetch
+        log = partition.log or log
         latest = log.latest_epoch
         self._states.put_last(
             tp,
@@ -375,6 +376,7 @@ class ReplicaFetcher:
             # All that came, a batch that is cut at the end too: it is paid for again when it comes whole.
             self._received.append((tp, partition, len(records)))  # type: ignore[arg-type]
         with partition.lock:
+            log = partition.log or log
             before = log.high_watermark
             after = log.update_high_watermark(answer.high_watermark) if answer.high_watermark != before else before
             if answer.log_start_offset > log.log_start_offset:
@@ -403,6 +405,7 @@ class ReplicaFetcher:
                     log.log_end_offset,
                 )
                 partition.truncate_to(leader_end)
+                log = partition.log or log
                 self._restart_at(tp, state, log, log.log_end_offset, lag=leader_end - log.log_end_offset)
                 return
             leader_start = self._leader.offset(tp, EARLIEST, epoch)
@@ -415,7 +418,7 @@ class ReplicaFetcher:
                     log.log_end_offset,
                 )
                 partition.truncate_fully_and_start_at(leader_start)
-            self._restart_at(tp, state, log, offset, lag=max(0, leader_end - offset))
+            self._restart_at(tp, state, partition.log or log, offset, lag=max(0, leader_end - offset))
         except ApiError as error:
             if error.code is ErrorCode.FENCED_LEADER_EPOCH:
                 self._on_fenced(tp, epoch)
@@ -439,11 +442,12 @@ class ReplicaFetcher:
 
     def _finish_rebuild(self, tp: TopicPartition, epoch: int, finish: Finish) -> None:
         with self._lock:
-            state, log = self._states.get(tp), self._partitions.get_log(tp)
+            state = self._states.get(tp)
             if state is None or state.state is not ReplicaState.REBUILDING or state.current_leader_epoch != epoch:
                 return
             try:
                 finish()
+                log = self._partitions.get_log(tp)
             except Exception:
                 logger.exception("%s: cannot continue after the remote segments", tp)
                 log = None
@@ -471,6 +475,7 @@ class ReplicaFetcher:
     # ------------------------------------------------------------------ helpers; all under the lock
 
     def _partition(self, tp: TopicPartition) -> tuple[Partition | None, PartitionLog | None]:
+        """A move between log directories can replace the log, so read `partition.log` again after changing it."""
         partition = self._partitions.get(tp)
         return partition, None if partition is None else partition.log
 

@@ -75,12 +75,12 @@ class LeadingBroker:
     running: ClassVar[list[LeadingBroker]] = []
     """Those that the test has made; a fixture closes them at its end."""
 
-    def __init__(self, directory: Path, min_isr: int = 1) -> None:
+    def __init__(self, directory: Path, min_isr: int = 1, other_dirs: tuple[str, ...] = ()) -> None:
         self.directory = str(directory / "data")
         self.clock = ManualClock()
         scheduler = self.scheduler = ManualScheduler(self.clock)
         log_manager = self._log_manager = LogManager(
-            [self.directory],
+            [self.directory, *other_dirs],
             default_config=LogConfig(min_insync_replicas=min_isr),
             topic_configs=lambda topic: {},
             broker_id=1,

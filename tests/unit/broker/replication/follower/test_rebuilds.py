@@ -8,6 +8,7 @@ from odradek.broker._tiering.follower_rebuilds import METERS, FollowerRebuilds
 from odradek.broker._tiering.jobs import JobPool
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
+from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.results import EpochEndOffset
 from odradek.log._remote.layout import SNAPSHOT_FILE
 from odradek.log._remote.manifest import Manifest
@@ -24,6 +25,7 @@ from odradek.timer.chance import SeededChance
 from odradek.timer.worker import Workers
 from tests.support.memory_store import MemoryStore
 from tests.unit.broker.harness import TOPIC_ID, TP, LeadingBroker
+from tests.unit.log.harness import append, batch
 
 REQUESTS, ERRORS = METERS
 BACKOFF_MS = 100
@@ -62,7 +64,8 @@ class Follower:
     """With remote segments that end at 100, 200 and 250. A transaction is open from offset 120."""
 
     def __init__(self, directory, *, has_store=True):
-        self.broker = broker = LeadingBroker(directory)
+        self.other_dir = str(directory / "other")
+        self.broker = broker = LeadingBroker(directory, other_dirs=(self.other_dir,))
         broker.obey(2, [2], 5)
         manager, self.store, self.leader = broker.manager, MemoryStore(), Leader()
         manager.log_manager.update_topic_config(TP.topic, {"remote.storage.enable": "true"})
@@ -94,6 +97,22 @@ class Follower:
         self.fetcher.step()
         self.read_store()
         self.fetcher.step()
+
+    def move_before(self, method, monkeypatch):
+        """A move to another log directory ends just before the fetcher's next call of this method of the partition."""
+        partition, logs = self.broker.partition, self.broker.manager.log_manager
+        really = getattr(type(partition), method)
+
+        def after_the_move(*arguments, **options):
+            monkeypatch.undo()
+            logs.moves.prefer(TP, self.other_dir)
+            assert future_log.begin(partition, logs, self.other_dir)
+            partition.future_log.update_config(self.log.config)
+            assert future_log.exchange(partition, logs, 1 << 20)
+            self.log = partition.log
+            return really(*arguments, **options)
+
+        monkeypatch.setattr(type(partition), method, after_the_move)
 
     @property
     def offsets(self):
@@ -166,3 +185,35 @@ def test_a_broker_without_a_store_says_so_and_keeps_its_log(tmp_path, caplog):
     for _ in range(2):
         follower.attempt()
     assert (follower.offsets, caplog.text.count("this broker has none")) == ((0, 0, 0), 1)
+
+
+def test_it_continues_in_a_log_that_moved_during_the_rebuild(tmp_path, monkeypatch):
+    follower = Follower(tmp_path)
+    follower.move_before("start_after_remote", monkeypatch)
+    follower.attempt()
+    assert (follower.offsets, follower.leader.fetched) == ((10, 200, 200), [(0, -1), (200, 3)])
+
+
+@pytest.mark.parametrize(
+    ("method", "response", "leader_end", "fetched", "high_watermark"),
+    [
+        ("truncate_to", {"diverging_epoch": Diverging(epoch=1, end_offset=1)}, 300, (1, 1), 0),
+        ("truncate_to", {"error_code": ErrorCode.OFFSET_OUT_OF_RANGE}, 1, (1, 1), 0),
+        ("truncate_fully_and_start_at", {"error_code": ErrorCode.OFFSET_OUT_OF_RANGE}, 300, (10, -1), 10),
+        ("append_as_follower", {"records": (2).to_bytes(8) + batch(b"v")[8:], "high_watermark": 3}, 300, (3, -1), 3),
+    ],
+)
+def test_any_response_applies_to_a_log_that_moved_meanwhile(
+    tmp_path, monkeypatch, method, response, leader_end, fetched, high_watermark
+):
+    follower = Follower(tmp_path)
+    for epoch in (1, 2):
+        append(follower.log, b"v", epoch=epoch)
+    follower.follow(6)
+    follower.move_before(method, monkeypatch)
+    follower.leader.offsets[-1] = leader_end
+    follower.leader.fetch = lambda *_: {TP: PartitionData(**response)}
+    follower.fetcher.step()
+    state = follower.fetcher.remove([TP])[TP]
+    assert follower.log.parent_dir == follower.other_dir
+    assert ((state.fetch_offset, state.last_fetched_epoch), follower.log.high_watermark) == (fetched, high_watermark)
