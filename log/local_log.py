@@ -190,6 +190,8 @@ class LocalLog:
             if self.recovery_point >= self.log_end_offset:
                 # No flush and no recovery will cover it again, and retention relies on the closing entry.
                 active.time_index.flush()
+                if active.records.dirty:  # a recovery has rewritten its files, or its preallocated tail was cut
+                    active.flush()
         delete_segment_files(self.directory, base_offset)
         segment = self.new_segment(base_offset)
         self.segments.add(segment)

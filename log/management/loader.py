@@ -268,6 +268,7 @@ class _Loader:
                 return segment  # It will be recovered anyway.
             logger.warning("%s: rebuilding the indexes of segment %d: %s", self.tp, base_offset, error)
             self._recover_segment(segment, is_in_tail=False)
+            segment.flush()  # no later flush covers it
         return segment
 
     def _open_segment(self, base_offset: int) -> LogSegment:
@@ -324,6 +325,7 @@ class _Loader:
                 cut = segment.truncate_to(segment.base_offset)
             if cut:
                 self._delete_later(pending[number + 1 :])
+                segment.flush()  # or another power failure could bring back what was cut
                 break
             if self.gap_offset is None and number + 1 < len(pending):
                 self._look_for_gap(segment, pending[number + 1])

@@ -103,3 +103,43 @@ def test_leader_epochs_that_a_killed_process_wrote_are_synced_by_the_next_flush(
     synced = syncs(monkeypatch)
     log.flush()
     assert "leader-epoch-checkpoint.tmp" in synced
+
+
+FIRST_SEGMENT = {f"{0:020d}.{suffix}" for suffix in ("log", "index", "timeindex")}
+
+
+def crashed_after_a_flush(directory, *, rolls=False):
+    harness = Harness(directory)
+    log = harness.open()
+    append(log, b"v")
+    if rolls:
+        log.roll()
+    log.flush()
+    log.close_handles()
+    return harness, Path(log.segments[0].path)
+
+
+def test_the_removal_of_a_torn_tail_is_synced(tmp_path, monkeypatch):
+    """A second loss of power would bring it back, among or below records that have the same offsets."""
+    harness, path = crashed_after_a_flush(tmp_path)
+    path.write_bytes(path.read_bytes() + batch(b"torn")[:-2])
+    synced = syncs(monkeypatch)
+    harness.open(clean=False, recovery_point=1)
+    assert set(synced) >= FIRST_SEGMENT
+
+
+def test_indexes_that_are_rebuilt_below_the_recovery_point_are_synced(tmp_path, monkeypatch):
+    harness, path = crashed_after_a_flush(tmp_path, rolls=True)
+    path.with_suffix(".index").unlink()
+    synced = syncs(monkeypatch)
+    harness.open(clean=False, recovery_point=1)
+    assert set(synced) >= FIRST_SEGMENT
+
+
+def test_a_recovered_segment_that_ends_at_the_recovery_point_is_synced_when_it_rolls(tmp_path, monkeypatch):
+    harness, _ = crashed_after_a_flush(tmp_path)
+    synced = syncs(monkeypatch)
+    log = harness.open(clean=False, recovery_point=1)
+    assert FIRST_SEGMENT.isdisjoint(synced)
+    log.local.roll()
+    assert set(synced) >= FIRST_SEGMENT
