@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -11,7 +12,7 @@ import pytest
 from odradek.log.leader_epoch import LEADER_EPOCH_CHECKPOINT
 from odradek.log.partition_log import PartitionLog
 from odradek.log.truncation import truncate_fully_and_start_at, truncate_to
-from tests.unit.log.harness import Harness, append, batch, contents, syncs
+from tests.unit.log.harness import SMALL, Harness, append, batch, contents, syncs
 from tests.unit.log.management.manager_harness import A0, Broker, crash, new
 
 
@@ -109,9 +110,10 @@ FIRST_SEGMENT = {f"{0:020d}.{suffix}" for suffix in ("log", "index", "timeindex"
 
 
 def crashed_after_a_flush(directory, *, rolls=False):
-    harness = Harness(directory)
+    harness = Harness(directory, replace(SMALL, index_interval_bytes=1))
     log = harness.open()
-    append(log, b"v")
+    for _ in range(2):
+        append(log, b"v")
     if rolls:
         log.roll()
     log.flush()
@@ -124,7 +126,7 @@ def test_the_removal_of_a_torn_tail_is_synced(tmp_path, monkeypatch):
     harness, path = crashed_after_a_flush(tmp_path)
     path.write_bytes(path.read_bytes() + batch(b"torn")[:-2])
     synced = syncs(monkeypatch)
-    harness.open(clean=False, recovery_point=1)
+    harness.open(clean=False, recovery_point=2)
     assert set(synced) >= FIRST_SEGMENT
 
 
@@ -132,14 +134,14 @@ def test_indexes_that_are_rebuilt_below_the_recovery_point_are_synced(tmp_path, 
     harness, path = crashed_after_a_flush(tmp_path, rolls=True)
     path.with_suffix(".index").unlink()
     synced = syncs(monkeypatch)
-    harness.open(clean=False, recovery_point=1)
+    harness.open(clean=False, recovery_point=2)
     assert set(synced) >= FIRST_SEGMENT
 
 
 def test_a_recovered_segment_that_ends_at_the_recovery_point_is_synced_when_it_rolls(tmp_path, monkeypatch):
     harness, _ = crashed_after_a_flush(tmp_path)
     synced = syncs(monkeypatch)
-    log = harness.open(clean=False, recovery_point=1)
+    log = harness.open(clean=False, recovery_point=2)
     assert FIRST_SEGMENT.isdisjoint(synced)
     log.local.roll()
     assert set(synced) >= FIRST_SEGMENT
