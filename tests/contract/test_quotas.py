@@ -29,9 +29,10 @@ from tests.support.zookeeper import zookeeper_client
 
 QUOTA = 100_000.0
 BATCH = 5_000
-SETTLED_S = 3.0
-MEASURED_S = 9.0
-"""Three windows: within one a rate swings by what a newcomer may use at once."""
+SETTLED_S = 12.0
+"""Four windows: a new client's first burst recurs, smaller each time, whenever it leaves the window."""
+MEASURED_S = 18.0
+"""Six windows: within one a rate swings by what a newcomer may use at once."""
 
 Entity = list[tuple[str, str | None]]
 
