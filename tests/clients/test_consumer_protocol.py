@@ -225,7 +225,7 @@ def test_the_java_consumer_shares_a_group(
         read = {java.stdout.readline().strip() for _ in range(20)}
         assert read | {record[3] for record in other.records} == set(values)
         tool = ["org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", "--members"]
-        tool += ["--describe", "--group", group]
+        tool += ["--describe", "--group", group, "--timeout", "60000"]
         command = kafka.java_command(libs, *tool, "--bootstrap-server", cluster.bootstrap, tool=True)
         done = subprocess.run(command, capture_output=True, text=True, timeout=90, check=True)
         rows = [line.split() for line in done.stdout.splitlines() if line.startswith(group)]

@@ -18,14 +18,23 @@ GROUP_TOOL = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"
 CONSOLE_CONSUMER = "org.apache.kafka.tools.consumer.ConsoleConsumer"
 
 
+def run_group_tool(cluster, *arguments):
+    """The output of kafka-consumer-groups, which exits with 0 after an exception.
+
+    Its default timeout of 5 seconds includes the time in which a new JVM loads the client's classes.
+    """
+    done = kafka.run_tool(GROUP_TOOL, "--bootstrap-server", cluster.bootstrap, "--timeout", "60000", *arguments)
+    assert done.returncode == 0, done.stderr
+    assert "Executing consumer group command failed" not in done.stdout, done.stdout + done.stderr
+    return done.stdout
+
+
 @pytest.fixture
 def groups_tool(cluster: Cluster) -> Callable[..., list[list[str]]]:
     """Run kafka-consumer-groups; the words of its lines."""
 
     def run(*arguments: str) -> list[list[str]]:
-        done = kafka.run_tool(GROUP_TOOL, "--bootstrap-server", cluster.bootstrap, *arguments)
-        assert done.returncode == 0, done.stderr
-        return [line.split() for line in done.stdout.splitlines() if line.strip()]
+        return [line.split() for line in run_group_tool(cluster, *arguments).splitlines() if line.strip()]
 
     return run
 

@@ -18,8 +18,7 @@ from odradek.cli.offsets_csv import read_csv, to_csv
 from odradek.log.topic_partition import TopicPartition
 from tests.clients.group_harness import Members, group_name, produce
 from tests.clients.offsets import committed_offsets, wait_committed
-from tests.clients.test_java_tools import GROUP_TOOL
-from tests.reference import kafka
+from tests.clients.test_java_tools import run_group_tool
 from tests.support.cluster import ROOT, Cluster
 from tests.support.commands import Done, run
 
@@ -122,11 +121,7 @@ def test_kafkas_tool_reads_our_file_and_we_read_its(cluster: Cluster, topic: str
 
     def tool(*arguments: str) -> str:
         named = [word for group in groups for word in ("--group", group)]
-        done = kafka.run_tool(
-            GROUP_TOOL, "--bootstrap-server", cluster.bootstrap, "--reset-offsets", *named, *arguments
-        )
-        assert done.returncode == 0, done.stderr
-        return done.stdout
+        return run_group_tool(cluster, "--reset-offsets", *named, *arguments)
 
     def offsets() -> list[dict[tuple[str, int], int]]:
         return [committed_offsets(cluster, group) for group in groups]
