@@ -49,9 +49,9 @@ def open_store(url: str, options: Mapping[str, str]) -> Store:
 
 
 def location_of(url: str) -> tuple[str, str, PurePosixPath]:
-    """Equal for all spellings of a URL that `open_store` accepts."""
+    """Equal for the spellings of a URL that `open_store` accepts. Symbolic links and `..` are not resolved."""
     parts = _split(url.strip(), SETTING)
-    return parts.scheme, "" if parts.scheme == "file" else parts.netloc, PurePosixPath("/", unquote(parts.path))
+    return parts.scheme, "" if parts.scheme == "file" else parts.netloc, PurePosixPath(unquote(parts.path).lstrip("/"))
 
 
 def _split(url: str, setting: str) -> SplitResult:

@@ -114,7 +114,10 @@ class Target:
         for each, place, end in zip(source.partitions, self.places(), ends, strict=True):
             loaded = load(store, place)
             copies, originals = loaded.manifest.segments if loaded else (), each.manifest.segments
-            is_copied = not originals or any(is_copy(copy, originals[-1]) for copy in copies[-2:])
+            if originals:
+                is_copied = any(is_copy(copy, originals[-1]) for copy in copies[-2:])
+            else:
+                is_copied = (loaded.manifest.end_offset if loaded else 0) == each.restored_end
             if not is_copied or end not in (0, each.restored_end):
                 problem = "holds records" if any(ends) else "is tiered already"
                 raise CommandError(f"topic {self.name} {problem}; delete it, or name another with --as")

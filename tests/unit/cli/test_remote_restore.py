@@ -6,7 +6,7 @@ from odradek.cli._remote.command import _check_store
 from odradek.cli._remote.copying import Copier
 from odradek.cli._remote.sources import find_topic, read_source
 from odradek.cli._remote.stores import store_settings, target_settings
-from odradek.cli._remote.target import check_retention
+from odradek.cli._remote.target import Target, check_retention
 from odradek.cli.progress import ByteProgress
 from odradek.client.errors import CommandError
 from odradek.log._remote.batches import NO_PRODUCERS, batches_in
@@ -171,7 +171,7 @@ def test_only_a_bucket_takes_the_options_of_the_source(tmp_path):
     assert target_settings(None, file, None) == store_settings(None, file)
 
 
-@pytest.mark.parametrize("url", ["file:///a b/c", "FILE:/a%20b/c/", " file://localhost/a b//./c"])
+@pytest.mark.parametrize("url", ["file:///a b/c", "FILE:/a%20b/c/", " file://localhost/a b//./c", "file:////a b/c"])
 @pytest.mark.parametrize("is_explicit", [False, True])
 def test_the_target_store_may_be_spelled_differently(url, is_explicit, capsys):
     _check_store("file:///a%20b/c", url, is_explicit)
@@ -183,3 +183,18 @@ def test_the_target_store_may_be_spelled_differently(url, is_explicit, capsys):
 def test_a_copy_of_nothing_shows_its_true_size(capsys):
     ByteProgress("Copying", 0).show(0)
     assert capsys.readouterr().err == "Copying: 0 bytes of 0 bytes\n"
+
+
+@pytest.mark.parametrize("has_expired", [False, True])
+def test_an_empty_tiered_topic_counts_as_restored_only_with_the_copy(has_expired, monkeypatch):
+    store, history = MemoryStore(), History().grow(0, 10)
+    history.upload(store)
+    if has_expired:
+        expire(store, PLACE, history.end)
+    monkeypatch.setattr(Target, "_ends", lambda *_: [0])
+    monkeypatch.setattr(Target, "places", lambda _: [TO])
+    source, target = source_of(store), Target(None, "orders", 0)
+    with pytest.raises(CommandError, match="is tiered already"):
+        target.check_restored(source, store)
+    copy(store, store)
+    target.check_restored(source, store)
