@@ -9,15 +9,12 @@ from collections.abc import Callable
 
 from odradek.log._remote.opening import open_store
 from odradek.log._remote.store import StoreError
-from odradek.network.protocol.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
-)
+from odradek.network.protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from tests.campaign.faults import Faults, Tools
 from tests.campaign.orders import Orders
 from tests.campaign.schedule import Fault
+from tests.campaign.tiered.leftovers import reassignment
 from tests.campaign.workloads import BANK, ONCE, PARTITIONS
 from tests.campaign.zookeeper import ZooKeeper
 from tests.spark.s3 import ACCESS_KEY, BUCKET, REGION, SECRET_KEY, SeaweedFs
@@ -43,9 +40,8 @@ class TieredOrders(Orders):
     def _reassign(self) -> tuple[str, Callable[[], None]]:
         name = self._rng.choice(list(TOPICS))
         replicas = self._rng.sample(range(len(self._cluster.brokers)), 3)
-        wanted = ReassignablePartition(partition_index=self._rng.randrange(TOPICS[name]), replicas=replicas)
-        topics = [ReassignableTopic(name=name, partitions=[wanted])]
-        return "reassign", lambda: self._ask(AlterPartitionReassignmentsRequest(topics=topics, timeout_ms=3_000))
+        request = reassignment(name, self._rng.randrange(TOPICS[name]), replicas)
+        return "reassign", lambda: self._ask(request)
 
     def _topic(self) -> tuple[str, Callable[[], None]]:
         topics = [DeleteTopicState(name=self.passing)]

@@ -21,6 +21,7 @@ from tests.campaign.checker import Acknowledged, Found, History, check
 from tests.campaign.run import SETTINGS
 from tests.campaign.tiered import loads
 from tests.campaign.tiered.faults import ROUND_S, TOPICS, URL, TieredFaults, store_options
+from tests.campaign.tiered.leftovers import remove_leftovers
 from tests.campaign.workloads import BANK, INTERVAL_S, LIBRDKAFKA, ONCE, PARTITIONS, Bank, committed_legs
 from tests.campaign.zookeeper import ZooKeeper
 from tests.spark.conftest import local_session
@@ -76,6 +77,7 @@ class Run:
             self._replace_passing_topic()
             backfill = loads.Backfill(cluster.bootstrap, ONCE, PARTITIONS)
             self.faults.round(min(ROUND_S, left_s))
+            self.counts["leftover replicas"] += sum(remove_leftovers(cluster, topic) for topic in TOPICS)
             eventually(lambda: self.disks.largest() <= loads.SETTLED_LIMIT, "local retention", PATIENCE_S)
             queue.wait_progress(1)
             for number, values in backfill.stop().items():

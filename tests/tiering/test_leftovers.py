@@ -1,0 +1,31 @@
+"""A replica that is reassigned while its broker is down stays on that broker's disk, as in Kafka 3.9."""
+
+import pytest
+
+from tests.campaign.tiered.leftovers import reassign, remove_leftovers
+from tests.support.polling import eventually
+from tests.support.replication import create_topic, read_back, wait_in_sync
+from tests.support.tiering import TIERED_TOPIC, folder_settings, local_start, wait_tiered, write
+
+
+@pytest.mark.parametrize("config", [TIERED_TOPIC, {}], ids=["tiered", "local"])
+def test_two_reassignments_remove_a_leftover_replica_and_no_record(make_cluster, tmp_path, config):
+    cluster = make_cluster(["odradek"] * 2, settings=folder_settings(tmp_path / "store"))
+    leader, away = cluster.brokers
+    for topic in ("moved", "kept"):
+        create_topic(cluster, topic, [[0, 1]], config=config)
+    values = write(leader, "moved", 40)
+    away.stop()
+    reassign(cluster, "moved", 0, {0})
+    values += write(leader, "moved", 40, "later")
+    if config:
+        wait_tiered([leader], "moved", 60)
+    away.start()
+    cluster.wait_ready()
+    wait_in_sync(cluster, "kept")
+    assert 0 <= local_start(away, "moved") < 40
+
+    assert [remove_leftovers(cluster, topic) for topic in ("moved", "kept")] == [1, 0]
+
+    eventually(lambda: not any(away.data.glob("moved-*")), "the deletion of the leftover")
+    assert read_back(cluster, "moved", 1) == {0: values}
