@@ -179,6 +179,7 @@ def test_new_partitions_are_assigned(
     grown = CreatePartitionsTopic(name=topic, count=4, assignments=None)
     with cluster.client() as client:
         client.call_controller(CreatePartitionsRequest(topics=[grown], timeout_ms=10_000, validate_only=False))
+    cluster.wait_topic(topic, 4)
     members.wait_balanced([member], names(topic, 4))
     members.wait_values(produce(cluster, topic, 20, 4))
 

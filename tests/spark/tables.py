@@ -40,7 +40,7 @@ def send(cluster, topic, records, *, abort=False):
             headers={"h": b"1"},
         )
     assert producer.flush(60) == 0
-    assert not any(errors)
+    assert not any(errors), {str(error) for error in errors if error}
     if abort:
         producer.abort_transaction(60)
 

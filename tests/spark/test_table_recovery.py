@@ -5,7 +5,6 @@ import uuid
 from pathlib import Path
 
 import pytest
-from confluent_kafka.admin import AdminClient, NewPartitions
 
 from tests.spark.table_driver import driver, jar_environment
 from tests.spark.tables import (
@@ -20,7 +19,7 @@ from tests.spark.tables import (
     table_command,
 )
 from tests.spark.test_table import job, kind  # noqa: F401
-from tests.spark.topics import make_topic
+from tests.spark.topics import add_partitions, delete_topic, make_topic
 from tests.support.paths import ROOT
 from tests.support.releases import KAFKA4_RELEASE, source_of
 
@@ -35,7 +34,6 @@ class Pipeline:
     def __init__(self, cluster, kind, directory, mode=()):
         # Spark redacts table properties that contain this word.
         self.cluster, self.kind, self.topic = cluster, kind, make_topic(cluster, 1, name=f"token-{uuid.uuid4().hex}")
-        self.admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
         self.path, self.dead, self.sent = directory / "table", make_topic(cluster, 1), []
         self.checkpoint, self.saved = self.path / "_odradek_table", directory / "saved"
         schema = directory / "schema.json"
@@ -56,7 +54,7 @@ class Pipeline:
         shutil.copytree(self.saved, self.checkpoint)
 
     def recreate_topic(self):
-        self.admin.delete_topics([self.topic])[self.topic].result()
+        delete_topic(self.cluster, self.topic)
         make_topic(self.cluster, 1, name=self.topic)
 
     def check(self):
@@ -79,7 +77,7 @@ def test_a_restored_or_lost_checkpoint(job, kind, cluster, tmp_path, mode):
     assert job.run(*pipeline.command)["records"] == 2
     erase_history(job, kind, pipeline.path)
     shutil.rmtree(pipeline.checkpoint)
-    pipeline.admin.create_partitions([NewPartitions(pipeline.topic, 2)])[pipeline.topic].result()
+    add_partitions(cluster, pipeline.topic, 2)
     pipeline.produce(4, partition=1)
     assert job.run(*pipeline.command, "--option", "startingOffsets=latest")["records"] == 1
     pipeline.check()
