@@ -57,13 +57,16 @@ OWN = (
     (re.compile(r"zxid: \d+"), "zxid: own"),
     (re.compile(r"^(WATCHER::|WatchedEvent)(.*) zxid: .*$"), r"\1\2"),
 )
+# The shell prints these from its event thread, at any point between the results of commands.
+EVENT = re.compile(r"\n(?:WATCHER::|WatchedEvent .*)\n")
 
 
 def spoken(address: str) -> list[str]:
     """What the shell prints, without what differs each time."""
     done = kafka.run_tool("org.apache.zookeeper.ZooKeeperMain", "-server", address, stdin=COMMANDS)
+    results, events = EVENT.sub("", done.stdout), "".join(EVENT.findall(done.stdout))
     lines = []
-    for line in (done.stdout + "\n--- errors\n" + done.stderr).splitlines():
+    for line in f"{results}\n--- events\n{events}\n--- errors\n{done.stderr}".splitlines():
         # The welcome, and lines of the log with their times.
         if re.match(r"^(\[?\d{4}-|\[?\d{2}:|Connecting to|Welcome|JLine|\[zk: )", line):
             continue
