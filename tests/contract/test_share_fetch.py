@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 from confluent_kafka import Producer
@@ -113,6 +113,8 @@ def test_a_waiting_fetch_is_woken_by_an_append(new_queue):
     one.acquire()
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(other.fetch, max_wait_ms=60_000)
+        # Kafka may respond without records to a fetch that arrives during the append.
+        assert not wait([waiting], timeout=1).done
         queue.append(2)
         assert ranges(waiting.result()) == [(1, 2, 1)]
 
