@@ -1,5 +1,6 @@
 """Odradek against a running Apache Kafka 4.4.0."""
 
+import contextlib
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -8,6 +9,8 @@ from tests.differential import brokers
 from tests.differential.comparing import WORKERS, compare, report, shrink
 from tests.differential.running import run
 from tests.differential.sequences import THEMES, generate
+from tests.differential.session import Session
+from tests.differential.steps import cluster, transactions
 
 _SEEDS = range(240)
 
@@ -28,3 +31,24 @@ def test_both_brokers_do_the_same(ours, apache, theme):
         found = dict(zip(sequences, pool.map(differs, sequences.values()), strict=True))
     failed = [seed for seed, difference in found.items() if difference is not None]
     assert not failed, f"seeds {failed}:\n{report(*shrink(sequences[failed[0]], found[failed[0]], differs))}"
+
+
+@pytest.mark.parametrize("name", ["ours", "apache"])
+def test_concurrent_sessions_get_the_errors_of_their_own_request_versions(request, name):
+    broker = request.getfixturevalue(name)
+
+    def errors(_):
+        with contextlib.closing(Session(broker)) as session:
+            cluster.create_topics(session, x=1)
+            transactions.init_producer(session, "p", 1)
+            found = set()
+            for _ in range(50):
+                transactions.produce(session, "p", partition="x0", adds=False)
+                found.add(("Produce 11", session.seen[-1]["responses"][0]["partition_responses"][0]["error_code"]))
+                transactions.send_offsets(session, "p", slot=None, partitions="x0", offset=1, adds=False)
+                found.add(("TxnOffsetCommit 3", session.seen[-1]["topics"][0]["partitions"][0]["error_code"]))
+            return found
+
+    with ThreadPoolExecutor(WORKERS) as pool:
+        found = set().union(*pool.map(errors, range(WORKERS)))
+    assert found == {("Produce 11", "TRANSACTION_ABORTABLE"), ("TxnOffsetCommit 3", "INVALID_TXN_STATE")}

@@ -1,5 +1,7 @@
 """Transactions of versions 1 and 2. All producers have the same transactional id, so each fences the others."""
 
+import contextlib
+import threading
 from dataclasses import dataclass, field
 
 from odradek.network.protocol.messages import add_partitions_to_txn, list_offsets, txn_offset_commit
@@ -12,8 +14,11 @@ from odradek.network.protocol.messages.list_transactions import ListTransactions
 from tests.differential.brokers import TIMEOUT_MS
 from tests.differential.session import WAIT_S
 from tests.differential.steps.offsets import by_topic, committer, named
+from tests.reference.kraft import KraftBroker
 from tests.support import wire
 from tests.support.polling import eventually
+
+_KAFKA_WRITE = threading.Lock()
 
 
 @dataclass
@@ -31,6 +36,13 @@ class Producer:
 def _identity(session, producer, epochs_ago=0):
     epoch = max(producer.epoch - epochs_ago, 0) if producer.id >= 0 else -1
     return {"transactional_id": session.name("t"), "producer_id": producer.id, "producer_epoch": epoch}
+
+
+def _write(session, request, version):
+    """Send a transactional write. Kafka gets one at a time: it verifies concurrent writes in a batch, and chooses the
+    errors of all by the version of one."""
+    with _KAFKA_WRITE if isinstance(session.broker, KraftBroker) else contextlib.nullcontext():
+        return session.ask(request, version)
 
 
 def _initialized(step):
@@ -75,7 +87,7 @@ def produce(session, producer, partition, adds=True, epochs_ago=0, skips=0):
     )
     request = wire.produce_request(session.name(topic), records, partition=number)
     request.transactional_id = identity["transactional_id"]
-    response = session.ask(request, 10 + producer.version)
+    response = _write(session, request, 10 + producer.version)
     if not response.responses[0].partition_responses[0].error_code:
         producer.sequences[partition] = sequence + 1
 
@@ -97,9 +109,8 @@ def send_offsets(session, producer, slot, partitions, offset, adds=True, by_id=F
     ]
     member_id, instance, epoch = committer(session, slot, epochs_ago)
     member = {"member_id": member_id, "group_instance_id": instance, "generation_id": epoch}
-    session.ask(
-        txn_offset_commit.TxnOffsetCommitRequest(**identity, **member, group_id=session.group, topics=topics), version
-    )
+    request = txn_offset_commit.TxnOffsetCommitRequest(**identity, **member, group_id=session.group, topics=topics)
+    _write(session, request, version)
 
 
 @_initialized
