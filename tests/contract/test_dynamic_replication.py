@@ -108,14 +108,17 @@ def test_a_leader_alone_and_a_broker_that_was_not_in_sync(cluster: Cluster) -> N
     for each in (topic, later):  # which it has not
         assert wire.produce(goes, each, wire.batch([b"x"]), acks=1).error_code == 0
 
-    def outcome() -> int:
-        return int(wire.produce(goes, topic, wire.batch([b"x"]), acks=-1).error_code)
+    def outcome(timeout_ms: int = wire.TIMEOUT_MS) -> int:
+        request = wire.produce_request(topic, wire.batch([b"x"]), acks=-1)
+        request.timeout_ms = timeout_ms
+        return int(wire.call(goes, request, wire.PRODUCE_VERSION).responses[0].partition_responses[0].error_code)
 
     assert wait_until(lambda: all(len(told(goes, each).isr_nodes) == 1 for each in (topic, later)), CLOCK, WAIT_MS)
     assert outcome() == 0
     for resource in (str(goes.broker_id), ""):
         alter(goes, "min.insync.replicas", "2", resource)
-        assert wait_until(lambda: outcome() == ErrorCode.NOT_ENOUGH_REPLICAS, CLOCK, WAIT_MS)
+        # A batch that is appended just before the change times out: below the minimum, the high watermark stands still.
+        assert wait_until(lambda: outcome(timeout_ms=500) == ErrorCode.NOT_ENOUGH_REPLICAS, CLOCK, WAIT_MS)
         alter(goes, "min.insync.replicas", None, resource)
         assert wait_until(lambda: outcome() == 0, CLOCK, WAIT_MS)
     alter(goes, UNCLEAN, "false", later, TOPIC)
