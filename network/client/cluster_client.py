@@ -231,7 +231,13 @@ class ClusterClient:
     ) -> Any:
         """Call the controller, also when it moves meanwhile."""
         return self._retry(
-            message, timeout_ms, max_version, self._controller, _WRONG_CONTROLLER, lambda: self.metadata([])
+            message,
+            timeout_ms,
+            max_version,
+            self._controller,
+            _WRONG_CONTROLLER,
+            lambda: self.metadata([]),
+            forget=self._forget_controller,
         )
 
     def call_leader(
@@ -251,6 +257,7 @@ class ClusterClient:
             lambda: self._leader(topic, partition),
             _WRONG_LEADER,
             lambda: self.metadata([topic]),
+            forget=lambda: self._topics.pop(topic, None),
         )
 
     def leader_connection(
@@ -304,6 +311,7 @@ class ClusterClient:
             lambda: self.coordinator(key, key_type),
             _WRONG_COORDINATOR,
             lambda: self.coordinator(key, key_type, refresh=True),
+            forget=lambda: self._coordinators.pop((key_type, key), None),
         )
 
     # -- how -----------------------------------------------------------------------------------------------------
@@ -321,9 +329,15 @@ class ClusterClient:
         wrong: frozenset[ErrorCode],
         refresh: Callable[[], object] | None,
         attempts: int = 1,
+        *,
+        forget: Callable[[], object] = lambda: None,
     ) -> Any:
         """Call `target()` until the answer has none of the `wrong` errors or the time is over. One call may take the
-        time that is left, or of the whole time only the part that lets so many `attempts` wait for an answer."""
+        time that is left, or of the whole time only the part that lets so many `attempts` wait for an answer.
+
+        A broker that hangs leaves no time to `refresh`. `forget` then runs under the lock, so that the next call looks
+        for its successor.
+        """
         deadline = self._deadline(timeout_ms)
         attempt_ms = (deadline - self._clock.monotonic_ms()) // attempts
         backoff = self._backoff_ms
@@ -333,9 +347,12 @@ class ClusterClient:
         while True:
             if self._closed:
                 raise ConnectionFailed("the client is closed")
+            had_time = False
             try:
                 limit = min(deadline, self._clock.monotonic_ms() + attempt_ms)
-                response = self._pool.call(target(), message, limit, max_version)
+                address = target()
+                had_time = self._clock.monotonic_ms() < limit
+                response = self._pool.call(address, message, limit, max_version)
                 passing = (wrong | _REPEAT).intersection(map(ErrorCode.of, set(codes(response))))
                 if not passing:
                     return response
@@ -349,6 +366,9 @@ class ClusterClient:
                 failure = error
             left = deadline - self._clock.monotonic_ms()
             if left <= 0:
+                if had_time:
+                    with self._condition:
+                        forget()
                 break
             self._pause(min(backoff, left))
             backoff = min(backoff * 2, self._backoff_max_ms)
@@ -389,6 +409,9 @@ class ClusterClient:
         if found is None:
             raise ConnectionFailed("the cluster has no controller at the moment")
         return found
+
+    def _forget_controller(self) -> None:
+        self._controller_id = -1
 
     def _leader(self, topic: str, partition: int) -> BrokerAddress:
         known = self.topic(topic)

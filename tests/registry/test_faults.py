@@ -14,14 +14,16 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from odradek._registry.fence import transactional_id
 from odradek.dev.processes import free_ports
+from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR
 from tests.support.polling import eventually
 from tests.support.registry import Registry, Rest, avro
 
 pytestmark = pytest.mark.long
 
 CLIENTS = 6
-FAULTS = ["pause writer"] * 4 + ["kill writer"] * 2 + ["kill all", "kill broker", "pause broker"]
+FAULTS = ["pause writer"] * 4 + ["kill writer"] * 2 + ["kill all", "kill broker", "pause broker", "pause coordinator"]
 LOST_CONNECTION = (OSError, http.client.HTTPException)
 
 
@@ -79,6 +81,8 @@ def inject(fault, cluster, registries, progress):
                 return len(partition.isr) == 3 and partition
 
             victim = cluster.brokers[eventually(in_sync).leader]
+            if fault.endswith("coordinator"):
+                victim = cluster.brokers[client.coordinator(transactional_id("_schemas"), TRANSACTION_COORDINATOR).id]
     harm, cure = (victim.pause, victim.resume) if fault.startswith("pause") else (victim.kill, victim.start)
     harm()
     progress()

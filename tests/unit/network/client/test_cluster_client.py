@@ -188,6 +188,44 @@ def test_a_broker_that_hangs_is_given_up_for_another(cluster: Cluster) -> None:
     assert {0, 1} <= set(cluster.asked("Metadata"))
 
 
+CALLS_BY_ROLE = {
+    "leader": lambda client, ms: client.call_leader("t", 0, ListGroupsRequest(), ms),
+    "controller": lambda client, ms: client.call_controller(ListGroupsRequest(), ms),
+    "coordinator": lambda client, ms: client.call_coordinator("g", 0, ListGroupsRequest(), ms),
+}
+
+
+@pytest.mark.parametrize("role", CALLS_BY_ROLE)
+def test_the_call_after_a_timeout_finds_the_successor_of_a_broker_that_hangs(cluster, role):
+    call = CALLS_BY_ROLE[role]
+    with cluster.client(request_timeout_ms=3_000) as client:
+        client.brokers()
+        call(client, 20_000)
+        cluster.hanging = {0}
+        setattr(cluster, role, 1)
+        with pytest.raises(ClusterUnavailable):
+            call(client, 500)
+        call(client, 20_000)
+    assert cluster.asked("ListGroups")[-1] == 1
+
+
+def test_a_lookup_that_outlasts_its_call_serves_the_next_call(cluster):
+    """Otherwise every short call would spend its time on the bootstrap server that hangs."""
+    cluster.hanging, cluster.coordinator = {0}, 1
+    respond = cluster.FindCoordinator
+
+    def respond_once(broker, request):
+        cluster.silent = True
+        return respond(broker, request)
+
+    cluster.FindCoordinator = respond_once
+    bootstrap = [f"127.0.0.1:{port}" for port in cluster.ports]
+    with ClusterClient(bootstrap, "tool", cluster.clock, request_timeout_ms=6_000) as client:
+        with pytest.raises(ClusterUnavailable):
+            client.call_coordinator("g", 0, ListGroupsRequest(), 100)
+        assert client.coordinator("g").id == 1
+
+
 def test_no_broker_at_all(cluster: Cluster) -> None:
     for server in cluster.servers:
         server.shutdown()
