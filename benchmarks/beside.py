@@ -73,6 +73,7 @@ TOPIC_CONFIGS: dict[str, dict[str, str]] = {
 SETTINGS = {"log.cleaner.backoff.ms": "200", "log.segment.bytes": str(64 << 20), "log.retention.bytes": str(128 << 20)}
 _TOPIC_RESOURCE = 2
 _WAIT_S = 300.0
+_MAX_COMPACTED_MB = 2048
 Figures = dict[str, float]
 
 
@@ -182,6 +183,10 @@ def in_bulk(connection: Connection, seconds: float) -> Figures:
     return {"MB/s": count / took}
 
 
+class _EndedEarlyError(RuntimeError):
+    """The cleaner was idle for a part of the measurement."""
+
+
 class Bench:
     """One broker with its topics."""
 
@@ -220,7 +225,19 @@ class Bench:
             work(self._connection, 1.0)
 
     def measure(self, work: str) -> Figures:
-        """Figures of the foreground, and how fast what ran beside it was. Raises RuntimeError if it ended before."""
+        """Figures of the foreground, and how fast what ran beside it was.
+
+        A sample that outlasts its compaction is discarded, and the log is doubled. Raises RuntimeError at the limit.
+        """
+        while True:
+            try:
+                return self._sample(work)
+            except _EndedEarlyError:
+                if 2 * self._compacted_mb > _MAX_COMPACTED_MB:
+                    raise
+                self._compacted_mb *= 2
+
+    def _sample(self, work: str) -> Figures:
         with self._beside(work) as finish:
             time.sleep(0.5)
             used = self._used()
@@ -261,7 +278,7 @@ class Bench:
 
         def finish() -> float:
             if self._size() < size / 2:
-                raise RuntimeError("the compaction ended before the measurement; give it more megabytes")
+                raise _EndedEarlyError(f"the compaction of {self._compacted_mb} MB ended before the measurement")
             while self._size() > size / 2:
                 if time.perf_counter() - began > _WAIT_S:
                     raise RuntimeError("the compaction does not end")
