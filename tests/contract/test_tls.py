@@ -163,6 +163,14 @@ def is_served(connection: Connection) -> bool:
     return not connection.call(ApiVersionsRequest(), 0).error_code
 
 
+def is_closed(connection: Connection) -> bool:
+    try:
+        is_served(connection)
+    except ConnectionFailed:
+        return True
+    return False
+
+
 def is_refused(secured: Secured, listener: str, wrap: SocketWrapper | None = None) -> bool:
     try:
         with secured.connect(listener, wrap) as connection:
@@ -392,8 +400,8 @@ def test_a_listener_comes_and_goes_while_the_broker_runs(secured: Secured) -> No
             assert is_served(guest)
             assert set_dynamic(secured, listeners(ports)) == 0
             assert wait_until(lambda: is_refused(with_extra, EXTRA, wrap), CLOCK, WAIT_MS)
-            with pytest.raises(ConnectionFailed):
-                is_served(guest)
+            # The acceptor closes the port first; each network thread then closes its own connections.
+            assert wait_until(partial(is_closed, guest), CLOCK, WAIT_MS)
         assert is_served(bystander)
 
 
