@@ -31,6 +31,8 @@ _SETTINGS = {
     "heartbeat.interval.ms": 10_000,
     "reconnect.backoff.ms": 1000,
     "retry.backoff.ms": 1000,
+    # librdkafka can deadlock when it rebootstraps: see "Client limitations" in docs/development/campaign.md.
+    "metadata.recovery.strategy": "none",
 }
 
 
