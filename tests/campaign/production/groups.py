@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
-from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka import Consumer, Message, TopicPartition
 
 from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.offset_fetch import OffsetFetchRequest
@@ -31,9 +31,9 @@ _SETTINGS = {
     "heartbeat.interval.ms": 10_000,
     "reconnect.backoff.ms": 1000,
     "retry.backoff.ms": 1000,
-    # librdkafka can deadlock when it rebootstraps: see "Client limitations" in docs/development/campaign.md.
-    "metadata.recovery.strategy": "none",
+    "statistics.interval.ms": 10_000,
 }
+_SILENT_POLLS = 60
 
 
 class _Member:
@@ -44,15 +44,50 @@ class _Member:
         self.positions = dict.fromkeys(self.places, 0)
         self.committed = dict.fromkeys(self.places, 0)
         self._history = history
-        self._committing = False
-        self.consumer = Consumer(settings | {"on_commit": self._on_commit})
-        self.consumer.subscribe([topic.name for topic in topics])
+        self._settings = settings
+        self._topics = [topic.name for topic in topics]
+        self._subscribe()
+
+    def _subscribe(self) -> None:
+        self._committing = self._assigned = False
+        self._silent_polls = 0
+        self.consumer = Consumer(self._settings | {"on_commit": self._on_commit, "stats_cb": self._on_statistics})
+        self.consumer.subscribe(self._topics, on_assign=self._on_assign, on_revoke=self._on_revoke)
+
+    def poll(self) -> list[Message]:
+        self._silent_polls += 1
+        return self.consumer.consume(10_000, 0)
+
+    @property
+    def is_deadlocked(self) -> bool:
+        """librdkafka's main thread emits statistics whatever the brokers do, so an outage never counts."""
+        return self._silent_polls > _SILENT_POLLS
+
+    def replace_consumer(self) -> None:
+        self.start_closing()
+        self._subscribe()
+
+    def start_closing(self) -> threading.Thread:
+        """The thread never ends if the consumer is deadlocked."""
+        thread = threading.Thread(target=self.consumer.close, daemon=True)
+        thread.start()
+        return thread
 
     def commit(self) -> None:
+        """Waits for an assignment: a commit during a rebalance is rejected, and librdkafka then joins again."""
         offsets = [TopicPartition(*place, at) for place, at in self.positions.items() if at > self.committed[place]]
-        if offsets and not self._committing:
+        if offsets and self._assigned and not self._committing:
             self._committing = True
             self.consumer.commit(offsets=offsets, asynchronous=True)
+
+    def _on_statistics(self, _: str) -> None:
+        self._silent_polls = 0
+
+    def _on_assign(self, *_: object) -> None:
+        self._assigned = True
+
+    def _on_revoke(self, *_: object) -> None:
+        self._assigned = False
 
     def _on_commit(self, error: object, partitions: list[TopicPartition]) -> None:
         self._committing = False
@@ -81,7 +116,7 @@ class Groups(ClientLoop):
 
     def _step(self) -> None:
         for member in self._members.values():
-            for message in member.consumer.consume(10_000, 0):
+            for message in member.poll():
                 if error := message.error():
                     self.errors[error.name()] += 1
                     continue
@@ -90,6 +125,9 @@ class Groups(ClientLoop):
                 self.consumed.add(Row(place, offset, writer, number, message.key(), digest(message.value())))
                 member.positions[place] = max(member.positions[place], offset + 1)
             member.commit()
+            if member.is_deadlocked:
+                self.errors["deadlocked"] += 1
+                member.replace_consumer()
 
     def behind(self, ends: dict[Place, int]) -> list[Place]:
         """Partitions whose group has not committed these offsets yet."""
@@ -115,9 +153,7 @@ class Groups(ClientLoop):
     def close(self) -> None:
         """A consumer that hangs while it closes is counted and abandoned."""
         self.stop()
-        closing = [threading.Thread(target=member.consumer.close, daemon=True) for member in self._members.values()]
+        closing = [member.start_closing() for member in self._members.values()]
         self._members = {}
-        for thread in closing:
-            thread.start()
         wait_until(lambda: not any(thread.is_alive() for thread in closing), CLOCK, 60_000, 200)
         self.errors.update("did not close" for thread in closing if thread.is_alive())
