@@ -9,7 +9,7 @@ from confluent_kafka import Producer
 from odradek.dev.polling import wait_until
 from tests.campaign.checker import History
 from tests.campaign.production import groups
-from tests.campaign.production.plan import Topic
+from tests.campaign.production.plan import Topic, record_id
 from tests.support.cluster import CLOCK
 
 TOPIC = Topic("app-0", 1, ("librdkafka", "none"), {})
@@ -25,7 +25,6 @@ def cluster(make_cluster):
 def readers(cluster, monkeypatch):
     """One group that has read and committed offset 0."""
     monkeypatch.setattr(groups, "_SILENT_POLLS", 4)
-    monkeypatch.setattr(groups, "parse_id", lambda text: ("writer", int(text)))
     monkeypatch.setitem(groups._SETTINGS, "statistics.interval.ms", 100)
     monkeypatch.setitem(groups._SETTINGS, "fetch.wait.max.ms", 100)
     write(cluster, 0)
@@ -40,7 +39,7 @@ def readers(cluster, monkeypatch):
 
 def write(cluster, number):
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
-    producer.produce(TOPIC.name, b"value", partition=0, headers={"id": str(number)})
+    producer.produce(TOPIC.name, b"value", partition=0, headers={"id": record_id("writer", number)})
     assert producer.flush(30) == 0
 
 
