@@ -322,15 +322,22 @@ class _Loader:
             except OffsetsOutOfOrderError as error:
                 logger.warning("%s: emptying segment %d: %s", self.tp, segment.base_offset, error)
                 salvage_tail(segment.records, 0)
+                self._remove_segments_after(segment)
                 cut = segment.truncate_to(segment.base_offset)
             if cut:
-                self._delete_later(pending[number + 1 :])
                 segment.flush()  # or another power failure could bring back what was cut
                 break
             if self.gap_offset is None and number + 1 < len(pending):
                 self._look_for_gap(segment, pending[number + 1])
         if self.options.on_progress is not None:
             self.options.on_progress(0, done)
+
+    def _remove_segments_after(self, damaged: LogSegment) -> None:
+        """Call this before truncating `damaged`: after a crash, only its damage shows that the later ones must go."""
+        if later := self.segments.from_floor(damaged.base_offset)[1:]:
+            self._delete_later(later)
+        else:
+            fsync_directory(self.directory)  # a killed recovery may have removed them without syncing
 
     def _look_for_gap(self, segment: LogSegment, following: LogSegment) -> None:
         end = segment.read_next_offset()
@@ -348,7 +355,8 @@ class _Loader:
             segment.base_offset,
             self.env.clock.wall_ms(),
         )
-        cut = recover_segment(segment, producers, self.epochs, is_in_tail=is_in_tail)
+        before_cut = self._remove_segments_after if is_in_tail else None
+        cut = recover_segment(segment, producers, self.epochs, is_in_tail=is_in_tail, before_cut=before_cut)
         # Not synced: if it is lost or torn at another crash, this is done again.
         producers.take_snapshot(sync=False)
         return cut

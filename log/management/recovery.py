@@ -31,7 +31,7 @@ from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.validation import AppendOrigin
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
 
 logger = logging.getLogger("log.management.recovery")
 
@@ -45,6 +45,7 @@ def recover_segment(
     epochs: LeaderEpochCache | None,
     *,
     is_in_tail: bool,
+    before_cut: Callable[[LogSegment], None] | None = None,
 ) -> int:
     """Check every batch, cut the log behind the last good one, and rebuild the three indexes. Returns the bytes cut.
 
@@ -53,6 +54,7 @@ def recover_segment(
     increase; here what stands before the fault is kept.) Raises `SegmentOffsetOverflowError`, `OSError`.
 
     `is_in_tail`: all later segments will be recovered too. Only then are `epochs` corrected, which drops later ones.
+    `before_cut` is called while the invalid bytes are still in the segment.
     """
     segment.prepare_recovery()
     scan = _Scan(segment, producers, epochs, is_in_tail)
@@ -65,6 +67,8 @@ def recover_segment(
         logger.warning("%s: truncating %d bytes after the last complete batch", segment.path, cut)
         if not is_in_tail or not is_torn_write(segment.records, scan.valid, segment.config.max_message_bytes):
             salvage_tail(segment.records, scan.valid)
+        if before_cut is not None:
+            before_cut(segment)
     segment.finish_recovery(scan.valid, TimestampOffset(scan.max_timestamp, scan.offset_of_max_timestamp))
     if scan.new_epochs and epochs is not None:
         epochs.flush()
