@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptIndexError, OffsetsOutOfOrderError
+from odradek.log.files._rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
 from odradek.log.files._start_checkpoint import START_CHECKPOINT, read_start, remove_start
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords
@@ -194,7 +195,9 @@ class _Loader:
         swaps: list[str] = []
         cleaned: list[str] = []
         for name in file_names(self.directory):
-            if name.endswith(DELETED_SUFFIX) and not name.endswith(".checkpoint.deleted"):
+            if is_rebuild_marker(name):
+                discard_rebuild(self.directory, name)
+            elif name.endswith(DELETED_SUFFIX) and not name.endswith(".checkpoint.deleted"):
                 unlink_if_exists(self._in_dir(name))
             elif name.endswith(CLEANED_SUFFIX):
                 cleaned.append(name)
@@ -255,20 +258,26 @@ class _Loader:
     def _load_segment(self, base_offset: int, end_offset: int | None, names: set[str]) -> LogSegment:
         """Open a segment; rebuild its indexes if they are missing or can't be right."""
         missing = [suffix for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX) if f"{base_offset:020d}{suffix}" not in names]
-        segment = self._open_segment(base_offset)
         if self.deleting:
-            return segment
+            return self._open_segment(base_offset)
+        is_unflushed = not self.options.clean and (end_offset is None or end_offset > self.options.recovery_point)
+        if missing and not is_unflushed:
+            begin_rebuild(self.directory, base_offset)  # opening creates the missing files
+        segment = self._open_segment(base_offset)
         try:
             if missing:
                 raise CorruptIndexError(f"{', '.join(missing)} missing")
             segment.check_indexes(end_offset)
             segment.txn_index.check()
         except CorruptIndexError as error:
-            if not self.options.clean and (end_offset is None or end_offset > self.options.recovery_point):
+            if is_unflushed:
                 return segment  # It will be recovered anyway.
             logger.warning("%s: rebuilding the indexes of segment %d: %s", self.tp, base_offset, error)
+            if not missing:
+                begin_rebuild(self.directory, base_offset)
             self._recover_segment(segment, is_in_tail=False)
             segment.flush()  # no later flush covers it
+            end_rebuild(self.directory, base_offset)
         return segment
 
     def _open_segment(self, base_offset: int) -> LogSegment:
