@@ -35,6 +35,7 @@ __all__ = ["ClusterClient", "ClusterMetadata", "ClusterUnavailable", "Unsupporte
 GROUP_COORDINATOR = 0
 TRANSACTION_COORDINATOR = 1
 
+_FORGOTTEN = -2  # in place of the controller's id; -1 means that the cluster has none
 _WRONG_CONTROLLER = frozenset({ErrorCode.NOT_CONTROLLER})
 _WRONG_LEADER = frozenset(
     {
@@ -404,14 +405,14 @@ class ClusterClient:
         return found
 
     def _controller(self) -> BrokerAddress:
-        brokers = self.brokers()
+        brokers = self.metadata([]).brokers if self._controller_id == _FORGOTTEN else self.brokers()
         found = brokers.get(self._controller_id)
         if found is None:
             raise ConnectionFailed("the cluster has no controller at the moment")
         return found
 
     def _forget_controller(self) -> None:
-        self._controller_id = -1
+        self._controller_id = _FORGOTTEN
 
     def _leader(self, topic: str, partition: int) -> BrokerAddress:
         known = self.topic(topic)

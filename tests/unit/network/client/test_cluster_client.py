@@ -209,6 +209,22 @@ def test_the_call_after_a_timeout_finds_the_successor_of_a_broker_that_hangs(clu
     assert cluster.asked("ListGroups")[-1] == 1
 
 
+@pytest.mark.parametrize("role", CALLS_BY_ROLE)
+def test_the_call_after_a_timeout_does_not_begin_with_a_failed_attempt(cluster, role, monkeypatch):
+    """That attempt would cost a backoff, and its error would be reported in place of a later timeout."""
+    call = CALLS_BY_ROLE[role]
+    with cluster.client() as client:
+        client.brokers()
+        call(client, 20_000)
+        cluster.hanging = {0}
+        with pytest.raises(ClusterUnavailable):
+            call(client, 500)
+        cluster.hanging, pauses = set(), []
+        monkeypatch.setattr(client, "_pause", pauses.append)
+        call(client, 20_000)
+    assert pauses == []
+
+
 def test_a_lookup_that_outlasts_its_call_serves_the_next_call(cluster):
     """Otherwise every short call would spend its time on the bootstrap server that hangs."""
     cluster.hanging, cluster.coordinator = {0}, 1
