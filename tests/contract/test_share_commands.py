@@ -27,7 +27,8 @@ class Queue:
     def __init__(self, cluster):
         self.cluster, broker = cluster, cluster.brokers[0]
         self.topic, self.group = wire.create_topic(cluster, configs={"retention.ms": "-1"}), wire.fresh_name("queue")
-        wire.produce(broker, self.topic, wire.batch([b"job"] * RECORDS, timestamps=range(1000, 1000 + RECORDS)))
+        jobs = wire.batch([b"job"] * RECORDS, timestamps=range(1000, 1000 + RECORDS))
+        assert wire.produce(broker, self.topic, jobs).error_code == 0
         self.groups("reset-offsets", self.group, "--share", "--topic", self.topic, "--to-offset", "3", "--execute")
         self.member = ShareMember(broker, self.group, self.topic)
         self.member.acquire()

@@ -100,6 +100,12 @@ def wait_for_leaders(cluster: Cluster, name: str, partitions: int) -> None:
                 break
             assert time.monotonic() < deadline, f"{name} has no leaders: {topic}"
             pause()
+        if "process.roles" in broker.settings:
+            # In KRaft mode, Metadata names a leader before that broker has created its replica.
+            for number in (p.partition_index for p in topic.partitions if p.leader_id == broker.broker_id):
+                while code := list_offset(broker, name, -1, partition=number).error_code:
+                    assert time.monotonic() < deadline, f"{name}-{number} is not served: {ErrorCode.of(code).name}"
+                    pause()
 
 
 def batch(
