@@ -16,7 +16,7 @@ from odradek.log.files.segment import LogSegment
 from odradek.log.local_log import LogEnvironment
 from odradek.log.management.loader import LoadOptions, open_log
 from odradek.log.partition_log import PartitionLog
-from odradek.log.records.record import Record, iter_records
+from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from odradek.log.records.validation import AppendOrigin, check_for_follower
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SeededChance
@@ -92,6 +92,14 @@ def contents(
             found.extend((r.offset, r.value) for r in iter_records(one) if r.offset >= wanted)
         offset = batches[-1].last_offset + 1
     return found
+
+
+def end_transaction(log: PartitionLog, producer: int, how: ControlType) -> None:
+    append_as_leader(log, build_end_txn_marker(producer, 0, EndTxnMarker(how, 0), 0), 0, AppendOrigin.COORDINATOR)
+
+
+def files_of(harness: Harness) -> dict[str, bytes]:
+    return {p.name: p.read_bytes() for p in harness.partition_dir.iterdir()}
 
 
 def segment_bases(log: PartitionLog) -> list[int]:

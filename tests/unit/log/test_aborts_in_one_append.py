@@ -6,10 +6,9 @@ import pytest
 
 from odradek.log.appends import append_as_follower, append_as_leader
 from odradek.log.files.txn_index import ENTRY
-from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
-from odradek.log.records.validation import AppendOrigin
+from odradek.log.records.record import ControlType
 from tests.support.memory_store import MemoryStore
-from tests.unit.log.harness import batch
+from tests.unit.log.harness import batch, end_transaction
 from tests.unit.log.remote.replicas import Replica
 
 END = 60
@@ -37,10 +36,6 @@ def leader_of_short_transactions(directory, seed):
     for producer in range(len(sequences)):
         end_transaction(log, producer, ControlType.ABORT)
     return leader
-
-
-def end_transaction(log, producer, how):
-    append_as_leader(log, build_end_txn_marker(producer, 0, EndTxnMarker(how, 0), 0), 0, AppendOrigin.COORDINATOR)
 
 
 def spans(transactions):

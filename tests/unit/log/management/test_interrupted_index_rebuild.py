@@ -7,10 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log.appends import append_as_leader
-from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
-from odradek.log.records.validation import AppendOrigin
-from tests.unit.log.harness import Harness, append
+from odradek.log.records.record import ControlType
+from tests.unit.log.harness import Harness, append, end_transaction
 
 INDEXES = (".index", ".timeindex", ".txnindex")
 MARKER = ".rebuild.deleted"
@@ -79,8 +77,7 @@ def test_a_power_loss_at_each_step_of_a_rebuild(tmp_path, monkeypatch, damage):
     log.roll()
     for sequence in range(2):
         append(log, b"aborted", transactional=True, producer_id=7, producer_epoch=0, base_sequence=sequence)
-        marker = build_end_txn_marker(7, 0, EndTxnMarker(ControlType.ABORT, 0), 0)
-        append_as_leader(log, marker, 0, AppendOrigin.COORDINATOR)
+        end_transaction(log, 7, ControlType.ABORT)
     segment = Path(log.active_segment.path)
     log.roll()
     harness.stop(log)

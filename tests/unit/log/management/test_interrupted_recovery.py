@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from tests.unit.log.harness import Harness, append, batch, contents
+from tests.unit.log.harness import Harness, append, batch, contents, files_of
 
 RECORDS = 60
 BATCH_BYTES = len(batch(b"value 00"))
@@ -23,7 +23,7 @@ def open_with_states(harness, **options):
 
     def record(frame, event, function):
         if event == "c_call" and function.__module__ == "posix":
-            files = {path.name: path.read_bytes() for path in harness.partition_dir.iterdir()}
+            files = files_of(harness)
             if files not in states:
                 states.append(files)
 

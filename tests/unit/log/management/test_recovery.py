@@ -18,7 +18,7 @@ from odradek.log.records.batch import HEADER_SIZE
 from odradek.log.records.record import Record
 from odradek.log.tools.verify import Severity, Verifier
 from tests.support.batches import build_batch
-from tests.unit.log.harness import Harness, append, batch, contents, index_entries, segment_bases
+from tests.unit.log.harness import Harness, append, batch, contents, files_of, index_entries, segment_bases
 
 
 @pytest.fixture
@@ -32,10 +32,6 @@ def fill(harness: Harness, count: int = 40) -> list[tuple[int, bytes | None]]:
         append(log, b"value %d" % i, timestamp=1000 + i)
     harness.stop(log)
     return [(i, b"value %d" % i) for i in range(count)]
-
-
-def files_of(harness: Harness) -> dict[str, bytes]:
-    return {p.name: p.read_bytes() for p in harness.partition_dir.iterdir()}
 
 
 def last_log(harness: Harness) -> Path:
