@@ -31,6 +31,7 @@ from odradek.network.protocol.messages.produce import (
 )
 from tests.support.batches import iter_batches
 from tests.support.cluster import CLOCK, Broker, Cluster
+from tests.support.polling import eventually
 
 TIMEOUT_MS = 30_000
 PRODUCE_VERSION = 9
@@ -101,11 +102,17 @@ def wait_for_leaders(cluster: Cluster, name: str, partitions: int) -> None:
             assert time.monotonic() < deadline, f"{name} has no leaders: {topic}"
             pause()
         if "process.roles" in broker.settings:
-            # In KRaft mode, Metadata names a leader before that broker has created its replica.
             for number in (p.partition_index for p in topic.partitions if p.leader_id == broker.broker_id):
-                while code := list_offset(broker, name, -1, partition=number).error_code:
-                    assert time.monotonic() < deadline, f"{name}-{number} is not served: {ErrorCode.of(code).name}"
-                    pause()
+                _wait_until_served(broker, name, number, deadline - time.monotonic())
+
+
+def _wait_until_served(leader: Broker, name: str, partition: int, timeout_s: float) -> None:
+    """In KRaft mode, Metadata names a leader before that broker has created its replica."""
+
+    def error() -> ErrorCode:
+        return ErrorCode.of(list_offset(leader, name, -1, partition=partition).error_code)
+
+    eventually(lambda: error() == ErrorCode.NONE, lambda: f"{name}-{partition} responds {error().name}", timeout_s)
 
 
 def batch(
