@@ -15,10 +15,23 @@ from tests.cluster.test_consume_protocols import Group
 from tests.reference import kafka, kraft
 from tests.support import wire
 from tests.support.commands import run
+from tests.support.consumer_member import groups_everywhere, wait_assignable
 from tests.support.polling import eventually
+from tests.support.share_groups import wait_for_coordinators
 from tests.support.share_member import ACCEPT, ShareMember
 
 RECORDS = 10
+
+
+def create_known_topic(cluster, partitions=1, **options):
+    """A new topic that each group coordinator knows. Kafka's learn of it later than its Metadata responses do."""
+    topic, broker = wire.create_topic(cluster, partitions=partitions, **options), cluster.brokers[0]
+    if broker.kind == "kafka":
+        groups = groups_everywhere(int(broker.settings["offsets.topic.num.partitions"]))
+        with wire.connected(broker) as connection:
+            wait_for_coordinators(cluster, connection, groups)
+            wait_assignable(connection, groups, [topic], partitions)
+    return topic
 
 
 class Queue:
@@ -26,7 +39,7 @@ class Queue:
 
     def __init__(self, cluster):
         self.cluster, broker = cluster, cluster.brokers[0]
-        self.topic, self.group = wire.create_topic(cluster, configs={"retention.ms": "-1"}), wire.fresh_name("queue")
+        self.topic, self.group = create_known_topic(cluster, configs={"retention.ms": "-1"}), wire.fresh_name("queue")
         jobs = wire.batch([b"job"] * RECORDS, timestamps=range(1000, 1000 + RECORDS))
         assert wire.produce(broker, self.topic, jobs).error_code == 0
         self.groups("reset-offsets", self.group, "--share", "--topic", self.topic, "--to-offset", "3", "--execute")
@@ -126,10 +139,8 @@ def test_export_and_import_keep_the_types_apart(queue):
 
 def test_delete_offsets_and_the_group(queue):
     queue.member.leave()
-    other = wire.create_topic(queue.cluster, partitions=2)
-    # Kafka's group coordinator learns of a topic later than its Metadata responses do.
-    reset = ("groups", "reset-offsets", queue.group + "-other", "--share", "--topic", other, "--to-offset", "0")
-    eventually(lambda: queue.run(*reset, "--execute").code == 0, "the coordinator to know the topic")
+    other = create_known_topic(queue.cluster, partitions=2)
+    queue.groups("reset-offsets", queue.group + "-other", "--share", "--topic", other, "--to-offset", "0", "--execute")
     done = queue.run("groups", "delete-offsets", queue.group, "--topic", f"{other}:0")
     assert (done.code, "deleted by topic" in done.err) == (2, True)
     done = queue.run("groups", "delete-offsets", queue.group, "--topic", other)

@@ -29,7 +29,7 @@ from tests.support import consumer_member
 from tests.support.batches import iter_batches
 from tests.support.cluster import CLOCK
 from tests.support.polling import eventually
-from tests.support.share_groups import RawShareMember, alter, delete_offsets, describe, offsets
+from tests.support.share_groups import RawShareMember, alter, delete_offsets, describe, offsets, wait_for_coordinators
 from tests.support.wire import TIMEOUT_MS, batch, connected, create_topic, fresh_name, produce
 
 TOPIC, BROKER, GROUP = 2, 4, 32
@@ -39,11 +39,8 @@ NOT_STARTED = (-1, -1)
 @pytest.fixture(scope="module")
 def wire(kafka4):
     """A connection to a broker whose group coordinator is loaded."""
-    with kafka4.client() as client:
-        client.coordinator("any")
     with connected(kafka4.brokers[0]) as connection:
-        for group in consumer_member.groups_everywhere(3):
-            eventually(lambda group=group: describe(connection, group).error_code == E.GROUP_ID_NOT_FOUND)
+        wait_for_coordinators(kafka4, connection, consumer_member.groups_everywhere(3))
         yield connection
 
 

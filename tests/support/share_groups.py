@@ -86,6 +86,14 @@ def describe(connection, group):
     return connection.call(describe_request(group), 1, TIMEOUT_MS).groups[0]
 
 
+def wait_for_coordinators(cluster, connection, unused_groups):
+    """Until `__consumer_offsets` exists and the only broker has loaded the partitions of these groups."""
+    with cluster.client() as client:
+        client.coordinator("any")
+    for group in unused_groups:
+        eventually(lambda group=group: describe(connection, group).error_code == E.GROUP_ID_NOT_FOUND)
+
+
 def offsets(connection, group, topics=None, version=1):
     """(start offset, lag) by (topic, partition)."""
     (found,) = connection.call(offsets_request(group, topics), version, TIMEOUT_MS).groups
