@@ -8,6 +8,8 @@ state (KIP-704); 7 whether a KRaft controller sends it.
 
 from __future__ import annotations
 
+import logging
+
 from odradek.broker.replication.become_leader_or_follower import leader_and_isr_error
 from odradek.broker.replication.partition import Partition
 from odradek.broker.requests._named_topics import report_internal_topics
@@ -17,6 +19,8 @@ from odradek.broker.requests.registry import Call, api
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrRequest, LeaderAndIsrResponse
+
+logger = logging.getLogger("broker.replication.become_leader_or_follower")
 
 
 def _error_form(call: Call[LeaderAndIsrRequest], code: ErrorCode, message: str | None) -> LeaderAndIsrResponse:
@@ -49,11 +53,17 @@ def elected(broker: BrokerContext, topic: str, index: int, partition: Partition)
     """Tell the coordinator that lives in a partition of its topic that this broker leads it now."""
     hooks = broker.coordinator_hooks.get(topic)
     if hooks is not None:
-        hooks.on_election(index, partition.leader_epoch)
+        try:
+            hooks.on_election(index, partition.leader_epoch)
+        except Exception:  # the request has other partitions
+            logger.exception("%s-%d: the coordinator cannot take over", topic, index)
 
 
 def resigned(broker: BrokerContext, topic: str, index: int, leader_epoch: int | None) -> None:
     """Tell the coordinator that this broker does not lead the partition any more; `None`: whatever the epoch."""
     hooks = broker.coordinator_hooks.get(topic)
     if hooks is not None:
-        hooks.on_resignation(index, leader_epoch)
+        try:
+            hooks.on_resignation(index, leader_epoch)
+        except Exception:  # the request has other partitions
+            logger.exception("%s-%d: the coordinator cannot resign", topic, index)

@@ -1,7 +1,8 @@
 """LeaderAndIsr and StopReplica: the controller tells this broker which partitions it leads, follows or drops.
 
 Order within one LeaderAndIsr: sort the partitions by what must be done, all leaders, then all followers, then fetchers,
-then the coordinators' hooks; all under the replica state change lock.
+then the coordinators' hooks; all under the replica state change lock. An error of one partition, whatever its kind,
+is that partition's result and does not affect the others.
 """
 
 from __future__ import annotations
@@ -92,10 +93,13 @@ class RoleChanges:
             leaders: list[_Change] = []
             followers: list[_Change] = []
             for topic_id, tp, state in leader_and_isr_states(request, version):
-                change = self._classify(tp, topic_id, state, errors)
-                if change is None:
+                try:
+                    change = self._classify(tp, topic_id, state, errors)
+                except Exception as error:
+                    errors[(topic_id, tp)] = self._take_out(tp, error)
                     continue
-                (leaders if state.leader == manager.broker_id else followers).append(change)
+                if change is not None:
+                    (leaders if state.leader == manager.broker_id else followers).append(change)
             new_leaders, newly = self._make_leaders(leaders, errors)
             new_followers = self._make_followers(followers, errors)
             manager.log_dir_moves.go_on(change.partition for change in [*leaders, *followers])
@@ -157,8 +161,8 @@ class RoleChanges:
                 if partition.make_leader(state, topic_id):
                     newly.append(partition)
                 done.append(partition)
-            except (StorageError, OSError) as error:
-                self._storage_failure(partition, topic_id, error, errors)
+            except Exception as error:
+                errors[(topic_id, partition.topic_partition)] = self._take_out(partition.topic_partition, error)
         return done, newly
 
     def _make_followers(
@@ -177,8 +181,8 @@ class RoleChanges:
                     # The epoch stays as it is, so the same request counts as newer once the leader is known.
                     logger.info("%s: leader %d is not known to be alive", partition.topic_partition, state.leader)
                     partition.ensure_log(state, topic_id)
-            except (StorageError, OSError) as error:
-                self._storage_failure(partition, topic_id, error, errors)
+            except Exception as error:
+                errors[(topic_id, partition.topic_partition)] = self._take_out(partition.topic_partition, error)
         manager.fetchers.remove([partition.topic_partition for partition in fetch_again])
         for partition in fetch_again:
             manager.delayed.check_produce_and_fetch(partition.topic_partition)
@@ -203,18 +207,24 @@ class RoleChanges:
             )
         fetchers.add(states)
 
-    def _storage_failure(
-        self,
-        partition: Partition,
-        topic_id: bytes,
-        error: Exception,
-        errors: dict[tuple[bytes, TopicPartition], ErrorCode],
-    ) -> None:
-        tp = partition.topic_partition
-        logger.error("%s: log directory failure; marking the partition offline", tp, exc_info=error)
-        partition.clear()
-        self._manager.mark_offline(tp)
-        errors[(topic_id, tp)] = ErrorCode.KAFKA_STORAGE_ERROR
+    def _take_out(self, tp: TopicPartition, error: Exception) -> ErrorCode:
+        """End the former role of a partition that could not take its new one, and return its error. Its files stay.
+
+        A storage error keeps it offline until the broker restarts. After any other, the next LeaderAndIsr tries again.
+        """
+        manager = self._manager
+        manager.fetchers.remove([tp])
+        manager.log_dir_moves.stop([tp])
+        partition = manager.partitions.get(tp)
+        if partition is not None:
+            partition.clear()
+        if isinstance(error, StorageError | OSError):
+            logger.error("%s: log directory failure; marking the partition offline", tp, exc_info=error)
+            manager.mark_offline(tp)
+        else:
+            logger.error("%s: cannot become leader or follower; this broker does not serve it", tp, exc_info=error)
+        manager.delayed.check_produce_and_fetch(tp)
+        return _code_of(error)
 
     # ------------------------------------------------------------------ StopReplica
 
@@ -265,24 +275,24 @@ class RoleChanges:
         manager.fetchers.remove(list(accepted))
         manager.log_dir_moves.stop(accepted)
         for tp, (_, delete) in accepted.items():
-            if delete:
-                manager.remove_partition(tp)
-        manager.forget_topics({tp.topic for tp, (_, delete) in accepted.items() if delete})
-        for tp in accepted:
-            manager.delayed.check_produce_and_fetch(tp)
-        for tp, (_, delete) in accepted.items():
-            if not delete:
-                continue
             try:
-                manager.log_manager.async_delete(tp, is_future=True)
-                manager.log_manager.async_delete(tp)
+                if delete:
+                    manager.remove_partition(tp)
+                manager.delayed.check_produce_and_fetch(tp)
+                if delete:
+                    manager.log_manager.async_delete(tp, is_future=True)
+                    manager.log_manager.async_delete(tp)
             except Exception as error:
-                code, _ = error_of(error)
-                logger.error("%s: cannot delete its log", tp, exc_info=error)
-                errors[tp] = ErrorCode.KAFKA_STORAGE_ERROR if isinstance(error, OSError) else code
+                logger.error("%s: cannot %s", tp, "delete its log" if delete else "stop", exc_info=error)
+                errors[tp] = _code_of(error)
+        manager.forget_topics({tp.topic for tp, (_, delete) in accepted.items() if delete})
 
     def _stop_idle_fetchers(self) -> None:
         self._manager.fetchers.shutdown_idle_threads()
+
+
+def _code_of(error: Exception) -> ErrorCode:
+    return ErrorCode.KAFKA_STORAGE_ERROR if isinstance(error, OSError) else error_of(error)[0]
 
 
 def leader_and_isr_states(
