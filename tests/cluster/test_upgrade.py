@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import json
 import os
 import runpy
+import shutil
 from pathlib import Path
 
 import pytest
-from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 import odradek
@@ -19,20 +21,23 @@ from odradek.log.records.record import iter_records
 from tests.support import release_data as data
 from tests.support import wire
 from tests.support.batches import iter_batches
-from tests.support.cluster import KAFKA4, ROOT, Cluster
+from tests.support.cluster import KAFKA4, ROOT, Cluster, running_cluster
 from tests.support.coordinators import GROUP, INTERNAL, coordinator_of
 from tests.support.offset_requests import commit_offset, fetch_offset
 from tests.support.polling import eventually
 from tests.support.raw_transactions import RawProducer
+from tests.support.registry import Rest
 from tests.support.release_data import TIMEOUT_S, read
 from tests.support.releases import (
     EMBEDDED_RELEASE,
     JAVA_RELEASE,
     KAFKA4_RELEASE,
     RELEASES,
+    TIERED_RELEASE,
     checksums,
     data_of,
     serving,
+    since,
     source_of,
 )
 from tests.support.replication import (
@@ -45,16 +50,19 @@ from tests.support.replication import (
     read_back,
     wait_in_sync,
 )
+from tests.support.tiering import folder_settings
 from tests.support.zookeeper import zookeeper_client
 
 pytestmark = pytest.mark.without_kafka4
 
 
-def check_contents(bootstrap):
-    """Everything that `release_data` wrote. Commits one more transaction."""
+def check_contents(bootstrap, release=JAVA_RELEASE):
+    """What `release_data` writes with every release. Commits one more transaction."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
     expected = {name: count for name, (count, _) in data.TOPICS.items()}
     expected |= {"__consumer_offsets": 2, "__transaction_state": 2}
+    if release in since(TIERED_RELEASE):
+        expected |= {data.TIERED: 1, "_schemas": 1}
 
     def in_sync():
         topics = admin.list_topics(timeout=TIMEOUT_S).topics.values()
@@ -93,8 +101,65 @@ def test_a_data_directory_opens_whole_without_java(tmp_path, monkeypatch, releas
     original = checksums(directory / "zookeeper" / "data")
     monkeypatch.setenv("ODRADEK_ZOOKEEPER_LIBS", str(tmp_path / "missing"))
     with odradek.Cluster(data.BROKERS, data.SETTINGS, data_dir=directory) as cluster:
-        check_contents(cluster.bootstrap_servers)
+        check_contents(cluster.bootstrap_servers, release)
     assert checksums(directory / "zookeeper" / "data") == original
+
+
+@pytest.mark.parametrize("release", since(TIERED_RELEASE))
+def test_a_tiered_topic_is_read_from_its_store_and_continues_there(tmp_path, release):
+    directory = data_of(release, tmp_path)
+    assert data.is_uploaded(directory, data.UPLOADED)
+    stored = checksums(directory / "remote-store" / "data")
+    with odradek.Cluster(data.BROKERS, data.SETTINGS | data.TIERING_SETTINGS, data_dir=directory) as cluster:
+        bootstrap = cluster.bootstrap_servers
+        assert read(bootstrap, data.TIERED, 0, "read_uncommitted") == data.HISTORY
+        added = [(data.HISTORY_END + number, b"new", b"%010000d" % number) for number in range(3)]
+        producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
+        for _, key, value in added:
+            producer.produce(data.TIERED, value, key)
+            assert producer.flush(TIMEOUT_S) == 0
+        eventually(lambda: data.is_uploaded(directory, data.HISTORY_END + 1))
+        assert read(bootstrap, data.TIERED) == data.COMMITTED_HISTORY + added
+    assert stored.items() < checksums(directory / "remote-store" / "data").items()
+
+
+@pytest.mark.parametrize("release", since(TIERED_RELEASE))
+def test_the_registry_keeps_its_schemas_settings_and_ids(tmp_path, release):
+    directory = data_of(release, tmp_path)
+    with odradek.Cluster(data.BROKERS, data.SETTINGS, data_dir=directory, schema_registry=True) as cluster:
+        registry = Rest(cluster.schema_registry.url)
+        assert registry.get("/subjects") == ["money", "orders-value", "payments-value"]
+        assert registry.get("/subjects?deletedOnly=true") == ["soft-deleted"]
+        *kept, _ = enumerate(data.SCHEMAS, 1)
+        for number, (subject, kind, schema, references) in kept:
+            found = registry.get(f"/schemas/ids/{number}")
+            assert (found["schema"] if kind == "PROTOBUF" else json.loads(found["schema"])) == schema
+            assert (found.get("schemaType", "AVRO"), found.get("references", [])) == (kind, references)
+            assert registry.get(f"/schemas/ids/{number}/subjects?deleted=true") == [subject]
+        assert registry.call("GET", f"/schemas/ids/{len(data.SCHEMAS)}").status == 404
+        assert registry.get("/subjects/orders-value/versions") == [1, 2]
+        assert registry.get("/config/orders-value")["compatibilityLevel"] == "FULL"
+        assert registry.get("/mode/money") == {"mode": "READONLY"}
+        assert registry.register("new", '"long"') == len(data.SCHEMAS) + 1
+
+
+@pytest.mark.parametrize("release", since(TIERED_RELEASE))
+@pytest.mark.parametrize("is_recreated", [False, True])
+def test_stored_offsets_belong_to_the_topic_with_their_id(tmp_path, release, is_recreated):
+    directory = data_of(release, tmp_path / "data")
+    arguments = ["zookeeper", "--port=0", f"--data-dir={directory / 'zookeeper'}"]
+    with serving(ROOT, tmp_path / "log", *arguments) as zookeeper:
+        if is_recreated:
+            with zookeeper_client(zookeeper) as client:
+                topic = json.loads(client.get("/brokers/topics/orders")[0])
+                topic["topic_id"] = base64.urlsafe_b64encode(b"another topic id").decode().rstrip("=")
+                client.set("/brokers/topics/orders", json.dumps(topic).encode())
+            for replica in list(directory.glob("broker-*/data/orders-*")):
+                shutil.rmtree(replica)
+        settings = data.SETTINGS | folder_settings(directory / "remote-store")
+        with running_cluster(["odradek"] * data.BROKERS, directory, zookeeper, settings) as cluster:
+            found = {group: fetch_offset(cluster, group, "orders") for group in data.GROUP_OFFSETS}
+    assert found == (dict.fromkeys(data.GROUP_OFFSETS, -1) if is_recreated else data.GROUP_OFFSETS)
 
 
 def container_log_dirs(volume, **environment):

@@ -1,4 +1,4 @@
-"""Programs written for the two previous releases, after `pip install --upgrade` from each."""
+"""Programs written for the earlier releases, after `pip install --upgrade` from each."""
 
 import ast
 import json
@@ -14,7 +14,7 @@ from odradek.spark_jobs.package import build_zip
 from tests.installation.environments import Environment, write
 from tests.installation.interface import documented_imports, listed
 from tests.site.test_start import ADDRESS
-from tests.support.releases import EMBEDDED_RELEASE, KAFKA4_RELEASE, source_of
+from tests.support.releases import EMBEDDED_RELEASE, KAFKA4_RELEASE, since, source_of
 
 pytestmark = pytest.mark.system
 
@@ -46,10 +46,10 @@ for name, fields in json.load(open(sys.argv[1])).items():
 print(json.dumps(missing))
 """
 
-only_the_last = pytest.mark.parametrize("commit", [KAFKA4_RELEASE], indirect=True, scope="module")
+below_odradek = pytest.mark.parametrize("commit", since(KAFKA4_RELEASE), indirect=True, scope="module")
 
 
-@pytest.fixture(scope="module", params=[KAFKA4_RELEASE, EMBEDDED_RELEASE])
+@pytest.fixture(scope="module", params=since(EMBEDDED_RELEASE))
 def commit(request):
     return request.param
 
@@ -64,7 +64,8 @@ def upgraded(commit, release, wheel, tmp_path_factory):
     environment = Environment(tmp_path_factory.mktemp("upgraded"))
     environment.install(release)
     shown = environment.evaluate("import broker.cli.main as main; print(main.__name__)")
-    assert shown == ("broker.cli.main" if commit == EMBEDDED_RELEASE else "odradek.broker.cli.main")
+    earlier_names = {EMBEDDED_RELEASE: "broker.cli.main", KAFKA4_RELEASE: "odradek.broker.cli.main"}
+    assert shown == earlier_names.get(commit, "odradek.cli.main")
     environment.install("--upgrade", wheel)
     return environment
 
@@ -105,13 +106,13 @@ def test_every_module_function_and_class_can_be_imported(commit, release, upgrad
     assert missing(upgraded, names, tmp_path) == (REMOVED if commit == EMBEDDED_RELEASE else set())
 
 
-@only_the_last
+@below_odradek
 def test_the_names_below_odradek_need_no_aliases(release, upgraded, tmp_path):
     names = released_names(release, (*PACKAGES, "odradek"), "odradek.")
     assert missing(upgraded, names, tmp_path, ODRADEK_NO_ALIASES="1") == set()
 
 
-@only_the_last
+@below_odradek
 def test_the_zip_for_spark_has_the_names_that_it_had(release, environment, tmp_path):
     names = released_names(release, ("log", "network", "spark_jobs", "timer"), "odradek.")
     build_zip(tmp_path / "odradek.zip")
@@ -129,9 +130,9 @@ def test_the_python_examples(release, upgraded):
     assert re.search("9 orders(, all of them)? after a broker", upgraded.evaluate(program))
 
 
-@only_the_last
+@below_odradek
 def test_the_testcontainers_example(release, upgraded):
-    [program] = examples(release / "docs" / "testcontainers.md")
+    [program] = examples(next(release.glob("docs/**/testcontainers.md")))
     [port] = free_ports(1)
     assert upgraded.evaluate(program.replace("19093", str(port)) + "print(kafka.status)") == "exited"
 
@@ -144,7 +145,8 @@ def test_the_pytest_examples(release, upgraded, tmp_path):
 @pytest.mark.timeout(900)
 def test_the_spark_examples(release, upgraded, tmp_path):
     [program] = examples(release / "docs" / "start" / "spark.md")
-    [register] = [each for each in examples(release / "docs" / "spark.md") if "import register" in each]
+    [overview] = [*release.glob("docs/spark.md"), *release.glob("docs/spark/README.md")]
+    [register] = [each for each in examples(overview) if "import register" in each]
     with Cluster(data_dir=tmp_path / "data") as cluster:
         upgraded.run("sh", "-c", f"seq 1 1000 | odradek produce clicks -b {cluster.bootstrap_servers}")
         program = f"{program}{register}print(clicks.count())".replace(ADDRESS, cluster.bootstrap_servers)

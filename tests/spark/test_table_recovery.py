@@ -21,7 +21,7 @@ from tests.spark.tables import (
 from tests.spark.test_table import job, kind  # noqa: F401
 from tests.spark.topics import add_partitions, delete_topic, make_topic
 from tests.support.paths import ROOT
-from tests.support.releases import KAFKA4_RELEASE, source_of
+from tests.support.releases import KAFKA4_RELEASE, TIERED_RELEASE, since, source_of
 
 # ruff: noqa: F811
 
@@ -132,9 +132,10 @@ def test_a_table_that_was_rolled_back_catches_up(job, kind, cluster, tmp_path):
         pipeline.check()
 
 
-def test_tables_and_checkpoints_of_the_last_release_continue(job, kind, cluster, tmp_path):
+@pytest.mark.parametrize("release", since(KAFKA4_RELEASE))
+def test_tables_and_checkpoints_of_a_release_continue(job, kind, cluster, tmp_path, release):
     environment = jar_environment(RELEASES[kind])
-    source = source_of(KAFKA4_RELEASE, tmp_path / "source")
+    source = source_of(release, tmp_path / "source")
     environment["PYTHONPATH"] = ":".join(
         str(source) if Path(each) == ROOT else each for each in environment["PYTHONPATH"].split(":")
     )
@@ -147,7 +148,7 @@ def test_tables_and_checkpoints_of_the_last_release_continue(job, kind, cluster,
             released.run(*pipeline.command)
             written = [each for name in ("_delta_log", "metadata") for each in pipeline.path.glob(f"{name}/*.json")]
             assert written
-            assert not any("odradek.offsets" in each.read_text() for each in written)
+            assert any("odradek.offsets" in each.read_text() for each in written) == (release in since(TIERED_RELEASE))
         cases["restored"].save_checkpoint()
         cases["restored"].produce(1, -2)
         released.run(*cases["restored"].command)

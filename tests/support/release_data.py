@@ -1,11 +1,13 @@
 """``python -m tests.support.release_data COMMIT``: write tests/golden/releases/COMMIT.tar.xz with that commit's code.
 
 The fixture is the data directory of `odradek dev` with two brokers, plus a Spark archive and its checkpoint.
+From `TIERED_RELEASE` on, it also has a tiered topic with its store, and the topic of the schema registry.
 """
 
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
 import tarfile
@@ -18,7 +20,9 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 from odradek.dev.polling import wait_until
 from odradek.dev.processes import free_ports
 from tests.support.cluster import CLOCK
-from tests.support.releases import FIXTURES, serving, source_of
+from tests.support.registry import Rest, avro
+from tests.support.releases import FIXTURES, TIERED_RELEASE, serving, since, source_of
+from tests.support.tiering import QUICK, TIERED_TOPIC
 from tests.support.workload import CODECS
 
 TIMEOUT_S = 120
@@ -40,8 +44,29 @@ ORDERS = [(offset, b"key-%d" % offset, bytes(range(offset))) for offset in range
 ARCHIVED = 60  # records of each partition of "orders"
 PRICES = [(offset, b"item-%d" % (offset % 7), b"%050d" % offset) for offset in range(100)]
 GROUP_OFFSETS = {"billing": 42, "in-transaction": 17}
+TIERED = "history"
+TIERING_SETTINGS = {key: value for key, value in QUICK.items() if key.endswith(".ms")}
+# Transactions of ten records and a marker. Every third one is aborted.
+HISTORY_END = 110
+HISTORY = [(offset, b"key-%d" % offset, b"%01000d" % offset) for offset in range(HISTORY_END) if offset % 11 < 10]
+COMMITTED_HISTORY = [record for record in HISTORY if record[0] // 11 % 3 != 1]
+UPLOADED = 80  # offsets of `TIERED` that are in the store only
+# Subject, type, canonical schema and references, in the order of their ids.
+SCHEMAS = [
+    ("orders-value", "AVRO", avro("Order", "id", "note"), []),
+    ("orders-value", "AVRO", avro("Order", "id"), []),
+    ("money", "PROTOBUF", 'syntax = "proto3";\n\nmessage Money {\n  int64 cents = 1;\n}\n', []),
+    (
+        "payments-value",
+        "PROTOBUF",
+        'syntax = "proto3";\n\nimport "money.proto";\n\nmessage Payment {\n  .Money amount = 1;\n}\n',
+        [{"name": "money.proto", "subject": "money", "version": 1}],
+    ),
+    ("soft-deleted", "JSON", {"type": "integer"}, []),
+    ("erased", "JSON", {"type": "string"}, []),
+]
 # Rewritten at every start, and full of absolute paths.
-_GENERATED = {"server.properties", "broker.log", "zookeeper.log", "zoo.cfg", "log4j2.properties"}
+_GENERATED = {"server.properties", "broker.log", "zookeeper.log", "registry.log", "zoo.cfg", "log4j2.properties"}
 
 
 def read(bootstrap, topic, partition=0, isolation="read_committed"):
@@ -107,6 +132,34 @@ def _write_offsets_and_transactions(bootstrap):
     other.close()
 
 
+def is_uploaded(data, offset):
+    """Whether the brokers in `data` have removed their segments of `TIERED` below the offset."""
+    return all(int(path.stem) >= offset for path in data.glob(f"broker-*/data/{TIERED}-0/*.log"))
+
+
+def _write_history(bootstrap, data):
+    admin = AdminClient({"bootstrap.servers": bootstrap})
+    admin.create_topics([NewTopic(TIERED, 1, BROKERS, config=TIERED_TOPIC | {"retention.ms": "-1"})])[TIERED].result()
+    producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": "historian"})
+    producer.init_transactions(TIMEOUT_S)
+    for first in range(0, len(HISTORY), 10):
+        producer.begin_transaction()
+        for _, key, value in HISTORY[first : first + 10]:
+            producer.produce(TIERED, value, key)
+        assert producer.flush(TIMEOUT_S) == 0
+        (producer.commit_transaction if HISTORY[first] in COMMITTED_HISTORY else producer.abort_transaction)(TIMEOUT_S)
+    assert wait_until(lambda: is_uploaded(data, UPLOADED), CLOCK, 120_000)
+
+
+def _write_schemas(registry):
+    for subject, kind, schema, references in SCHEMAS:
+        registry.register(subject, schema, schemaType=kind, references=references)
+    for path in ("soft-deleted", "erased", "erased?permanent=true"):
+        registry.ok("DELETE", f"/subjects/{path}")
+    registry.ok("PUT", "/config/orders-value", {"compatibility": "FULL"})
+    registry.ok("PUT", "/mode/money", {"mode": "READONLY"})
+
+
 def _pack(data, target):
     with tarfile.open(target, "w:xz") as archive:
         for path in sorted(data.rglob("*")):
@@ -124,8 +177,13 @@ def main(release):
         port = free_ports(BROKERS, consecutive=True)[0]
         arguments = ["dev", f"--brokers={BROKERS}", f"--port={port}", f"--data-dir={data}"]
         arguments += [f"--override={key}={value}" for key, value in SETTINGS.items()]
+        is_tiered = release in since(TIERED_RELEASE)
+        if is_tiered:
+            arguments += ["--tiered-storage", "--registry-port=0"]
+            arguments += [f"--override={key}={value}" for key, value in TIERING_SETTINGS.items()]
+        log = Path(temporary, "log")
         small_files = "-Dzookeeper.preAllocSize=16 -Dzookeeper.snapCount=60"
-        with serving(source, Path(temporary, "log"), *arguments, JDK_JAVA_OPTIONS=small_files) as bootstrap:
+        with serving(source, log, *arguments, JDK_JAVA_OPTIONS=small_files) as bootstrap:
             _create_topics(bootstrap)
             _produce(bootstrap, "prices", PRICES)
             _produce(bootstrap, "orders", ORDERS[:ARCHIVED])
@@ -134,6 +192,9 @@ def main(release):
             subprocess.run([sys.executable, "-m", "broker", *job], cwd=source, env=environment, check=True)
             _produce(bootstrap, "orders", ORDERS[ARCHIVED:])
             assert wait_until(lambda: len(read(bootstrap, "prices")) < len(PRICES) / 2, CLOCK, 120_000, 1_000)
+            if is_tiered:
+                _write_history(bootstrap, data)
+                _write_schemas(Rest(re.search(r"ready: .*(http://\S+)", log.read_text())[1]))
             _write_offsets_and_transactions(bootstrap)
         FIXTURES.mkdir(exist_ok=True)
         _pack(data, FIXTURES / f"{release}.tar.xz")

@@ -23,8 +23,15 @@ JAVA_RELEASE = "b5a8ebb"
 EMBEDDED_RELEASE = "b436027"
 # The first with `kafka4`. It stores offsets without topic ids.
 KAFKA4_RELEASE = "ebe500a"
-RELEASES = [JAVA_RELEASE, EMBEDDED_RELEASE, KAFKA4_RELEASE]
+# The first with tiered storage, a schema registry, topic ids in offsets, and offsets in the commits of a table.
+TIERED_RELEASE = "a8363a9"
+RELEASES = [JAVA_RELEASE, EMBEDDED_RELEASE, KAFKA4_RELEASE, TIERED_RELEASE]
 FIXTURES = GOLDEN / "releases"
+
+
+def since(release: str) -> list[str]:
+    """This release and the later ones."""
+    return RELEASES[RELEASES.index(release) :]
 
 
 def source_of(release: str, directory: Path) -> Path:
