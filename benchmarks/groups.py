@@ -37,9 +37,9 @@ from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.dev.cluster import DevCluster
 from odradek.dev.processes import free_ports
 from odradek.dev.zookeeper import ZooKeeperServer
-from odradek.log.appends import append_as_leader
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager, LogManagerSettings
+from odradek.log.partition.appends import append_as_leader
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition

@@ -30,12 +30,12 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.charts import replace_section
-from odradek.log.appends import append_as_leader
 from odradek.log.cleaner.cleaner_threads import CleanerConfig
 from odradek.log.config import LogConfig
-from odradek.log.fetch_data import FetchIsolation
 from odradek.log.management.manager import LogManager, LogManagerSettings
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.appends import append_as_leader
+from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.compression import Codec
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition

@@ -7,7 +7,7 @@ from odradek.broker.config.keys import ConfigError
 from odradek.broker.server_settings import listener_limits
 from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.files.spare_descriptors import keep_spares
-from odradek.log.records.conversion_process import MAX_FILES
+from odradek.log.partition.conversion_process import MAX_FILES
 from odradek.network.server.connection_budget import ConnectionBudget
 from odradek.network.server.connection_quotas import UNLIMITED
 from odradek.timer.clock import Clock

@@ -21,7 +21,7 @@ from odradek.broker.server import BrokerServer
 from odradek.broker.start_failures import config_explained, explain
 from odradek.broker.stop_signals import catch_stop_signals
 from odradek.controller.zk.session import SessionExpiredError
-from odradek.log.files._descriptor_table import grow_descriptor_table
+from odradek.log.files.handles import grow_descriptor_table
 from odradek.log.records._summary import FALLBACK_NOTICE
 from odradek.network.allocator import TRIM_CHECK_MS, QuietTrim, keep_freed_memory
 from odradek.timer.worker import Worker

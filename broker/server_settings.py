@@ -18,7 +18,7 @@ from odradek.controller.zk.payloads import BrokerInfo, EndPoint
 from odradek.log.cleaner.cleaner_threads import CleanerConfig
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManagerSettings
-from odradek.log.producer_state import ProducerStateConfig
+from odradek.log.producers.producer_state import ProducerStateConfig
 from odradek.network.server.connection_quotas import UNLIMITED
 from odradek.network.server.server_config import ListenerConfig, SocketServerConfig
 

@@ -189,3 +189,12 @@ class InconsistentMetadataError(LogError):
 
 class LogCleaningAbortedError(LogError):
     """A cleaning was cancelled by a truncation, a deletion or the shutdown."""
+
+
+class OffsetMovedError(OffsetOutOfRangeError):
+    """The offset lies from the log start offset up to the local log start offset of a tiered log.
+
+    The error code is for followers. A consumer is served from the store.
+    """
+
+    error_name = "OFFSET_MOVED_TO_TIERED_STORAGE"

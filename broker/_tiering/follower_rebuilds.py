@@ -19,9 +19,9 @@ from odradek.broker.replication.results import EpochEndOffset
 from odradek.log._remote.remote_logs import RemoteLogs
 from odradek.log._remote.store import StoreError
 from odradek.log.errors import LogError, StorageError
-from odradek.log.leader_epoch import EpochEntry
-from odradek.log.offset_lookup import EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.leader_epoch import EpochEntry
+from odradek.log.partition.offset_lookup import EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ProtocolError
 from odradek.timer.clock import Clock

@@ -11,7 +11,7 @@ from odradek.broker.replication._remote_tier import StoreNeededError
 from odradek.log._remote.manifest import Segment
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.store import Damaged, NotFound, StoreError
-from odradek.log.offset_lookup import (
+from odradek.log.partition.offset_lookup import (
     EARLIEST_PENDING_UPLOAD_TIMESTAMP,
     EARLIEST_TIMESTAMP,
     LATEST_TIERED_TIMESTAMP,
@@ -20,8 +20,8 @@ from odradek.log.offset_lookup import (
     fetch_offset_by_timestamp,
     legacy_offsets_before,
 )
-from odradek.log.offset_metadata import TimestampAndOffset
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.offset_metadata import TimestampAndOffset
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.protocol.errors import ApiError
 
 T = TypeVar("T")

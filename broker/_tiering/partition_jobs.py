@@ -20,7 +20,7 @@ from odradek.log._remote.remote_logs import RemoteLogs
 from odradek.log._remote.retention import apply_local_retention, apply_total_retention
 from odradek.log._remote.task import LeaderTask
 from odradek.log._remote.writer import Deposed, Leadership
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.timer.chance import Chance
 
 _AFTER_UPLOAD_MS = 1_000

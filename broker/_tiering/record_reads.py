@@ -14,11 +14,11 @@ from odradek.log._remote.layout import Place
 from odradek.log._remote.manifest import Segment
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.segment_index import Chunk, SegmentIndex
-from odradek.log.fetch_data import EMPTY_RANGE, FetchDataInfo
-from odradek.log.files._memory_range import MemoryRange, Piece
+from odradek.log.files.file_range import MemoryRange, Piece
 from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.offset_metadata import LogOffsetMetadata
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.fetch_data import EMPTY_RANGE, FetchDataInfo
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.protocol.errors import ErrorCode
 
 RESPONSE_BYTES: Final = 8 << 20

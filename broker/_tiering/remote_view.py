@@ -11,7 +11,7 @@ from odradek.log._remote.lineage import covered_end
 from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.remote_logs import RemoteLog, RemoteLogs
 from odradek.log._remote.store import Damaged, NotFound
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 T = TypeVar("T")

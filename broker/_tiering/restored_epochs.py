@@ -14,7 +14,7 @@ from odradek.controller.zk.access import UNFENCED
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.ops import Code
 from odradek.controller.zk.payloads import PartitionState
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 
 logger = logging.getLogger("broker.tiering")

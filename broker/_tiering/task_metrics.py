@@ -9,7 +9,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from odradek.log._remote.manifest import Manifest
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.timer.metrics import Metrics
 
 _GROUP, _TYPE = "kafka.server", "BrokerTopicMetrics"

@@ -18,7 +18,7 @@ from odradek.broker.replication.results import ClientMetadata, FetchEntry, Fetch
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
-from odradek.log.fetch_data import FetchIsolation
+from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import FetchResponse

@@ -14,9 +14,8 @@ from odradek.broker.replication.results import LogReadResult
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests.leader_hints import current_leader, endpoints
 from odradek.broker.requests.registry import Call
-from odradek.log.files._memory_range import MemoryRange
-from odradek.log.files.file_range import LogFileRange
-from odradek.log.records.down_conversion import Convert
+from odradek.log.files.file_range import LogFileRange, MemoryRange
+from odradek.log.partition.down_conversion import Convert
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._file_range import is_file_range
 from odradek.network.protocol.errors import ErrorCode

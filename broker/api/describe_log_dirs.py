@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode

@@ -22,7 +22,7 @@ from odradek.broker.replication.results import CONSUMER_REPLICA_ID
 from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.log.fetch_data import FetchIsolation
+from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of

@@ -18,7 +18,7 @@ from odradek.broker.server_settings import cleaner_config, log_config, log_manag
 from odradek.broker.stopping import Started
 from odradek.broker.topics.stray_assignment import find_assignment
 from odradek.log.management.manager import LogManager
-from odradek.log.records.conversion_process import IS_POSSIBLE
+from odradek.log.partition.conversion_process import IS_POSSIBLE
 from odradek.timer.scheduler import Scheduler
 
 

@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from odradek.log.partition_log import PartitionLog
-from odradek.log.producer_entry import VerificationGuard
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.producer_entry import VerificationGuard
 from odradek.log.records.batch import RecordBatch
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode

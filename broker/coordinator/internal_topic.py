@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from odradek.broker.coordinator.batch_verification import Ask, Errors, Question
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS, Batch, VerifiedAppend, Write
-from odradek.log.group_appends import Append
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.appends import Append
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.validation import AppendOrigin

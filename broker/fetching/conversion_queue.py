@@ -17,9 +17,9 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from odradek.log.config import LogConfig
+from odradek.log.partition.conversion_process import MAX_FILES, ConversionProcess, ConversionProcessDiedError
+from odradek.log.partition.down_conversion import Convert, Converted, Source, convert_here
 from odradek.log.records.batch import Buffer
-from odradek.log.records.conversion_process import MAX_FILES, ConversionProcess, ConversionProcessDiedError
-from odradek.log.records.down_conversion import Convert, Converted, Source, convert_here
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.validation import UpConverted
 from odradek.timer.clock import Clock

@@ -12,10 +12,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from odradek.log.errors import LogError
-from odradek.log.files._memory_range import MemoryRange
-from odradek.log.files.file_range import LogFileRange
+from odradek.log.files.file_range import LogFileRange, MemoryRange
+from odradek.log.partition.down_conversion import Convert, is_too_new
 from odradek.log.records.batch import MAGIC_OFFSET
-from odradek.log.records.down_conversion import Convert, is_too_new
 from odradek.log.records.validation import Conversion
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.protocol.messages.fetch import PartitionData

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from odradek.broker.replication import partition_reads
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
-from odradek.log.fetch_data import FetchIsolation
+from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.network.protocol.uuids import ZERO_UUID

@@ -10,9 +10,9 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol, TypeVar
 
 from odradek.broker.replication.results import LogReadResult
-from odradek.log.fetch_data import FetchDataInfo
-from odradek.log.offset_metadata import TimestampAndOffset
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.fetch_data import FetchDataInfo
+from odradek.log.partition.offset_metadata import TimestampAndOffset
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 T = TypeVar("T")

@@ -11,7 +11,7 @@ from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partition_reads import read_records
 from odradek.broker.replication.results import FetchParams, FetchPartitionData, LogReadResult
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 
 
 class Told(Protocol):

@@ -16,7 +16,7 @@ from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, R
 from odradek.broker.replication.waiting.delayed_produce import DelayedProduce, ProduceCallback
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log.errors import DecompressionError, LogError, UnknownCompressionError
-from odradek.log.group_appends import Append
+from odradek.log.partition.appends import Append
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode, error_of

@@ -16,15 +16,21 @@ from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, transiti
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import CommittedIsr, IsrState, LeaderAndIsr, LeaderRecoveryState
 from odradek.broker.replication.partition_environment import PartitionEnvironment
-from odradek.log._leader_appends import Append, check_appends, flush_appends, is_flush_due, write_appends
-from odradek.log._remote_start import start_after_remote
-from odradek.log.append_info import LogAppendInfo
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
-from odradek.log.follower_appends import append_unflushed
-from odradek.log.leader_epoch import EpochEntry
-from odradek.log.offset_metadata import LogOffsetMetadata
-from odradek.log.partition_log import PartitionLog
-from odradek.log.producer_entry import VerificationGuard
+from odradek.log.partition._leader_appends import (
+    Append,
+    LogAppendInfo,
+    check_appends,
+    flush_appends,
+    is_flush_due,
+    write_appends,
+)
+from odradek.log.partition._remote_start import start_after_remote
+from odradek.log.partition.follower_appends import append_unflushed
+from odradek.log.partition.leader_epoch import EpochEntry
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.producer_entry import VerificationGuard
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode

@@ -9,7 +9,7 @@ from odradek.broker.replication._remote_tier import RemoteTier
 from odradek.broker.replication.isr.state import LeaderAndIsr
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log.management.manager import LogManager
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.timer.clock import Clock

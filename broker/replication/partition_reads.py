@@ -17,9 +17,9 @@ from odradek.broker.replication.results import (
     FetchPartitionData,
     LogReadResult,
 )
-from odradek.log._offset_moved import OffsetMovedError
-from odradek.log.fetch_data import FetchIsolation
-from odradek.log.offset_lookup import (
+from odradek.log.errors import OffsetMovedError
+from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.offset_lookup import (
     EARLIEST_LOCAL_TIMESTAMP,
     EARLIEST_PENDING_UPLOAD_TIMESTAMP,
     EARLIEST_TIMESTAMP,
@@ -27,8 +27,8 @@ from odradek.log.offset_lookup import (
     fetch_offset_by_timestamp,
     legacy_offsets_before,
 )
-from odradek.log.offset_metadata import TimestampAndOffset
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.offset_metadata import TimestampAndOffset
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 from odradek.broker.replication.partition import Partition
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 

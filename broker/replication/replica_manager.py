@@ -41,10 +41,10 @@ from odradek.broker.replication.waiting.delayed_delete_records import DelayedDel
 from odradek.broker.replication.waiting.delayed_fetch import DelayedFetch, FetchCallback, Standby
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
-from odradek.log.group_appends import Append, MarkerAppend
 from odradek.log.management.manager import LogManager
-from odradek.log.partition_log import PartitionLog
-from odradek.log.producer_entry import VerificationGuard
+from odradek.log.partition.appends import Append, MarkerAppend
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.producer_entry import VerificationGuard
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from odradek.log.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 
 if TYPE_CHECKING:
-    from odradek.log.fetch_data import FetchIsolation
+    from odradek.log.partition.fetch_data import FetchIsolation
     from odradek.log.records.validation import Conversion
 
 CONSUMER_REPLICA_ID = -1

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from odradek.broker.requests.registry import Call
-from odradek.log.records.down_conversion import Convert
+from odradek.log.partition.down_conversion import Convert
 from odradek.log.topic_partition import TopicPartition
 
 Entries = dict[TopicPartition, Any]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.protocol.messages.produce import ProduceRequest
 
 TOPIC_IDS_VERSION: Final = 13

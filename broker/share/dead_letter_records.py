@@ -8,9 +8,8 @@ from typing import TYPE_CHECKING
 
 from odradek.broker.replication._remote_tier import AwaitedRead, RemoteRead, RemoteTier, remote_tier_of
 from odradek.broker.share.dead_letters import DeadLetters
-from odradek.log._offset_moved import OffsetMovedError
-from odradek.log.errors import CorruptRecordError, LogError, OffsetOutOfRangeError, StorageError
-from odradek.log.fetch_data import FetchDataInfo
+from odradek.log.errors import CorruptRecordError, LogError, OffsetMovedError, OffsetOutOfRangeError, StorageError
+from odradek.log.partition.fetch_data import FetchDataInfo
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import BatchBuilder, Header, Record, encode_record, iter_records
 from odradek.log.topic_partition import TopicPartition
@@ -18,7 +17,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.news import News
 
 if TYPE_CHECKING:
-    from odradek.log.partition_log import PartitionLog
+    from odradek.log.partition.partition_log import PartitionLog
 
 logger = logging.getLogger("broker.share.dead_letters")
 

@@ -12,12 +12,11 @@ from odradek.broker.replication._remote_tier import AwaitedRead, StoreNeededErro
 from odradek.broker.replication.partition import NO_EPOCH, Partition
 from odradek.broker.replication.results import CONSUMER_REPLICA_ID, FetchParams, FetchPartitionData
 from odradek.log.errors import CorruptRecordError
-from odradek.log.fetch_data import FetchIsolation
-from odradek.log.files._memory_range import MemoryRange
-from odradek.log.files.file_range import LogFileRange
+from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.files.handles import pread_fully
 from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.offset_lookup import EARLIEST_TIMESTAMP, LATEST_TIMESTAMP
+from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.offset_lookup import EARLIEST_TIMESTAMP, LATEST_TIMESTAMP
 from odradek.log.records.batch import (
     CONTROL_MASK,
     HEADER,

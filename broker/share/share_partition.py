@@ -35,8 +35,7 @@ from odradek.broker.share.sessions import ShareSession
 from odradek.broker.share.state_sync import RETRY_MS, SharedWrites, StateSync
 from odradek.broker.share.window import AcquisitionLock, Run, Window
 from odradek.log.errors import OffsetOutOfRangeError
-from odradek.log.files._memory_range import MemoryRange
-from odradek.log.files.file_range import LogFileRange
+from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.scheduler import Scheduler

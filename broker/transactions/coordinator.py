@@ -27,7 +27,7 @@ from odradek.broker.transactions.state import (
     is_epoch_exhausted,
 )
 from odradek.broker.transactions.state_manager import TransactionStateManager
-from odradek.log.producer_entry import TRANSACTION_VERSION_2
+from odradek.log.producers.producer_entry import TRANSACTION_VERSION_2
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock

@@ -15,7 +15,7 @@ import threading
 from dataclasses import dataclass, field
 from enum import IntEnum
 
-from odradek.log.producer_entry import TRANSACTION_VERSION_2
+from odradek.log.producers.producer_entry import TRANSACTION_VERSION_2
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 

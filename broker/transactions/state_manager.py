@@ -17,7 +17,7 @@ from odradek.broker.internal_topic_names import TRANSACTION_TOPIC, partition_for
 from odradek.broker.transactions import records
 from odradek.broker.transactions.config import TransactionConfig
 from odradek.broker.transactions.state import MAY_EXPIRE, PREPARED, TransactionMetadata, TransactionState, Transition
-from odradek.log.producer_entry import TRANSACTION_VERSION_2
+from odradek.log.producers.producer_entry import TRANSACTION_VERSION_2
 from odradek.log.records.batch import HEADER_SIZE
 from odradek.log.records.record import BatchBuilder, Record, iter_records
 from odradek.network.protocol.errors import ApiError, ErrorCode

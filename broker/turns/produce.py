@@ -17,7 +17,7 @@ from odradek.broker.requests.produce_outline import has_more_than
 from odradek.broker.turns._cost import may_wait
 from odradek.broker.turns.calls import has_quotas, share_time
 from odradek.log.config import LogConfig
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._budget import Budget, TooCostlyError
 from odradek.log.records._expansion import QUICK_LIMIT
 from odradek.log.records._summary import IS_NATIVE

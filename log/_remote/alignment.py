@@ -9,7 +9,6 @@ from __future__ import annotations
 import logging
 from dataclasses import replace
 
-from odradek.log._producer_replay import replayed
 from odradek.log._remote.batches import NO_PRODUCERS, batches_in, below
 from odradek.log._remote.lineage import covered_end, has_batch, verified_end
 from odradek.log._remote.manifest import Manifest, Segment
@@ -18,9 +17,10 @@ from odradek.log._remote.reader import Reader
 from odradek.log._remote.store import StoreError
 from odradek.log._remote.upload import Upload
 from odradek.log._remote.writer import ManifestWriter
-from odradek.log._remote_start import producer_snapshot_at
-from odradek.log.files.producer_snapshot import decode_snapshot
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition._remote_start import producer_snapshot_at
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.recovery import _replayed
+from odradek.log.producers.producer_snapshot import decode_snapshot
 
 logger = logging.getLogger("log.remote")
 
@@ -113,7 +113,7 @@ def _beginning(writer: ManifestWriter, reader: Reader, segment: Segment, end: in
         data = below(part, end)
         upload.add(data)
         batches = (batch for _, batch in batches_in(data))
-        snapshot = replayed(writer.leadership.log.topic_partition, decode_snapshot(snapshot), batches)
+        snapshot = _replayed(writer.leadership.log.topic_partition, decode_snapshot(snapshot), batches)
     return upload.finish(end, reader.index(place, segment).aborted, snapshot, _now_ms(writer))
 
 

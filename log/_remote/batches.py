@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from odradek.log.files.file_records import parse_batch
-from odradek.log.files.producer_snapshot import encode_snapshot
+from odradek.log.producers.producer_snapshot import encode_snapshot
 from odradek.log.records.batch import Buffer, RecordBatch, peek
 from odradek.log.records.old_formats import LegacyBatch
 

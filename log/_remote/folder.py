@@ -17,8 +17,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from odradek.log._remote.keys import is_name, names_of, names_of_prefix
-from odradek.log._remote.store import Conflict, NotFound, Stored, StoreError
+from odradek.log._remote.store import Conflict, NotFound, Stored, StoreError, is_name, names_of, names_of_prefix
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import write_fully
 from odradek.timer.clock import Clock

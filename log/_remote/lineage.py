@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_records import parse_batch
-from odradek.log.leader_epoch import EpochEntry
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.leader_epoch import EpochEntry
+from odradek.log.partition.partition_log import PartitionLog
 
 
 def covered_end(manifest: Manifest, log: PartitionLog) -> int:

@@ -9,7 +9,7 @@ from functools import cached_property
 from operator import attrgetter
 from typing import NamedTuple
 
-from odradek.log.leader_epoch import EpochEntry
+from odradek.log.partition.leader_epoch import EpochEntry
 
 UNCLAIMED = -1
 """The leader epoch of a manifest that a restore has written and no leader has taken over."""

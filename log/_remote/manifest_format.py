@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from odradek.log._remote.layout import DISPLACED, LIST_FILE, PAGE, Place, new_name, writer_epoch
 from odradek.log._remote.manifest import Manifest, Page, Segment
 from odradek.log._remote.store import Damaged, NotFound, Store
-from odradek.log.leader_epoch import EpochEntry
+from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.records.checksum import crc32c
 from odradek.timer.chance import Chance
 

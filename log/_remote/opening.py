@@ -11,9 +11,8 @@ from pathlib import PurePosixPath
 from urllib.parse import SplitResult, unquote, urlsplit
 
 from odradek.log._remote.folder import FolderStore
-from odradek.log._remote.keys import is_name
 from odradek.log._remote.s3 import Keys, S3Store
-from odradek.log._remote.store import Store
+from odradek.log._remote.store import Store, is_name
 from odradek.timer.clock import SystemClock
 
 SETTING = "odradek.remote.store"

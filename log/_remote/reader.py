@@ -14,9 +14,9 @@ from odradek.log._remote.layout import INDEX_FILE, SNAPSHOT_FILE, Place, part_fi
 from odradek.log._remote.manifest import NO_ABORT, Manifest, Segment
 from odradek.log._remote.segment_index import Chunk, SegmentIndex, decode_index
 from odradek.log._remote.store import Damaged, Store
-from odradek.log._time_search import first_record
 from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.offset_metadata import TimestampAndOffset
+from odradek.log.partition.offset_lookup import _first_record
+from odradek.log.partition.offset_metadata import TimestampAndOffset
 from odradek.log.records.checksum import crc32c
 
 INDEX_CACHE_BYTES = 16 << 20
@@ -123,7 +123,7 @@ class Reader:
             if chunk.max_timestamp >= timestamp:
                 for _, batch in batches_in(self.read(place, segment, [chunk])):
                     is_candidate = batch.max_timestamp >= timestamp and batch.last_offset >= start
-                    if is_candidate and (found := first_record(batch, timestamp, start)):
+                    if is_candidate and (found := _first_record(batch, timestamp, start)):
                         return found
         return None
 

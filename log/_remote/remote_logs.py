@@ -10,7 +10,7 @@ from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.manifest_format import load
 from odradek.log._remote.reader import INDEX_CACHE_BYTES, Reader
 from odradek.log._remote.store import Store, StoreError
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 
 
 class RemoteLog:

@@ -13,9 +13,8 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any, TypeVar
 
-from odradek.log._remote.keys import is_name, names_of, names_of_prefix
 from odradek.log._remote.probe import Unsupported
-from odradek.log._remote.store import Conflict, NotFound, Stored, StoreError
+from odradek.log._remote.store import Conflict, NotFound, Stored, StoreError, is_name, names_of, names_of_prefix
 
 T = TypeVar("T")
 

@@ -16,8 +16,8 @@ from odradek.log._remote.store import StoreError
 from odradek.log._remote.sweep import Grace, delete_keys, displaced_retention_ms, unlisted
 from odradek.log._remote.upload import Upload
 from odradek.log._remote.writer import Leadership, ManifestWriter
-from odradek.log._remote_start import producer_snapshot_at
 from odradek.log.errors import LogError
+from odradek.log.partition._remote_start import producer_snapshot_at
 from odradek.timer.chance import Chance
 
 logger = logging.getLogger("log.remote")

@@ -14,8 +14,8 @@ from odradek.log._remote.manifest import NO_ABORT, Segment
 from odradek.log._remote.segment_index import Chunk, SegmentIndex, encode_index
 from odradek.log._remote.store import Store
 from odradek.log.errors import CorruptRecordError
-from odradek.log.files.producer_snapshot import decode_snapshot
 from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.producers.producer_snapshot import decode_snapshot
 from odradek.log.records.batch import NO_TIMESTAMP, Buffer
 from odradek.log.records.checksum import crc32c
 from odradek.timer.chance import Chance

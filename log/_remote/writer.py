@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.manifest_format import Loaded, load, save
 from odradek.log._remote.remote_logs import RemoteLog
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.timer.chance import Chance
 
 

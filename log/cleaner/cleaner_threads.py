@@ -14,8 +14,8 @@ from odradek.log.cleaner.manager import CleanerManager
 from odradek.log.cleaner.process import MIN_BYTES, CleaningProcess, CleaningProcessDiedError
 from odradek.log.cleaner.survivors import CleanerStats
 from odradek.log.errors import LogCleaningAbortedError, LogError, StorageError
-from odradek.log.management.retention import delete_old_segments
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.retention import delete_old_segments
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics

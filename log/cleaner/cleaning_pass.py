@@ -15,7 +15,7 @@ from odradek.log.cleaner.swap import replace_segments
 from odradek.log.errors import LogCleaningAbortedError
 from odradek.log.files.names import CLEANED_SUFFIX
 from odradek.log.files.segment import LogSegment, SegmentOffsetOverflowError
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
 from odradek.log.topic_partition import TopicPartition

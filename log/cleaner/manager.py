@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from odradek.log.cleaner.cleanable import LogToClean, cleanable_offsets, is_candidate, log_to_clean
 from odradek.log.errors import LogCleaningAbortedError, LogError, StorageError
 from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, OffsetCheckpoint
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.clock import Clock
 from odradek.timer.news import News, of_error

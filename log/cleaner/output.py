@@ -10,8 +10,8 @@ from odradek.log.config import LogConfig
 from odradek.log.files.names import CLEANED_SUFFIX
 from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError, delete_segment_files
-from odradek.log.local_log import LocalLog
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.local_log import LocalLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import Buffer, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
 from odradek.log.topic_partition import TopicPartition

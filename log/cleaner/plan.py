@@ -10,8 +10,8 @@ from odradek.log.cleaner.survivors import LastRecord
 from odradek.log.config import LogConfig
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment
 from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.partition_log import PartitionLog
-from odradek.log.producer_entry import ProducerStateEntry
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.producer_entry import ProducerStateEntry
 from odradek.log.topic_partition import TopicPartition
 
 _MAX_GROUP_SEGMENTS = 128

@@ -14,9 +14,9 @@ from collections.abc import Callable, Sequence
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import SWAP_SUFFIX
 from odradek.log.files.segment import LogSegment
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.truncation import delete_producer_snapshots
 from odradek.log.topic_partition import TopicPartition
-from odradek.log.truncation import delete_producer_snapshots
 
 
 def replace_segments(

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Generic, TypeVar
 
 from odradek.log.errors import CorruptCheckpointError, StorageError
-from odradek.log.files.handles import NamedFile, write_fully
+from odradek.log.files.handles import NamedFile, unlink_if_exists, write_fully
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.sharing import shared
@@ -31,6 +31,13 @@ OFFSET_CHECKPOINTS = (
     HIGH_WATERMARK_CHECKPOINT,
     CLEANER_CHECKPOINT,
 )
+
+START_CHECKPOINT = "remote-log-start-checkpoint"
+"""The file that tells a loader that a log begins before its first segment.
+
+It holds a log start offset, which may be out of date but is never too high. It is written before the first local
+segment of a tiered log is deleted. Unlike the log directory's checkpoint, it moves with the partition directory.
+"""
 
 
 def fsync_directory(path: str | os.PathLike[str]) -> None:
@@ -193,3 +200,32 @@ def parse_integer(text: str, bits: int) -> int:
     if not -(1 << (bits - 1)) <= number < 1 << (bits - 1):
         raise ValueError(f"{text} does not fit in {bits} bits")
     return number
+
+
+def _read_start(directory: str) -> int | None:
+    """The offset in the file of a partition directory; None without one. Raises `StorageError`."""
+    return min(_start_file(directory).read(), default=None)
+
+
+def _write_start(directory: str, offset: int) -> None:
+    """Have the file hold `offset`, durably. Raises `StorageError`."""
+    if _read_start(directory) != offset:
+        _start_file(directory).write([offset])
+
+
+def _remove_start(directory: str) -> None:
+    """The log begins in its first segment again. Raises `OSError`."""
+    if unlink_if_exists(os.path.join(directory, START_CHECKPOINT)):
+        fsync_directory(directory)
+
+
+def _start_file(directory: str) -> CheckpointFile[int]:
+    return CheckpointFile(os.path.join(directory, START_CHECKPOINT), str, _parse_start, os.path.dirname(directory))
+
+
+def _parse_start(fields: list[str]) -> int:
+    (text,) = fields
+    offset = parse_integer(text, 64)
+    if offset < 0:
+        raise ValueError(f"expected an offset, found {text}")
+    return offset

@@ -7,8 +7,12 @@ descriptor closes when the segment has let go of it and the last range is releas
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 
 from odradek.log.files.handles import pread_fully
+
+Piece = tuple[memoryview, object]
+"""Bytes, and an owner that stays referenced until they have been sent."""
 
 
 class OpenFile:
@@ -66,3 +70,54 @@ class LogFileRange:
 
     def __repr__(self) -> str:
         return f"LogFileRange(fd={self.fd}, position={self.position}, size={self.size})"
+
+
+class MemoryRange:
+    """A range without a file: `fd` is -1, and the network layer sends its `buffers` without copying them."""
+
+    __slots__ = ("_pieces", "size")
+
+    fd = -1
+    position = 0
+
+    def __init__(self, pieces: Sequence[Piece]) -> None:
+        self._pieces: Sequence[Piece] | None = pieces
+        self.size = sum(len(view) for view, _ in pieces)
+
+    @property
+    def buffers(self) -> list[memoryview]:
+        return [view for view, _ in self._between(0, self.size)]
+
+    def read(self) -> bytes:
+        return self.read_at(0, self.size)
+
+    def read_at(self, position: int, size: int) -> bytes:
+        """A copy of `size` bytes, or of fewer at the end of the range."""
+        return b"".join(view for view, _ in self._between(position, position + size))
+
+    def slice(self, size: int) -> MemoryRange:
+        """The first `size` bytes as a range of their own, with their own release."""
+        return MemoryRange(self._between(0, size))
+
+    def release(self) -> None:
+        """Let go of the memory. A second call does nothing."""
+        self._pieces = None
+
+    def _between(self, start: int, end: int) -> list[Piece]:
+        if self._pieces is None:
+            raise ValueError("the memory range has been released")
+        found = []
+        for view, owner in self._pieces:
+            if end <= 0:
+                break
+            if start < len(view):
+                found.append((view[max(start, 0) : end], owner))
+            start -= len(view)
+            end -= len(view)
+        return found
+
+    def __len__(self) -> int:
+        return self.size
+
+    def __repr__(self) -> str:
+        return f"MemoryRange(size={self.size})"

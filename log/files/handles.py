@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import errno
+import fcntl
 import logging
 import os
 import resource
+from contextlib import suppress
 from threading import Lock, RLock
 
 from odradek.log.files.spare_descriptors import with_spare
 from odradek.timer.sharing import shared
 
 logger = logging.getLogger("log.files.handles")
+
+_DESCRIPTORS = 16_384
+"""A table of this size takes about 130 KB of kernel memory."""
 
 
 def pread_fully(fd: int, size: int, position: int) -> bytes:
@@ -125,3 +130,16 @@ def raise_descriptor_limit(at_most: int = 1 << 20) -> int:
             return soft
         return wanted
     return soft
+
+
+def grow_descriptor_table() -> None:
+    """Grow the kernel's table of file descriptors before the broker has threads. A failure only forgoes the gain.
+
+    Linux doubles the table when it is full, and never shrinks it. In a process with several threads, each doubling
+    waits for a grace period of 10 to 20 ms, and so does every thread that opens a descriptor meanwhile. The first 400
+    connections would cause three.
+    """
+    limit = raise_descriptor_limit()
+    highest = (_DESCRIPTORS if limit < 0 else min(limit, _DESCRIPTORS)) - 1
+    with suppress(OSError), open(os.devnull, "rb") as file:
+        os.close(fcntl.fcntl(file, fcntl.F_DUPFD_CLOEXEC, highest))

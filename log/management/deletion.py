@@ -8,10 +8,10 @@ from threading import Lock
 from typing import TYPE_CHECKING
 
 from odradek.log.errors import StorageError
-from odradek.log.local_log import LogEnvironment
+from odradek.log.partition.local_log import LogEnvironment
 
 if TYPE_CHECKING:
-    from odradek.log.partition_log import PartitionLog
+    from odradek.log.partition.partition_log import PartitionLog
 
 logger = logging.getLogger("log.management.deletion")
 

@@ -12,8 +12,7 @@ from typing import TypeVar
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptIndexError, OffsetsOutOfOrderError
 from odradek.log.files._rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
-from odradek.log.files._start_checkpoint import START_CHECKPOINT, read_start, remove_start
-from odradek.log.files.checkpoint import fsync_directory
+from odradek.log.files.checkpoint import START_CHECKPOINT, _read_start, _remove_start, fsync_directory
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import file_names, unlink_if_exists
 from odradek.log.files.names import (
@@ -35,13 +34,12 @@ from odradek.log.files.salvage import salvage_segment, salvage_tail
 from odradek.log.files.segment import LogSegment, SegmentOffsetOverflowError
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.split import split_overflowed_segment
-from odradek.log.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
-from odradek.log.local_log import LocalLog, LogEnvironment, open_segment
-from odradek.log.management._lost_epochs import restore_epochs
-from odradek.log.management.recovery import rebuild_producer_state, recover_segment
-from odradek.log.offset_metadata import LogOffsetMetadata
-from odradek.log.partition_log import PartitionLog
-from odradek.log.producer_state import ProducerStateConfig, ProducerStateManager
+from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
+from odradek.log.partition.local_log import LocalLog, LogEnvironment, open_segment
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.recovery import _restore_epochs, rebuild_producer_state, recover_segment
+from odradek.log.producers.producer_state import ProducerStateConfig, ProducerStateManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.sharing import shared
 
@@ -149,7 +147,7 @@ class _Loader:
 
     def load(self) -> tuple[int, int, LogOffsetMetadata]:
         """(log start offset, recovery point, log end offset)."""
-        stored_start = read_start(self.directory) if self.config.remote_storage_enable and not self.deleting else None
+        stored_start = _read_start(self.directory) if self.config.remote_storage_enable and not self.deleting else None
         if stored_start is not None and stored_start > self.options.log_start_offset:
             self.options = replace(self.options, log_start_offset=stored_start)
         swap_files = self._remove_leftovers()
@@ -174,7 +172,7 @@ class _Loader:
         if self.config.remote_storage_enable:
             log_start = max(start_checkpoint, self._start_by_epochs(first) if stored_start is None else stored_start)
             if not self.deleting:
-                restore_epochs(self.epochs, self.segments, local_start, end)
+                _restore_epochs(self.epochs, self.segments, local_start, end)
         if self.was_tiered:
             self.epochs.truncate_from_start(log_start)
         self.producers.remove_stray_snapshots(self.segments.base_offsets())
@@ -205,7 +203,7 @@ class _Loader:
                 swaps.append(name)
             elif name == START_CHECKPOINT and not self.config.remote_storage_enable:
                 logger.info("%s: tiered storage was disabled, so the log starts at its first segment", self.tp)
-                remove_start(self.directory)
+                _remove_start(self.directory)
                 self.was_tiered = True
         # Renaming from .cleaned to .swap goes from the highest offset down: from the lowest .cleaned on, the swap
         # was not complete.

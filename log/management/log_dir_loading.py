@@ -14,7 +14,7 @@ from odradek.log.errors import LogError
 from odradek.log.files.names import LOG_SUFFIX, DirectoryKind, parse_dir_name
 from odradek.log.management.loader import LoadOptions
 from odradek.log.management.log_dir import LogDir
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock

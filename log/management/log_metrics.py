@@ -10,7 +10,7 @@ from odradek.timer.metrics import Family, Metrics
 
 if TYPE_CHECKING:
     from odradek.log.management.log_dir_loading import LoadProgress
-    from odradek.log.partition_log import PartitionLog
+    from odradek.log.partition.partition_log import PartitionLog
 
 GROUP = "kafka.log"
 _TAGS = ("topic", "partition")

@@ -6,7 +6,7 @@ from collections import Counter
 from threading import RLock
 
 from odradek.log.errors import LogError
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 
 

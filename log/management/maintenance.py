@@ -12,12 +12,12 @@ from odradek.log.cleaner.manager import CleanerManager
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import LogError, StorageError
 from odradek.log.files.checkpoint import OffsetCheckpoint
-from odradek.log.local_log import LogEnvironment
 from odradek.log.management.log_dir import LogDir
 from odradek.log.management.log_table import LogTable
 from odradek.log.management.manager_settings import LogManagerSettings
-from odradek.log.management.retention import delete_old_segments
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.local_log import LogEnvironment
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.retention import delete_old_segments
 from odradek.timer.news import News, of_error
 
 logger = logging.getLogger("log.management.maintenance")

@@ -16,7 +16,6 @@ from functools import partial
 from threading import Lock
 from typing import TYPE_CHECKING
 
-from odradek.log import truncation
 from odradek.log.cleaner.cleaner_threads import CleanerConfig, LogCleaner
 from odradek.log.config import LogConfig
 from odradek.log.errors import InconsistentTopicIdError, StorageError
@@ -30,7 +29,6 @@ from odradek.log.files.meta_properties import (
 )
 from odradek.log.files.names import DirectoryKind, current_dir_name, parse_dir_name, renamed_dir_name
 from odradek.log.files.open_file_bound import OpenFileBound, open_files_for
-from odradek.log.local_log import LogEnvironment
 from odradek.log.management.deletion import DeletionQueue
 from odradek.log.management.dir_identity import LogDirLayoutError, check_distinct
 from odradek.log.management.loader import LoadOptions, open_log
@@ -43,8 +41,10 @@ from odradek.log.management.manager_settings import DEFAULT_SETTINGS, LogManager
 from odradek.log.management.moves import LogMoves
 from odradek.log.management.strays import FindAssignment, StrayReview, apply_rename
 from odradek.log.management.topic_configs import TopicConfigs
-from odradek.log.partition_log import PartitionLog
-from odradek.log.producer_state import ProducerStateConfig
+from odradek.log.partition import truncation
+from odradek.log.partition.local_log import LogEnvironment
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.producer_state import ProducerStateConfig
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import Chance
 from odradek.timer.metrics import NULL_METRICS, Metrics

@@ -20,7 +20,7 @@ from odradek.log.management.dir_identity import LogDirLayoutError
 from odradek.log.management.log_metrics import LogMetrics
 from odradek.log.management.log_table import LogTable
 from odradek.log.management.maintenance import LogMaintenance
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import Chance
 

@@ -1,1 +1,1 @@
-"""The base classes of `PartitionLog`, one for each of its jobs."""
+"""The log of one partition: its appends, reads, offsets, leader epochs, recovery, cuts and retention."""

@@ -16,10 +16,10 @@ from odradek.log.errors import (
 from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.files.names import DirectoryKind, parse_dir_name
 from odradek.log.files.open_file_bound import NO_DESCRIPTOR
-from odradek.log.leader_epoch import EpochEntry, LeaderEpochCache
-from odradek.log.local_log import LocalLog
-from odradek.log.offset_metadata import LogOffsetMetadata
-from odradek.log.producer_state import (
+from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
+from odradek.log.partition.local_log import LocalLog
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
+from odradek.log.producers.producer_state import (
     ProducerStateManager,
 )
 from odradek.log.topic_partition import TopicPartition

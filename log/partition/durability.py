@@ -13,8 +13,8 @@ from odradek.log.errors import (
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import parse_dir_name
 from odradek.log.files.partition_metadata import PartitionMetadataFile
-from odradek.log.leader_epoch import LEADER_EPOCH_CHECKPOINT
 from odradek.log.partition.base import LogBase
+from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT
 
 if TYPE_CHECKING:
     pass

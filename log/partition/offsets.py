@@ -13,8 +13,8 @@ from odradek.log.errors import (
     LogError,
     OffsetOutOfRangeError,
 )
-from odradek.log.offset_metadata import LogOffsetMetadata, LogOffsetSnapshot
 from odradek.log.partition.base import LogBase
+from odradek.log.partition.offset_metadata import LogOffsetMetadata, LogOffsetSnapshot
 
 if TYPE_CHECKING:
     pass

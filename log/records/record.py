@@ -5,16 +5,20 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator, Sequence
 from enum import IntEnum
-from typing import NamedTuple, Protocol, runtime_checkable
+from functools import lru_cache
+from struct import Struct
+from typing import Final, NamedTuple, Protocol, runtime_checkable
 
 from odradek.log.errors import InvalidRecordError
 from odradek.log.records.batch import (
+    ATTRIBUTES_OFFSET,
     CODEC_MASK,
     CONTROL_MASK,
     CREATE_TIME,
     DELETE_HORIZON_MASK,
     HEADER_SIZE,
     LOG_APPEND_TIME,
+    LOG_OVERHEAD,
     MAX_INT32,
     NO_LEADER_EPOCH,
     NO_PRODUCER_EPOCH,
@@ -32,6 +36,10 @@ from odradek.log.records.compression import DECOMPRESSION_LIMIT, Codec, compress
 from odradek.log.records.varint import decode_varint, decode_varlong, encode_varint, encode_varlong
 
 Header = tuple[str, bytes | None]
+
+_MAX_CACHED_BYTES: Final = 128
+"""Of a batch. A marker has 78."""
+_MARKER_START: Final = Struct(">8xi9x")  # what precedes the attributes, of which parsing needs only the length
 
 
 class Record(NamedTuple):
@@ -423,3 +431,27 @@ def build_end_txn_marker(
         _MARKER_VALUE.pack(0, marker.coordinator_epoch),
     )
     return builder.build()
+
+
+def _marker_of(batch: RecordBatch) -> tuple[EndTxnMarker, int] | None:
+    """The marker in a control batch, and its timestamp. Raises InvalidRecordError.
+
+    None for another type of control record, and for the empty batch that compaction leaves. A transaction writes the
+    same marker to each of its partitions, so it is parsed once.
+    """
+    view = batch.view
+    return (
+        _parse_marker(batch) if len(view) > _MAX_CACHED_BYTES else _parse_cached_marker(bytes(view[ATTRIBUTES_OFFSET:]))
+    )
+
+
+@lru_cache(maxsize=64)
+def _parse_cached_marker(content: bytes) -> tuple[EndTxnMarker, int] | None:
+    return _parse_marker(RecordBatch(_MARKER_START.pack(_MARKER_START.size + len(content) - LOG_OVERHEAD) + content))
+
+
+def _parse_marker(batch: RecordBatch) -> tuple[EndTxnMarker, int] | None:
+    for record in iter_records(batch):
+        marker = parse_end_txn_marker(record)
+        return None if marker is None else (marker, record.timestamp)
+    return None

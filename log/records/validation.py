@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Any, Final
 
 from odradek.log.config import LogConfig
 from odradek.log.records._append_types import AppendOrigin as AppendOrigin
@@ -17,10 +18,26 @@ from odradek.log.records._append_types import ValidatedRecords as ValidatedRecor
 from odradek.log.records._batch_checks import check_batch
 from odradek.log.records._budget import UNLIMITED, Budget, untimed
 from odradek.log.records._record_checks import check_record as check_record
-from odradek.log.records._replicated import scan
-from odradek.log.records.batch import LOG_APPEND_TIME, NO_TIMESTAMP, Buffer, RecordBatch
+from odradek.log.records.batch import (
+    ATTRIBUTES_OFFSET,
+    HEADER,
+    HEADER_SIZE,
+    LOG_APPEND_TIME,
+    LOG_OVERHEAD,
+    NO_TIMESTAMP,
+    Buffer,
+    RecordBatch,
+)
+from odradek.log.records.checksum import crc32c
 from odradek.log.records.compression import DECOMPRESSION_LIMIT, codec_for
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
+
+_HEADER: Final = HEADER.unpack_from
+_NO_HEADER: Final = (0,) * 13
+
+_Produced = tuple[int, int, int, int, int, int, int, int]
+"""A producer's batch: position, attributes, last offset, last offset delta, max timestamp, id, epoch, base sequence."""
+_Scan = tuple[int, int, int, int, int, bool, list[tuple[int | None, int]], list[_Produced]]
 
 
 def validate_for_leader(
@@ -74,7 +91,49 @@ def check_for_follower(records: Buffer) -> FollowerBatches:
     `first_offset` is the base offset of the first batch; for an old format, whose wrappers carry their last offset
     only, it is the last offset of the first batch. With no complete batch all offsets are -1.
     """
-    size, first_offset, last_offset, max_timestamp, offset_of_max, increase, _, _ = scan(memoryview(records))
+    size, first_offset, last_offset, max_timestamp, offset_of_max, increase, _, _ = _scan_replicated(
+        memoryview(records)
+    )
     batches = list(iter_entries(records))
     codec = next((batch.codec for batch in reversed(batches) if batch.codec), 0)
     return FollowerBatches(batches, size, first_offset, last_offset, max_timestamp, offset_of_max, increase, codec)
+
+
+def _scan_replicated(view: memoryview) -> _Scan:
+    """Check the sizes, checksums and offsets of the complete batches in one pass. Raises `CorruptRecordError`.
+
+    Returns their bytes, first and last offset, max timestamp and its batch's last offset, whether the offsets increase,
+    each change of leader epoch (None for an old format) with its first offset, and the batches of producers. An old
+    format's wrapper carries its last offset only, which then stands for the first.
+    """
+    size, at = len(view), 0
+    last_offset = offset_of_max = -1
+    max_timestamp, increase = NO_TIMESTAMP, True
+    epochs: list[tuple[int | None, int]] = []
+    produced: list[_Produced] = []
+    current: Any = ...
+    while at < size:
+        base, length, leader_epoch, magic, crc, attributes, delta, _, timestamp, producer, epoch, sequence, _ = (
+            _HEADER(view, at) if at + HEADER_SIZE <= size else _NO_HEADER
+        )
+        end = at + LOG_OVERHEAD + length
+        if magic >= 2 and at + HEADER_SIZE <= end <= size and crc32c(view[at + ATTRIBUTES_OFFSET : end]) == crc:
+            last = base + delta
+            if producer >= 0:
+                produced.append((at, attributes, last, delta, timestamp, producer, epoch, sequence))
+        else:  # truncated, corrupt, or of an old format
+            entry = next(iter_entries(view, at), None)
+            if entry is None:
+                break
+            entry.ensure_valid()
+            base = last = entry.last_offset
+            leader_epoch, timestamp, end = None, entry.max_timestamp, at + entry.size_in_bytes
+        if leader_epoch != current:
+            current = leader_epoch
+            epochs.append((leader_epoch, base))
+        if last <= last_offset and at:
+            increase = False
+        if timestamp > max_timestamp:
+            max_timestamp, offset_of_max = timestamp, last
+        at, last_offset = end, last
+    return at, epochs[0][1] if at else -1, last_offset, max_timestamp, offset_of_max, increase, epochs, produced

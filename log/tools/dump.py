@@ -17,9 +17,9 @@ from odradek.log.errors import CorruptIndexError, InvalidRecordError, LogError
 from odradek.log.files.checkpoint import OFFSET_CHECKPOINTS, OffsetCheckpoint
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
 from odradek.log.files.partition_metadata import PARTITION_METADATA, PartitionMetadataFile
-from odradek.log.files.producer_snapshot import read_snapshot
 from odradek.log.files.txn_index import TransactionIndex
-from odradek.log.leader_epoch import LEADER_EPOCH_CHECKPOINT, leader_epoch_checkpoint
+from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, leader_epoch_checkpoint
+from odradek.log.producers.producer_snapshot import read_snapshot
 from odradek.log.records.batch import CREATE_TIME, LOG_APPEND_TIME, RecordBatch
 from odradek.log.records.batch_reader import read_batches
 from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT, Codec

@@ -11,8 +11,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from odradek.log.errors import CorruptSnapshotError, LogError
-from odradek.log.files._start_checkpoint import START_CHECKPOINT, read_start
-from odradek.log.files.checkpoint import OFFSET_CHECKPOINTS, OffsetCheckpoint
+from odradek.log.files.checkpoint import OFFSET_CHECKPOINTS, START_CHECKPOINT, OffsetCheckpoint, _read_start
 from odradek.log.files.handles import file_names
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
 from odradek.log.files.names import (
@@ -26,9 +25,9 @@ from odradek.log.files.names import (
     segment_bases,
 )
 from odradek.log.files.partition_metadata import PARTITION_METADATA, PartitionMetadataFile
-from odradek.log.files.producer_snapshot import list_snapshots, read_snapshot, snapshot_name
 from odradek.log.files.txn_index import TransactionIndex
-from odradek.log.leader_epoch import LEADER_EPOCH_CHECKPOINT, leader_epoch_checkpoint
+from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, leader_epoch_checkpoint
+from odradek.log.producers.producer_snapshot import list_snapshots, read_snapshot, snapshot_name
 from odradek.log.records.batch import MAX_INT32, RecordBatch
 from odradek.log.records.batch_reader import read_batches
 from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
@@ -368,7 +367,7 @@ class Verifier:
         except LogError as error:
             yield Finding(Severity.ERROR, str(directory / LEADER_EPOCH_CHECKPOINT), str(error))
         try:
-            read_start(str(directory))
+            _read_start(str(directory))
         except LogError as error:
             yield Finding(Severity.ERROR, str(directory / START_CHECKPOINT), str(error))
         metadata = PartitionMetadataFile(directory)

@@ -6,12 +6,11 @@ import functools
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from odradek.log._remote.keys import is_name
 from odradek.log._remote.layout import Place, clusters, id_text, manifests_prefix, places
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.manifest_format import load
 from odradek.log._remote.reader import Reader
-from odradek.log._remote.store import NotFound
+from odradek.log._remote.store import NotFound, is_name
 from odradek.spark_jobs._remote.record_sets import Uploaded
 from odradek.spark_jobs._remote.settings import CLUSTER_ID, TOPIC_IDS
 from odradek.spark_jobs.cluster import SubscriptionError

@@ -11,8 +11,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from odradek.log.errors import LogError
-from odradek.log.files._start_checkpoint import START_CHECKPOINT
-from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT, OffsetCheckpoint
+from odradek.log.files.checkpoint import (
+    CLEANER_CHECKPOINT,
+    HIGH_WATERMARK_CHECKPOINT,
+    START_CHECKPOINT,
+    OffsetCheckpoint,
+)
 from odradek.log.files.names import parse_dir_name
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.batch_reader import read_batches

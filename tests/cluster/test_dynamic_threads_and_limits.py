@@ -15,7 +15,7 @@ from odradek.broker.server import BrokerServer
 from odradek.dev.polling import wait_until
 from odradek.dev.processes import free_ports
 from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, OffsetCheckpoint
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest

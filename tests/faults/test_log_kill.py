@@ -14,7 +14,7 @@ import pytest
 
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import iter_records
 from odradek.log.records.validation import check_for_follower
 from odradek.log.topic_partition import TopicPartition
@@ -51,7 +51,7 @@ def open_manager(directory: str, flush_messages: int) -> tuple[LogManager, Backg
 
 CHILD = """
 import sys
-from odradek.log.appends import append_as_leader
+from odradek.log.partition.appends import append_as_leader
 from odradek.log.records.record import Record
 from tests.support.batches import build_batch
 from odradek.timer.clock import SystemClock

@@ -16,7 +16,7 @@ from odradek.log.files.checkpoint import (
 from odradek.log.files.meta_properties import META_PROPERTIES
 from odradek.log.files.names import CLEAN_SHUTDOWN_FILE
 from odradek.log.files.partition_metadata import PARTITION_METADATA
-from odradek.log.leader_epoch import LEADER_EPOCH_CHECKPOINT
+from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT
 from odradek.log.records.checksum import crc32c
 
 TEXTS = (

@@ -17,8 +17,8 @@ from odradek.log.config import LogConfig
 from odradek.log.errors import LogError
 from odradek.log.files.names import CLEAN_SHUTDOWN_FILE
 from odradek.log.management.manager import LogManager
-from odradek.log.offset_lookup import fetch_offset_by_timestamp
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import iter_records
 from odradek.log.tools.dump import DumpOptions, dump_file

@@ -45,11 +45,11 @@ from odradek.log.files.checkpoint import (
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
 from odradek.log.files.offset_index import OffsetIndex
 from odradek.log.files.partition_metadata import PARTITION_METADATA, PartitionMetadataFile
-from odradek.log.files.producer_snapshot import read_snapshot
 from odradek.log.files.time_index import TimeIndex
 from odradek.log.files.txn_index import TransactionIndex
-from odradek.log.leader_epoch import LEADER_EPOCH_CHECKPOINT, LeaderEpochCache, leader_epoch_checkpoint
-from odradek.log.producer_state import ProducerStateManager
+from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, LeaderEpochCache, leader_epoch_checkpoint
+from odradek.log.producers.producer_snapshot import read_snapshot
+from odradek.log.producers.producer_state import ProducerStateManager
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition

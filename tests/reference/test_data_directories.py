@@ -15,12 +15,12 @@ from confluent_kafka import Consumer, Producer
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from odradek.log.appends import append_as_leader
 from odradek.log.config import LogConfig
-from odradek.log.fetch_data import FetchIsolation
 from odradek.log.files.meta_properties import read_meta_properties
 from odradek.log.management.manager import LogManager
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.appends import append_as_leader
+from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import Record, iter_records
 from odradek.log.records.validation import check_for_follower
 from odradek.log.topic_partition import TopicPartition

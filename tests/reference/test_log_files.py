@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from odradek.log.appends import append_as_leader
 from odradek.log.cleaner.cleanable import cleanable_offsets, log_to_clean
 from odradek.log.cleaner.cleaning_pass import Cleaner
 from odradek.log.config import LogConfig
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.appends import append_as_leader
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.compression import Codec
 from odradek.log.records.old_formats import encode_message, encode_wrapper
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker

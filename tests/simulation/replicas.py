@@ -30,9 +30,9 @@ from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.results import EpochEndOffset, FetchParams, FetchPartitionData, LogReadResult
 from odradek.broker.replication.throttle import ReplicationThrottles
 from odradek.log.config import LogConfig
-from odradek.log.fetch_data import FetchIsolation
 from odradek.log.management.manager import LogManager
 from odradek.log.management.manager_settings import LogManagerSettings
+from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode

@@ -127,20 +127,33 @@ def circles(modules: dict[str, Module]) -> set[frozenset[str]]:
     return found
 
 
-def private_uses(module: Module) -> set[str]:
-    """`file: expression` of each private name that belongs to another module: `other._x` where the module itself
-    defines no `_x`, and `from m import _x`."""
-    own = _own_names(module)
+def private_uses(modules: dict[str, Module]) -> set[str]:
+    """`file: expression` of each private name from outside the file's top-level package: `other._x` where neither the
+    file nor what it imports from the package defines `_x`, and `from m import _x` where `m` is in another package."""
+    own = {name: _own_names(module) for name, module in modules.items()}
     found = set()
-    for node in module.nodes:
-        if isinstance(node, ast.Attribute) and _is_private(node.attr):
-            holder = node.value
-            is_self = isinstance(holder, ast.Name) and holder.id in ("self", "cls")
-            if not is_self and node.attr not in own:
-                found.add(f"{module.path}: {ast.unparse(node)}")
-        elif isinstance(node, ast.ImportFrom) and node.module and node.module.split(".")[0] in PACKAGES:
-            found |= {f"{module.path}: {node.module}.{alias.name}" for alias in node.names if _is_private(alias.name)}
+    for module in modules.values():
+        package = _top_level(module.name)
+        for node in module.nodes:
+            if isinstance(node, ast.Attribute) and _is_private(node.attr):
+                is_self = isinstance(node.value, ast.Name) and node.value.id in ("self", "cls")
+                if not is_self and not any(node.attr in own[each] for each in _reached(module, modules)):
+                    found.add(f"{module.path}: {ast.unparse(node)}")
+            elif isinstance(node, ast.ImportFrom) and _top_level(node.module or "") in set(PACKAGES) - {package}:
+                found |= {f"{module.path}: {node.module}.{each.name}" for each in node.names if _is_private(each.name)}
     return found
+
+
+def _reached(module: Module, modules: dict[str, Module]) -> Iterator[str]:
+    """The module, and those of its top-level package that it imports, directly or through others."""
+    names = [module.name]
+    for name in names:
+        yield name
+        names += [each for each in modules[name].imports if each not in names and _top_level(each) == _top_level(name)]
+
+
+def _top_level(name: str) -> str:
+    return _by_path(name).split(".")[0]
 
 
 def _is_private(name: str) -> bool:
@@ -162,8 +175,8 @@ def _own_names(module: Module) -> set[str]:
             and node.value.id in ("self", "cls")
         ):
             own.add(node.attr)
-        elif isinstance(node, ast.Constant) and isinstance(node.value, str) and node.value.isidentifier():
-            own.add(node.value)  # a name in __slots__
+        elif isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__slots__":
+            own |= {each.value for each in ast.walk(node.value) if isinstance(each, ast.Constant)}
     return own
 
 

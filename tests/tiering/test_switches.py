@@ -110,7 +110,7 @@ def test_a_cluster_without_tiering_loads_none_of_its_code(zookeeper, tmp_path):
         cluster.kill()
     for broker in cluster.brokers:
         imported = re.findall(r"^import time:.*\| +(\S+)$", broker.log_file.read_text(), re.MULTILINE)
-        assert "odradek.log.partition_log" in imported
+        assert "odradek.log.partition.partition_log" in imported
         ours = r"obstore|odradek\.(log\._remote|broker\._tiering|broker\.assembly\._(tiering|remote_\w+))\b"
         assert [name for name in imported if re.match(ours, name)] == []
 

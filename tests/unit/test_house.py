@@ -42,6 +42,10 @@ ORDERS = {
         version addresses allocator _input_limits json_text small_file text_files plugins java_regex http_client
         _sockets protocol sasl tls oauth config_providers client server
     """,
+    "log": """
+        topic_partition errors java_values config background helper_process _limited_process
+        records files producers partition cleaner management _remote tools
+    """,
     "broker": """
         linear_regex internal_topic_names gauge_family metrics registration stopping stop_signals
         watchdog config logging cluster security quotas replication _tiering coordinator fetching share groups
@@ -60,7 +64,6 @@ PRIVATE = {
     "broker/watchdog.py: sys._current_frames",  # documented, despite its name
     "odradek/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
     "spark_jobs/jobs/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
-    "spark_jobs/jobs/batches.py: spark._jvm",  # nor to the level of one of its loggers
     "controller/zk/kazoo_handle.py: client._call",  # kazoo has no public call for a request of one's own
     # Nor does it have hooks in its connection loop.
     "controller/zk/kazoo_connection.py: client._connection",
@@ -165,8 +168,8 @@ class TestProduct:
         assert not found - known, "a new circle, or one that has other files than the list says"
         assert not known - found, "a circle that is gone has to leave the list"
 
-    def test_nobody_uses_a_private_name_of_another_module(self) -> None:
-        assert set().union(*map(private_uses, product().values())) == PRIVATE
+    def test_nobody_uses_a_private_name_of_another_package(self) -> None:
+        assert private_uses(product()) == PRIVATE
 
     @pytest.mark.parametrize("kind", USES)
     def test_clock_threads_and_chance_live_where_they_are_listed(self, kind: str) -> None:
@@ -276,6 +279,20 @@ class TestRules:
             ("network.tls.b", "network.client.c"),
         }
 
+    def test_an_import_against_the_order_of_the_log_is_found(self) -> None:
+        modules = parse(
+            [
+                ("log/records/a.py", "from odradek.log.files.b import B"),
+                ("log/files/b.py", "import odradek.log.records.a"),
+                ("log/cleaner/c.py", "def f():\n    from odradek.log.management import d"),
+                ("log/management/d.py", "import odradek.log.cleaner.c"),
+            ]
+        )
+        assert against_order(modules, "log") == {
+            ("log.records.a", "log.files.b"),
+            ("log.cleaner.c", "log.management.d"),
+        }
+
     def test_circles_are_found_whole_and_apart(self) -> None:
         modules = parse(
             [
@@ -289,16 +306,22 @@ class TestRules:
         )
         assert circles(modules) == {frozenset({"log.a", "log.b", "log.c"}), frozenset({"log.d", "log.e"})}
 
-    def test_private_names_of_others_are_found(self) -> None:
+    def test_private_names_of_other_packages_are_found(self) -> None:
         source = (
-            "from odradek.log.b import _hidden\n"
+            "from odradek.timer.c import _hidden\n"
+            "from odradek.client.d import _theirs\n"
+            "from odradek.log.files.b import _ours\n"
             "class A:\n"
             "    def __init__(self, b): self._b = b\n"
             "    def __eq__(self, other): return other._b == self._b\n"
-            "    def f(self, row): return self._b._lock, row._replace(x=1), self._b.__class__\n"
+            "    def f(self, row): return self._b._lock, row._ours, row._replace(x=1), self._b.__class__\n"
         )
-        [module] = parse([("log/a.py", source)]).values()
-        assert private_uses(module) == {"log/a.py: odradek.log.b._hidden", "log/a.py: self._b._lock"}
+        modules = parse([("log/a.py", source), ("log/files/b.py", "_ours = 1"), ("timer/c.py", "_lock = _hidden = 1")])
+        assert private_uses(modules) == {
+            "log/a.py: odradek.timer.c._hidden",
+            "log/a.py: odradek.client.d._theirs",
+            "log/a.py: self._b._lock",
+        }
 
     def test_clock_threads_and_chance_are_found_by_any_name(self) -> None:
         source = (

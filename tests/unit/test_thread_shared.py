@@ -28,8 +28,8 @@ from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.log.config import LogConfig
-from odradek.log.fetch_data import FetchIsolation
 from odradek.log.files.open_file_bound import OpenFileBound
+from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.records.record import iter_records
 from odradek.log.records.validation import check_for_follower
 from odradek.log.topic_partition import TopicPartition

@@ -27,7 +27,7 @@ from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
 from odradek.log.errors import CorruptRecordError, InvalidRecordError, LogError, NoDescriptorError
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.messages.fetch import PartitionData

@@ -13,8 +13,8 @@ from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, event_of
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import IsrState, LeaderAndIsr, LeaderRecoveryState, PendingExpandIsr
 from odradek.broker.replication.partition import Partition
-from odradek.log.offset_metadata import LogOffsetMetadata
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 

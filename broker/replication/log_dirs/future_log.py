@@ -13,12 +13,12 @@ from typing import NamedTuple
 from odradek.broker.replication.follower.truncation_target import truncation_target
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
-from odradek.log._offset_moved import OffsetMovedError
-from odradek.log._remote_start import producer_snapshot_at
-from odradek.log.fetch_data import FetchIsolation
+from odradek.log.errors import OffsetMovedError
 from odradek.log.management.manager import LogManager
-from odradek.log.offset_metadata import LogOffsetMetadata
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition._remote_start import producer_snapshot_at
+from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.partition_log import PartitionLog
 
 logger = logging.getLogger("broker.replication.log_dirs.future_log")
 

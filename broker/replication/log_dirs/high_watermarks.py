@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from odradek.log.errors import StorageError
 from odradek.log.management.manager import LogManager
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from operator import attrgetter
 
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partitions import Partitions
-from odradek.log.group_appends import Append
+from odradek.log.partition.appends import Append
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.purgatory import DelayedOperation

@@ -13,7 +13,7 @@ from odradek.broker.replication.partition_reads import find_divergence
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
-from odradek.log.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.purgatory import DelayedOperation

@@ -14,9 +14,9 @@ from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_topics import is_other_topic
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.log._leader_appends import Append, as_outcome
 from odradek.log.config import LogConfig
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition._leader_appends import Append, as_outcome
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._batch_checks import check_batch
 from odradek.log.records._budget import Budget, TooCostlyError
 from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_OVERHEAD, TRANSACTIONAL_MASK

@@ -14,14 +14,14 @@ from odradek.broker.coordinator.internal_topic import read_batches
 from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.broker.replication import partition_reads
 from odradek.broker.replication.results import PartitionAppendResult
-from odradek.log.group_appends import Append
+from odradek.log.partition.appends import Append
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 if TYPE_CHECKING:
     from odradek.broker.replication.replica_manager import ReplicaManager
-    from odradek.log.partition_log import PartitionLog
+    from odradek.log.partition.partition_log import PartitionLog
 
 
 class StateLog(Protocol):

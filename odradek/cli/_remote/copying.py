@@ -19,7 +19,7 @@ from odradek.log._remote.reader import Reader
 from odradek.log._remote.store import NotFound, Store
 from odradek.log._remote.upload import Upload
 from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.leader_epoch import EpochEntry
+from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.timer.chance import Chance

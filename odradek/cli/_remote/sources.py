@@ -7,14 +7,13 @@ from dataclasses import dataclass
 from operator import attrgetter
 
 from odradek.client.errors import CommandError
-from odradek.log._remote.keys import is_name
 from odradek.log._remote.layout import Place, clusters, id_text, places, writer_epoch
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.manifest_format import load, load_displaced
 from odradek.log._remote.reader import Reader
-from odradek.log._remote.store import Store
-from odradek.log.files.producer_snapshot import decode_snapshot
-from odradek.log.producer_entry import ProducerStateEntry
+from odradek.log._remote.store import Store, is_name
+from odradek.log.producers.producer_entry import ProducerStateEntry
+from odradek.log.producers.producer_snapshot import decode_snapshot
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,7 @@ import tempfile
 import zlib
 
 from odradek.log.files.checkpoint import OffsetCheckpoint
-from odradek.log.files.producer_snapshot import decode_snapshot
+from odradek.log.producers.producer_snapshot import decode_snapshot
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.old_formats import iter_entries

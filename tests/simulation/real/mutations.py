@@ -25,19 +25,18 @@ from odradek.broker.replication import become_leader_or_follower
 from odradek.broker.replication.partition import Partition
 from odradek.broker.transactions import state_manager
 from odradek.broker.transactions.coordinator import TransactionCoordinator
-from odradek.log import _leader_appends, local_log
 from odradek.log.cleaner import swap
 from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.survivors import RetentionRules
 from odradek.log.files import checkpoint
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.index_file import IndexFile
-from odradek.log.local_log import LocalLog
-from odradek.log.management import moves, recovery
-from odradek.log.partition import durability
-from odradek.log.partition_log import PartitionLog
-from odradek.log.producer_entry import ProducerAppendInfo, ProducerStateEntry
-from odradek.log.producer_state import ProducerStateManager
+from odradek.log.management import moves
+from odradek.log.partition import _leader_appends, durability, local_log, recovery
+from odradek.log.partition.local_log import LocalLog
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.producer_entry import ProducerAppendInfo, ProducerStateEntry
+from odradek.log.producers.producer_state import ProducerStateManager
 from odradek.network.protocol.errors import ErrorCode
 from tests.simulation import mutations as of_controllers
 from tests.simulation import replica_mutations as of_replicas

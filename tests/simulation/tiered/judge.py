@@ -16,8 +16,8 @@ from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.manifest_format import load
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.store import StoreError
-from odradek.log.local_log import LocalLog
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.local_log import LocalLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
 from tests.simulation.invariants import Invariant, InvariantBroken

@@ -14,7 +14,7 @@ from odradek.log._remote import alignment, lineage, manifest_format, reader, ret
 from odradek.log._remote.batches import NO_PRODUCERS
 from odradek.log._remote.layout import writer_epoch
 from odradek.log._remote.store import StoreError
-from odradek.log.files import _start_checkpoint
+from odradek.log.files import checkpoint
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import MutantSurvived, Mutations, Patch
 from tests.simulation.real.run import freeze_modules
@@ -117,7 +117,7 @@ def a_commit_without_a_response_counts_as_failed(patch: Patch) -> None:
 
 @MUTATIONS.add(Invariant.JUSTIFIED_START)
 def a_restart_takes_the_local_start_for_the_log_start(patch: Patch) -> None:
-    patch.setattr(_start_checkpoint, "_parse", lambda fields: 1 << 40)
+    patch.setattr(checkpoint, "_parse_start", lambda fields: 1 << 40)
 
 
 @MUTATIONS.add(Invariant.JUSTIFIED_START)

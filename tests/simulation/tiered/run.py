@@ -19,7 +19,7 @@ from odradek.controller.zk import paths
 from odradek.controller.zk.payloads import decode_topic
 from odradek.controller.zk.session import SessionExpiredError
 from odradek.log._remote import manifest_format, task, upload
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster, SimBroker

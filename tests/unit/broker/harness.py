@@ -28,7 +28,7 @@ from odradek.broker.replication.throttle import ReplicationThrottles
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager
-from odradek.log.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode

@@ -8,14 +8,13 @@ from typing import Any
 
 import pytest
 
-from odradek.log.append_info import LogAppendInfo
-from odradek.log.appends import append_as_leader
 from odradek.log.config import LogConfig
-from odradek.log.fetch_data import FetchIsolation
 from odradek.log.files.segment import LogSegment
-from odradek.log.local_log import LogEnvironment
 from odradek.log.management.loader import LoadOptions, open_log
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.appends import LogAppendInfo, append_as_leader
+from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.local_log import LogEnvironment
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from odradek.log.records.validation import AppendOrigin, check_for_follower
 from odradek.log.topic_partition import TopicPartition

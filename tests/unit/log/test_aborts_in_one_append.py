@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from odradek.log.appends import append_as_follower, append_as_leader
 from odradek.log.files.txn_index import ENTRY
+from odradek.log.partition.appends import append_as_follower, append_as_leader
 from odradek.log.records.record import ControlType
 from tests.support.memory_store import MemoryStore
 from tests.unit.log.harness import batch, end_transaction

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptCheckpointError, StorageError
 from odradek.log.files.checkpoint import OffsetCheckpoint, replace_file
-from odradek.log.leader_epoch import EpochEntry, LeaderEpochCache, leader_epoch_checkpoint
+from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache, leader_epoch_checkpoint
 from odradek.log.topic_partition import TopicPartition
 from tests.unit.log.golden import LOGS
 

@@ -11,7 +11,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from odradek.log.appends import append_as_leader
 from odradek.log.cleaner.cleanable import cleanable_offsets, is_candidate, log_to_clean
 from odradek.log.cleaner.cleaner_threads import CleanerConfig, LogCleaner, Throttler
 from odradek.log.cleaner.cleaning_pass import Cleaner
@@ -20,7 +19,8 @@ from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.plan import group_segments, plan_cleaning
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogCleaningAbortedError, LogError
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.appends import append_as_leader
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from odradek.log.records.validation import AppendOrigin

@@ -13,14 +13,14 @@ from typing import Any
 
 import pytest
 
-from odradek.log.appends import append_as_leader
 from odradek.log.cleaner.cleanable import cleanable_offsets, log_to_clean
 from odradek.log.cleaner.cleaner_threads import CleanerConfig, LogCleaner, Throttler
 from odradek.log.cleaner.plan import CleaningPlan, plan_cleaning
 from odradek.log.cleaner.process import MIN_BYTES, CleaningProcess, CleaningProcessDiedError
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogCleaningAbortedError
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.appends import append_as_leader
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.compression import Codec
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from odradek.log.records.validation import AppendOrigin

@@ -8,7 +8,7 @@ import pytest
 PROGRAM = """
 import os, re, resource, sys
 from pathlib import Path
-from odradek.log.files._descriptor_table import grow_descriptor_table
+from odradek.log.files.handles import grow_descriptor_table
 
 def facts():
     return re.search(r"FDSize:\\s*(\\d+)", Path("/proc/self/status").read_text())[1], len(os.listdir("/proc/self/fd"))

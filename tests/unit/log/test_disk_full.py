@@ -15,7 +15,7 @@ import pytest
 from odradek.log.cleaner.cleaner_threads import CleanerConfig
 from odradek.log.config import LogConfig
 from odradek.log.errors import StorageError
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from tests.support.disks import fill, small_file_system
 from tests.unit.log.harness import append, contents

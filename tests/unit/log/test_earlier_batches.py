@@ -6,16 +6,16 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log import _leader_appends, earlier_batches
-from odradek.log.append_info import LogAppendInfo
-from odradek.log.appends import append_as_follower, append_as_leader
-from odradek.log.earlier_batches import MAX_INDEX_ENTRIES
 from odradek.log.errors import OutOfOrderSequenceError
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition import _leader_appends
+from odradek.log.partition.appends import LogAppendInfo, append_as_follower, append_as_leader
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.truncation import truncate_to
+from odradek.log.producers import earlier_batches
+from odradek.log.producers.earlier_batches import MAX_INDEX_ENTRIES
 from odradek.log.records.batch import MAX_INT32
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
-from odradek.log.truncation import truncate_to
 from tests.unit.log.harness import Harness, append, batch, segment_bases
 
 

@@ -4,11 +4,11 @@ from random import Random
 
 import pytest
 
-from odradek.log import appends
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptRecordError
-from odradek.log.follower_appends import append_as_follower, append_continuation
-from odradek.log.producer_state import ProducerAppendInfo
+from odradek.log.partition import appends
+from odradek.log.partition.follower_appends import append_as_follower, append_continuation
+from odradek.log.producers.producer_state import ProducerAppendInfo
 from odradek.log.records.batch import MAX_INT32
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin

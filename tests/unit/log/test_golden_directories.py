@@ -10,8 +10,8 @@ import pytest
 from odradek.log.config import LogConfig
 from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.files.meta_properties import read_meta_properties
-from odradek.log.files.producer_snapshot import read_snapshot
 from odradek.log.management.manager import LogManager
+from odradek.log.producers.producer_snapshot import read_snapshot
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import iter_records

@@ -6,12 +6,12 @@ from random import Random
 
 import pytest
 
-from odradek.log import appends
 from odradek.log.config import LogConfig
 from odradek.log.errors import StorageError
 from odradek.log.files import file_records
-from odradek.log.group_appends import MAX_BATCHES_PER_WRITE, Append, append_group
-from odradek.log.offset_lookup import fetch_offset_by_timestamp
+from odradek.log.partition import appends
+from odradek.log.partition.appends import MAX_BATCHES_PER_WRITE, Append, append_group
+from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.records.batch import MAX_INT32, RecordBatch
 from odradek.log.records.compression import Codec
 from odradek.log.records.validation import AppendOrigin

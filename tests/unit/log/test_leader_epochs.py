@@ -9,14 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log import local_log
 from odradek.log.background import DELAY_MS
 from odradek.log.errors import StorageError
 from odradek.log.files import checkpoint
-from odradek.log.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
-from odradek.log.partition import durability
-from odradek.log.partition_log import PartitionLog
-from odradek.log.truncation import truncate_fully_and_start_at, truncate_to
+from odradek.log.partition import durability, local_log
+from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.truncation import truncate_fully_and_start_at, truncate_to
 from tests.unit.log.harness import Harness, append, syncs
 
 

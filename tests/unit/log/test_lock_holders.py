@@ -13,10 +13,10 @@ from odradek.log.cleaner.cleaning_pass import Cleaner
 from odradek.log.cleaner.plan import group_segments, last_records_of
 from odradek.log.config import LogConfig
 from odradek.log.files.txn_index import ENTRY, ENTRY_SIZE, AbortedTxn, TransactionIndex
-from odradek.log.leader_epoch import leader_epoch_checkpoint
-from odradek.log.management.retention import delete_old_segments
-from odradek.log.partition_log import PartitionLog
-from odradek.log.truncation import truncate_fully_and_start_at, truncate_to
+from odradek.log.partition.leader_epoch import leader_epoch_checkpoint
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.retention import delete_old_segments
+from odradek.log.partition.truncation import truncate_fully_and_start_at, truncate_to
 from tests.unit.log.harness import Harness, append, segment_bases, syncs
 
 

@@ -9,13 +9,13 @@ from pathlib import Path
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import OffsetOutOfRangeError
-from odradek.log.fetch_data import FetchIsolation
 from odradek.log.files.open_file_bound import OpenFileBound
-from odradek.log.management.retention import delete_old_segments
-from odradek.log.offset_lookup import fetch_offset_by_timestamp
+from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
+from odradek.log.partition.retention import delete_old_segments
+from odradek.log.partition.truncation import truncate_to
 from odradek.log.records.record import iter_records
 from odradek.log.records.validation import check_for_follower
-from odradek.log.truncation import truncate_to
 from tests.unit.log.harness import Harness, append
 
 SECONDS = 1.5

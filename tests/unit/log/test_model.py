@@ -14,17 +14,17 @@ import hypothesis.strategies as st
 from hypothesis import HealthCheck, settings
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from odradek.log.appends import append_as_follower, append_as_leader
 from odradek.log.config import LogConfig
-from odradek.log.earlier_batches import MAX_INDEX_ENTRIES
 from odradek.log.errors import OutOfOrderSequenceError
-from odradek.log.fetch_data import FetchIsolation
-from odradek.log.management.retention import delete_old_segments
-from odradek.log.offset_lookup import fetch_offset_by_timestamp
-from odradek.log.producer_entry import NUM_BATCHES_TO_RETAIN
+from odradek.log.partition.appends import append_as_follower, append_as_leader
+from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
+from odradek.log.partition.retention import delete_old_segments
+from odradek.log.partition.truncation import truncate_fully_and_start_at, truncate_to
+from odradek.log.producers.earlier_batches import MAX_INDEX_ENTRIES
+from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN
 from odradek.log.records.record import Record, iter_records
 from odradek.log.records.validation import check_for_follower
-from odradek.log.truncation import truncate_fully_and_start_at, truncate_to
 from tests.support.batches import build_batch
 from tests.unit.log.harness import Harness, batch
 

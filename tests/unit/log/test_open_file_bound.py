@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
-from odradek.log.appends import append_as_follower
 from odradek.log.errors import NoDescriptorError
 from odradek.log.files.open_file_bound import MAX_OPEN_FILES, OpenFileBound, open_files_for
 from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
 from odradek.log.management.loader import open_log
 from odradek.log.partition import durability
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.appends import append_as_follower
+from odradek.log.partition.partition_log import PartitionLog
 from tests.support.left_open import open_files
 from tests.unit.log.harness import SMALL, Harness, append, batch, contents, index_entries, syncs
 

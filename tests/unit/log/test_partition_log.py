@@ -8,8 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log.append_info import LogAppendInfo
-from odradek.log.appends import append_as_follower, append_as_leader
 from odradek.log.config import LogConfig
 from odradek.log.errors import (
     InconsistentTopicIdError,
@@ -20,14 +18,15 @@ from odradek.log.errors import (
     StorageError,
     UnexpectedAppendOffsetError,
 )
-from odradek.log.fetch_data import FetchIsolation
 from odradek.log.files.segment import LogSegment
-from odradek.log.offset_metadata import LogOffsetMetadata
-from odradek.log.partition_log import PartitionLog
-from odradek.log.producer_entry import VerificationGuard
+from odradek.log.partition.appends import LogAppendInfo, append_as_follower, append_as_leader
+from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.truncation import truncate_fully_and_start_at, truncate_to
+from odradek.log.producers.producer_entry import VerificationGuard
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
-from odradek.log.truncation import truncate_fully_and_start_at, truncate_to
 from tests.unit.log.harness import Harness, append, batch, contents, segment_bases
 
 

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log.leader_epoch import LEADER_EPOCH_CHECKPOINT
-from odradek.log.partition_log import PartitionLog
-from odradek.log.truncation import truncate_fully_and_start_at, truncate_to
+from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.truncation import truncate_fully_and_start_at, truncate_to
 from tests.unit.log.harness import SMALL, Harness, append, batch, contents, syncs
 from tests.unit.log.management.manager_harness import A0, Broker, crash, new
 

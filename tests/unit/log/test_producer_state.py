@@ -18,11 +18,11 @@ from odradek.log.errors import (
     OutOfOrderSequenceError,
     TransactionCoordinatorFencedError,
 )
-from odradek.log.files.producer_snapshot import decode_snapshot, encode_snapshot, read_snapshot
 from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
-from odradek.log.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
-from odradek.log.producer_entry import BatchMetadata, ProducerStateEntry
-from odradek.log.producer_state import CompletedTxn, ProducerStateConfig, ProducerStateManager
+from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
+from odradek.log.producers.producer_entry import BatchMetadata, ProducerStateEntry
+from odradek.log.producers.producer_snapshot import decode_snapshot, encode_snapshot, read_snapshot
+from odradek.log.producers.producer_state import CompletedTxn, ProducerStateConfig, ProducerStateManager
 from odradek.log.records.batch import MAX_INT32, RecordBatch
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log.local_log import LocalLog
-from odradek.log.management.retention import delete_old_segments
+from odradek.log.partition.local_log import LocalLog
+from odradek.log.partition.retention import delete_old_segments
 from tests.unit.log.harness import Harness, append, contents, syncs
 
 FIRST_TIME_INDEX = f"{0:020d}.timeindex"

@@ -12,22 +12,21 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log._local_retention import delete_uploaded_segments
-from odradek.log._offset_moved import OffsetMovedError
-from odradek.log._remote_start import producer_snapshot_at, start_after_remote
-from odradek.log.appends import append_as_follower, append_as_leader
+from odradek.log._remote.retention import delete_uploaded_segments
 from odradek.log.config import LogConfig
-from odradek.log.errors import CorruptSnapshotError, LogError, OffsetOutOfRangeError
-from odradek.log.fetch_data import FetchIsolation
-from odradek.log.files._start_checkpoint import START_CHECKPOINT
-from odradek.log.files.producer_snapshot import encode_snapshot
-from odradek.log.leader_epoch import LEADER_EPOCH_CHECKPOINT, EpochEntry
-from odradek.log.management.retention import delete_old_segments
-from odradek.log.offset_lookup import EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, fetch_offset_by_timestamp
-from odradek.log.partition_log import PartitionLog
+from odradek.log.errors import CorruptSnapshotError, LogError, OffsetMovedError, OffsetOutOfRangeError
+from odradek.log.files.checkpoint import START_CHECKPOINT
+from odradek.log.partition._remote_start import producer_snapshot_at, start_after_remote
+from odradek.log.partition.appends import append_as_follower, append_as_leader
+from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, EpochEntry
+from odradek.log.partition.offset_lookup import EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, fetch_offset_by_timestamp
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.retention import delete_old_segments
+from odradek.log.partition.truncation import truncate_fully_and_start_at, truncate_to
+from odradek.log.producers.producer_snapshot import encode_snapshot
 from odradek.log.records.record import EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
-from odradek.log.truncation import truncate_fully_and_start_at, truncate_to
 from tests.unit.log.harness import SMALL, Harness, append, batch, contents, segment_bases
 from tests.unit.log.management.manager_harness import A0, Broker, crash, new
 

@@ -14,9 +14,9 @@ import pytest
 from odradek.broker.fetching.conversion_queue import BACKOFF_MS, IDLE_MS, SMALL_BYTES, ConversionQueue, run_at_once
 from odradek.log.errors import DecompressionError
 from odradek.log.files.file_range import LogFileRange, OpenFile
+from odradek.log.partition.conversion_process import ConversionProcess
+from odradek.log.partition.down_conversion import Convert, convert_here
 from odradek.log.records.compression import Codec
-from odradek.log.records.conversion_process import ConversionProcess
-from odradek.log.records.down_conversion import Convert, convert_here
 from odradek.log.records.record import Record
 from odradek.timer.clock import ManualClock, SystemClock
 from odradek.timer.worker import Worker, Workers
@@ -183,7 +183,7 @@ def test_what_the_process_may_not_do_the_worker_does(
     stepped: Stepped, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     """There are systems that have files in memory and refuse them."""
-    monkeypatch.setattr("odradek.log.records.conversion_process._ERRORS", {})  # so any error is the process's own
+    monkeypatch.setattr("odradek.log.partition.conversion_process._ERRORS", {})  # so any error is the process's own
     damaged = bytearray(build_batch(RECORDS, codec=Codec.GZIP))
     damaged[100] ^= 0xFF
     said: list[Exception] = []

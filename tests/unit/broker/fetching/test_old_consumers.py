@@ -18,7 +18,7 @@ from odradek.broker.replication.results import LogReadResult
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.requests.registry import Call
 from odradek.log.files.file_range import LogFileRange, OpenFile
-from odradek.log.records.down_conversion import convert_here
+from odradek.log.partition.down_conversion import convert_here
 from odradek.log.records.old_formats import encode_message, iter_entries
 from odradek.log.records.record import Record
 from odradek.log.topic_partition import TopicPartition

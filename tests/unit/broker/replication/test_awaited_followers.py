@@ -9,7 +9,7 @@ import pytest
 from odradek.broker.replication.awaited_followers import SHORT_WAIT_MS
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.results import FetchParams, FetchPartitionData, LogReadResult
-from odradek.log.fetch_data import FetchIsolation
+from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import (

@@ -13,7 +13,7 @@ from odradek.broker.fetching.fetch_session import FetchSessionCache, PartitionKe
 from odradek.broker.replication import partition_reads
 from odradek.broker.replication.idle_reads import idle_read
 from odradek.broker.replication.results import ClientMetadata, FetchParams, FetchPartitionData, LogReadResult
-from odradek.log.fetch_data import FetchIsolation
+from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode

@@ -12,14 +12,14 @@ from odradek.broker._tiering.remote_reads import RemoteReads
 from odradek.broker._tiering.shared import Tiering
 from odradek.broker.replication.become_leader_or_follower import RoleChanges
 from odradek.broker.replication.results import FetchParams, FetchPartitionData
-from odradek.log._local_retention import delete_uploaded_segments
 from odradek.log._remote import manifest_format
 from odradek.log._remote.batches import batches_in
 from odradek.log._remote.manifest import Manifest
+from odradek.log._remote.retention import delete_uploaded_segments
 from odradek.log._remote.upload import Upload
-from odradek.log._remote_start import producer_snapshot_at
-from odradek.log.appends import append_as_leader
-from odradek.log.fetch_data import FetchIsolation
+from odradek.log.partition._remote_start import producer_snapshot_at
+from odradek.log.partition.appends import append_as_leader
+from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.leader_and_isr import (

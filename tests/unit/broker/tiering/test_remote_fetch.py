@@ -9,13 +9,13 @@ from odradek.broker._tiering.chunk_cache import CachedChunk
 from odradek.broker._tiering.settings import Quota
 from odradek.broker.replication.results import ClientMetadata
 from odradek.broker.replication.waiting._delayed_remote_fetch import MAX_DOWNLOADS
-from odradek.log._local_retention import delete_uploaded_segments
 from odradek.log._remote.batches import NO_PRODUCERS, batches_in, below
 from odradek.log._remote.manifest import Manifest
+from odradek.log._remote.retention import delete_uploaded_segments
 from odradek.log._remote.upload import Upload
-from odradek.log._remote_start import producer_snapshot_at
 from odradek.log.files.txn_index import ENTRY
-from odradek.log.leader_epoch import EpochEntry
+from odradek.log.partition._remote_start import producer_snapshot_at
+from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
 from odradek.network.protocol.errors import ErrorCode as E

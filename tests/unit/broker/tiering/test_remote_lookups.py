@@ -11,7 +11,7 @@ from odradek.broker.replication._remote_tier import StoreNeededError
 from odradek.broker.share.dead_letter_records import Originals
 from odradek.broker.share.log_source import LogSource
 from odradek.log._remote.batches import batches_in
-from odradek.log.fetch_data import FetchIsolation
+from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.network.protocol.errors import ApiError
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.timer.news import News

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from odradek.log._local_retention import delete_uploaded_segments
+from odradek.log._remote.retention import delete_uploaded_segments
+from odradek.log.partition.truncation import truncate_to
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
-from odradek.log.truncation import truncate_to
 from tests.unit.broker.tiering.reading import TIME, TieredBroker
 from tests.unit.log.harness import batch
 

@@ -6,10 +6,10 @@ import threading
 import pytest
 
 from odradek.broker.replication.log_dirs import future_log
-from odradek.log import _leader_appends
 from odradek.log.files import file_records
-from odradek.log.local_log import LocalLog
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition import _leader_appends
+from odradek.log.partition.local_log import LocalLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.validation import AppendOrigin
 from odradek.network.protocol.errors import ErrorCode
 from tests.support.wire import batch

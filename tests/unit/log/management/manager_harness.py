@@ -6,7 +6,7 @@ import os
 
 from odradek.log.config import LogConfig
 from odradek.log.management.manager import LogManager
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import SystemChance
 from odradek.timer.clock import ManualClock

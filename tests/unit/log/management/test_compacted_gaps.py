@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from odradek.log.appends import append_as_follower
 from odradek.log.cleaner.cleaner_threads import CleanerConfig
+from odradek.log.partition.appends import append_as_follower
 from odradek.log.records.record import Record
 from tests.support.batches import build_batch
 from tests.unit.log.harness import SMALL, append, batch, contents

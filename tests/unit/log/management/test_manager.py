@@ -5,7 +5,6 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log.appends import append_as_follower, append_as_leader
 from odradek.log.background import DELAY_MS
 from odradek.log.errors import (
     InconsistentMetadataError,
@@ -16,7 +15,8 @@ from odradek.log.errors import (
 )
 from odradek.log.files.meta_properties import MetaProperties, read_meta_properties
 from odradek.log.management.log_dir import LogDirLockedError
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.appends import append_as_follower, append_as_leader
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from tests.unit.log.harness import append, contents
 from tests.unit.log.management.manager_harness import A0, B0, Broker, crash, new

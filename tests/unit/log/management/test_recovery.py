@@ -13,7 +13,7 @@ from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptCheckpointError, LogError, StorageError
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.split import split_overflowed_segment
-from odradek.log.offset_lookup import fetch_offset_by_timestamp
+from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from odradek.log.records.batch import HEADER_SIZE
 from odradek.log.records.record import Record
 from odradek.log.tools.verify import Severity, Verifier

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from odradek.log.config import LogConfig
-from odradek.log.management.retention import delete_old_segments
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.retention import delete_old_segments
 from tests.unit.log.harness import Harness, append, batch, contents, segment_bases
 
 # Three one-record batches of 100 bytes or so fill a segment.

@@ -15,16 +15,16 @@ import pytest
 from odradek.log.errors import CorruptRecordError, DecompressionError, UnsupportedCompressionTypeError
 from odradek.log.files.file_range import LogFileRange, OpenFile
 from odradek.log.helper_process import start_helper
-from odradek.log.records.batch import HEADER_SIZE
-from odradek.log.records.compression import Codec
-from odradek.log.records.conversion_process import (
+from odradek.log.partition.conversion_process import (
     _ANSWER,
     _REQUEST,
     ConversionProcess,
     ConversionProcessDiedError,
     _serve,
 )
-from odradek.log.records.down_conversion import Convert, convert_here
+from odradek.log.partition.down_conversion import Convert, convert_here
+from odradek.log.records.batch import HEADER_SIZE
+from odradek.log.records.compression import Codec
 from odradek.log.records.old_formats import encode_message, iter_entries
 from odradek.log.records.record import ControlType, EndTxnMarker, Record, build_end_txn_marker, iter_records
 from tests.support.batches import build_batch, down_convert
@@ -171,7 +171,7 @@ def test_damage_is_said_in_the_same_words(
 @pytest.fixture
 def hands_over_files(monkeypatch: pytest.MonkeyPatch) -> None:
     """Whatever their size."""
-    monkeypatch.setattr("odradek.log.records.conversion_process.SMALL_BYTES", 0)
+    monkeypatch.setattr("odradek.log.partition.conversion_process.SMALL_BYTES", 0)
 
 
 def test_descriptors_are_few(
@@ -181,7 +181,7 @@ def test_descriptors_are_few(
     hands_over_files: None,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("odradek.log.records.conversion_process.MAX_FILES", 2)
+    monkeypatch.setattr("odradek.log.partition.conversion_process.MAX_FILES", 2)
     records = source(MIXED)
     process.convert(records, 1, 0)  # starts it
     before = opened()
@@ -246,7 +246,7 @@ def test_an_interrupt_while_it_starts(
         started.append(running.pid)
         return running
 
-    monkeypatch.setattr("odradek.log.records.conversion_process.start_helper", start)
+    monkeypatch.setattr("odradek.log.partition.conversion_process.start_helper", start)
     with pytest.raises(ConversionProcessDiedError, match="status -9"):
         process.convert(source(MIXED), 1, 0)
     (pid,) = started
@@ -291,7 +291,7 @@ def test_a_killed_process_is_told_and_the_next_is_another(process: ConversionPro
 def test_a_stuck_process_is_killed(
     process: ConversionProcess, source: SourceOf, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("odradek.log.records.conversion_process.ANSWER_S", 0.3)
+    monkeypatch.setattr("odradek.log.partition.conversion_process.ANSWER_S", 0.3)
     process._start()
     pid = process.pid
     assert pid is not None

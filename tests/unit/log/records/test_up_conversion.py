@@ -8,8 +8,8 @@ import pytest
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import InvalidRecordError
+from odradek.log.partition.conversion_process import ConversionProcess
 from odradek.log.records.compression import Codec
-from odradek.log.records.conversion_process import ConversionProcess
 from odradek.log.records.old_formats import encode_message, encode_wrapper
 from odradek.log.records.record import Record
 from odradek.log.records.validation import AppendOrigin, UpConverted, ValidatedRecords, validate_for_leader

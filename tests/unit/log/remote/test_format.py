@@ -10,7 +10,7 @@ from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.manifest_format import load, save
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.store import Damaged, StoreError
-from odradek.log.offset_lookup import fetch_offset_by_timestamp
+from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
 from tests.support.memory_store import MemoryStore
 from tests.unit.log.harness import append
 from tests.unit.log.test_tiered_log import abort, in_transaction

@@ -11,11 +11,11 @@ from odradek.log._remote.store import Conflict, StoreError
 from odradek.log._remote.sweep import DISPLACED_RETENTION_MS
 from odradek.log._remote.task import SWEEP_EVERY
 from odradek.log._remote.writer import Deposed
-from odradek.log.appends import append_as_follower
 from odradek.log.errors import CorruptRecordError
-from odradek.log.files.producer_snapshot import decode_snapshot
-from odradek.log.management.retention import delete_old_segments
-from odradek.log.truncation import truncate_to
+from odradek.log.partition.appends import append_as_follower
+from odradek.log.partition.retention import delete_old_segments
+from odradek.log.partition.truncation import truncate_to
+from odradek.log.producers.producer_snapshot import decode_snapshot
 from tests.unit.log.harness import append
 from tests.unit.log.remote.replicas import values
 from tests.unit.log.test_tiered_log import abort, in_transaction

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.log.files._memory_range import MemoryRange
+from odradek.log.files.file_range import MemoryRange
 from odradek.network.server.outbox import BLOCKED, DONE, Outbox, read_small_ranges
 from odradek.network.server.transport import PlaintextTransport
 

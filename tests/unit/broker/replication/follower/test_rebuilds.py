@@ -15,9 +15,9 @@ from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.manifest_format import save
 from odradek.log._remote.remote_logs import RemoteLogs
 from odradek.log._remote.upload import Upload
-from odradek.log.files.producer_snapshot import encode_snapshot
-from odradek.log.leader_epoch import EpochEntry
-from odradek.log.producer_entry import ProducerStateEntry
+from odradek.log.partition.leader_epoch import EpochEntry
+from odradek.log.producers.producer_entry import ProducerStateEntry
+from odradek.log.producers.producer_snapshot import encode_snapshot
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.fetch import EpochEndOffset as Diverging
 from odradek.network.protocol.messages.fetch import PartitionData

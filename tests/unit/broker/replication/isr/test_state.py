@@ -19,7 +19,7 @@ from odradek.broker.replication.isr.state import (
 )
 from odradek.broker.replication.partition import Partition
 from odradek.log.config import LogConfig
-from odradek.log.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode

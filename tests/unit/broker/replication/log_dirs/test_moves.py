@@ -11,13 +11,13 @@ from odradek.broker.replication.log_dirs import future_log
 from odradek.broker.replication.log_dirs.future_log import Progress
 from odradek.broker.replication.log_dirs.moves import LogDirMover
 from odradek.broker.replication.partition import Partition
-from odradek.log._local_retention import delete_uploaded_segments
+from odradek.log._remote.retention import delete_uploaded_segments
 from odradek.log.cleaner.cleaner_threads import CleanerConfig
 from odradek.log.config import LogConfig
 from odradek.log.errors import StorageError
 from odradek.log.management.manager import LogManager, LogManagerSettings
-from odradek.log.management.retention import delete_old_segments
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.retention import delete_old_segments
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 from odradek.network.protocol.uuids import ZERO_UUID

@@ -12,7 +12,7 @@ from odradek.broker.share.state import records
 from odradek.broker.share.state.config import ShareCoordinatorConfig
 from odradek.broker.share.state.coordinator import ShareCoordinator
 from odradek.broker.share.state.log import ReplicatedStateLog
-from odradek.log.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError

@@ -8,21 +8,18 @@ from collections.abc import Sequence
 from contextlib import suppress
 from itertools import chain
 
-from odradek.log._offset_moved import OffsetMovedError
-from odradek.log._producer_replay import replayed
-from odradek.log.errors import CorruptSnapshotError, LogError
-from odradek.log.files._start_checkpoint import read_start, write_start
-from odradek.log.files._stored_batches import stored_batches
-from odradek.log.files.checkpoint import fsync_directory
-from odradek.log.files.producer_snapshot import (
+from odradek.log.errors import CorruptSnapshotError, LogError, OffsetMovedError
+from odradek.log.files.checkpoint import _read_start, _write_start, fsync_directory
+from odradek.log.files.segment import delete_segment_files
+from odradek.log.partition.leader_epoch import EpochEntry
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.recovery import _replayed, _stored_batches
+from odradek.log.producers.producer_snapshot import (
     decode_snapshot,
     list_snapshots,
     read_snapshot,
 )
-from odradek.log.files.segment import delete_segment_files
-from odradek.log.leader_epoch import EpochEntry
-from odradek.log.partition_log import PartitionLog
-from odradek.log.producer_state import ProducerStateEntry
+from odradek.log.producers.producer_state import ProducerStateEntry
 
 logger = logging.getLogger("log.truncation")
 
@@ -59,7 +56,7 @@ def start_after_remote(
             for entry in entries:
                 log.producers.load_entry(entry)
             log.producers.take_snapshot()
-            write_start(log.directory, log_start_offset)
+            _write_start(log.directory, log_start_offset)
             delete_segment_files(log.directory, offset)
             fsync_directory(log.directory)
             segment = local.new_segment(offset)
@@ -77,13 +74,13 @@ def start_after_remote(
 
 def sync_start_for_deletion(log: PartitionLog, first_kept: int) -> None:
     """Under `files_lock`, before segments below `first_kept` are deleted. A deletion further on may be under way."""
-    sync_start(log, min(log.log_start_offset, max(first_kept, read_start(log.directory) or 0)))
+    sync_start(log, min(log.log_start_offset, max(first_kept, _read_start(log.directory) or 0)))
 
 
 def sync_start(log: PartitionLog, log_start_offset: int) -> None:
     """Under `files_lock`: make durable the directory, its topic id, and that the log begins at `log_start_offset`."""
     log.maybe_flush_metadata_file()
-    write_start(log.directory, log_start_offset)
+    _write_start(log.directory, log_start_offset)
     fsync_directory(log.directory)
     if not log.name_is_durable:
         fsync_directory(log.parent_dir)
@@ -105,8 +102,8 @@ def producer_snapshot_at(log: PartitionLog, offset: int) -> bytes:
 def _replay(log: PartitionLog, offset: int) -> bytes:
     segments = log.local.segments.between(0, offset)
     start, entries = _newest_snapshot(log, segments[0].base_offset if segments else offset, offset)
-    later = (stored_batches(each, max(start, each.base_offset), offset) for each in segments if start < offset)
-    return replayed(log.topic_partition, entries, chain.from_iterable(later))
+    later = (_stored_batches(each, max(start, each.base_offset), offset) for each in segments if start < offset)
+    return _replayed(log.topic_partition, entries, chain.from_iterable(later))
 
 
 def _newest_snapshot(log: PartitionLog, start: int, end: int) -> tuple[int, list[ProducerStateEntry]]:

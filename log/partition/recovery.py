@@ -1,22 +1,25 @@
-"""Rebuilding what a crash may have left wrong: a segment's end and indexes, and the producer state."""
+"""Rebuilding what a crash may have left wrong: a segment's end and indexes, producer state, leader epochs."""
 
 from __future__ import annotations
 
 import logging
 import os
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from struct import Struct
 from typing import TYPE_CHECKING
 
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError, InvalidRecordError
-from odradek.log.files._stored_batches import stored_batches
+from odradek.log.files.file_records import parse_batch
 from odradek.log.files.salvage import is_torn_write, salvage_tail
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
 from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.leader_epoch import LeaderEpochCache
-from odradek.log.producer_state import CompletedTxn, ProducerStateManager
+from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
+from odradek.log.producers.producer_snapshot import encode_snapshot
+from odradek.log.producers.producer_state import CompletedTxn, ProducerStateEntry, ProducerStateManager
 from odradek.log.records.batch import (
     ATTRIBUTES_OFFSET,
     HEADER,
@@ -29,6 +32,8 @@ from odradek.log.records.batch import (
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.validation import AppendOrigin
+from odradek.log.topic_partition import TopicPartition
+from odradek.timer.clock import ManualClock
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -228,7 +233,7 @@ def rebuild_producer_state(
             producers.map_end_offset = start
             if segment.base_offset in snapshot_at:
                 producers.take_snapshot()
-            load_producers(producers, stored_batches(segment, start, end_offset))
+            load_producers(producers, _stored_batches(segment, start, end_offset))
     producers.map_end_offset = end_offset
     producers.take_snapshot()
 
@@ -243,3 +248,59 @@ def load_producers(producers: ProducerStateManager, batches: Iterable[RecordBatc
         producers.update(update)
         if completed is not None:
             producers.complete_txn(completed)
+
+
+def _replayed(
+    partition: TopicPartition, entries: Iterable[ProducerStateEntry], batches: Iterable[RecordBatch | LegacyBatch]
+) -> bytes:
+    """The producer snapshot after `batches`, given the entries of the one before them."""
+    producers = ProducerStateManager(partition, os.devnull, ManualClock())  # it needs no files, and nothing expires
+    for entry in entries:
+        producers.load_entry(entry)
+    load_producers(producers, (batch for batch in batches if isinstance(batch, RecordBatch)))
+    return encode_snapshot(producers.entries())
+
+
+def _stored_batches(segment: LogSegment, start: int, end: int) -> Iterator[RecordBatch]:
+    """The magic 2 batches of `segment` from the one holding `start` to the last one below `end`."""
+    first = segment.translate_offset(start)
+    if first is None:
+        return
+    for _, data in segment.records.batches(first.position):
+        batch = parse_batch(data)
+        if batch.base_offset >= end:
+            return
+        if isinstance(batch, RecordBatch):
+            yield batch
+
+
+def _restore_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int, end: int) -> None:
+    """Restore a tiered log's oldest epochs from the batches from `start` on. Raises `OSError` and `StorageError`.
+
+    The epoch file follows a higher log start offset sooner than the checkpoint of that offset does, so a crash can
+    bring back records without their epochs. The manifest would then seem to hold another history.
+    """
+    known = epochs.entries
+    end = known[0].start_offset if known else end
+    found: list[EpochEntry] = []
+    with suppress(CorruptRecordError):  # a read will report it
+        for epoch, offset in _batch_epochs(segments, start, end) if start < end else ():
+            if epoch < 0:
+                return
+            if not found or epoch > found[-1].epoch:
+                found.append(EpochEntry(epoch, offset))
+        if found:
+            epochs.replace([*found, *known], start)
+
+
+def _batch_epochs(segments: LogSegments, start: int, end: int) -> Iterator[tuple[int, int]]:
+    """The epoch and offset of each batch in a range. Old message formats have the epoch -1."""
+    for segment in segments.between(start, end):
+        for _, data in segment.records.batches():
+            batch = parse_batch(data)
+            if not isinstance(batch, RecordBatch):
+                yield -1, batch.last_offset
+            elif batch.base_offset >= end:
+                return
+            elif batch.last_offset >= start:
+                yield batch.partition_leader_epoch, batch.base_offset

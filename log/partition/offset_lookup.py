@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from odradek.log._time_search import first_record
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.segment import LogSegment
-from odradek.log.offset_metadata import TimestampAndOffset
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.offset_metadata import TimestampAndOffset
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.batch import RecordBatch
+from odradek.log.records.old_formats import LegacyBatch
+from odradek.log.records.record import iter_records
 
 # Instead of a time.
 LATEST_TIMESTAMP = -1  # the log end
@@ -64,7 +66,7 @@ def _max_timestamp(log: PartitionLog) -> TimestampAndOffset | None:
     for _, data in latest.records.batches(start.position):
         batch = parse_batch(data)
         if batch.max_timestamp == largest.timestamp:
-            return first_record(batch, largest.timestamp, latest.base_offset)
+            return _first_record(batch, largest.timestamp, latest.base_offset)
     return None
 
 
@@ -75,7 +77,7 @@ def find_by_timestamp(segment: LogSegment, timestamp: int, starting_offset: int)
     for _, data in segment.records.batches(position, read_bytes=65536):
         batch = parse_batch(data)
         if batch.max_timestamp >= timestamp:
-            record = first_record(batch, timestamp, starting_offset)
+            record = _first_record(batch, timestamp, starting_offset)
             if record is not None:
                 return record
     return None
@@ -108,3 +110,12 @@ def _legacy(log: PartitionLog, timestamp: int, max_offsets: int, remote: Sequenc
         last = max((i for i, (_, modified) in enumerate(marks) if modified <= timestamp), default=-1)
     newest_first = [offset for offset, _ in reversed(marks[: last + 1])]
     return sorted(newest_first[:max_offsets], reverse=True)
+
+
+def _first_record(batch: RecordBatch | LegacyBatch, timestamp: int, starting_offset: int) -> TimestampAndOffset | None:
+    """The first record with a timestamp >= `timestamp` and an offset >= `starting_offset`."""
+    for record in iter_records(batch):
+        if record.timestamp >= timestamp and record.offset >= starting_offset:
+            epoch = batch.partition_leader_epoch
+            return TimestampAndOffset(record.timestamp, record.offset, epoch if epoch >= 0 else None)
+    return None

@@ -36,12 +36,11 @@ from odradek.log.errors import (
     UnknownCompressionError,
     UnsupportedCompressionTypeError,
 )
-from odradek.log.files._memory_range import MemoryRange
-from odradek.log.files.file_range import LogFileRange, OpenFile
+from odradek.log.files.file_range import LogFileRange, MemoryRange, OpenFile
 from odradek.log.files.handles import pread_fully, write_fully
 from odradek.log.helper_process import leave_signals_to_the_broker, reap, start_helper
+from odradek.log.partition.down_conversion import Converted, Source, converted_pieces, is_too_new
 from odradek.log.records.batch import Buffer
-from odradek.log.records.down_conversion import Converted, Source, converted_pieces, is_too_new
 from odradek.log.records.validation import AppendOrigin, UpConverted, validate_for_leader
 from odradek.timer.clock import SystemClock
 
@@ -159,7 +158,7 @@ class ConversionProcess:
             with its:
                 try:
                     self._process = start_helper(
-                        "odradek.log.records.conversion_process", its.fileno(), subprocess.DEVNULL
+                        "odradek.log.partition.conversion_process", its.fileno(), subprocess.DEVNULL
                     )
                 except OSError:
                     ours.close()

@@ -13,7 +13,6 @@ from odradek.log.errors import (
     OutOfOrderSequenceError,
     TransactionCoordinatorFencedError,
 )
-from odradek.log.records._markers import marker_of
 from odradek.log.records.batch import (
     MAX_INT32,
     NO_PRODUCER_EPOCH,
@@ -23,7 +22,7 @@ from odradek.log.records.batch import (
     decrement_sequence,
     increment_sequence,
 )
-from odradek.log.records.record import ControlType, EndTxnMarker
+from odradek.log.records.record import ControlType, EndTxnMarker, _marker_of
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 
@@ -239,7 +238,7 @@ class ProducerAppendInfo:
         if not batch.is_control:
             self._append_data(batch)
             return None
-        if (found := marker_of(batch)) is None:
+        if (found := _marker_of(batch)) is None:
             return None
         marker, timestamp = found
         if transaction_version >= TRANSACTION_VERSION_2:

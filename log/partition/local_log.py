@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING
 from odradek.log.background import BackgroundWrites
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogError, OffsetOutOfRangeError
-from odradek.log.fetch_data import EMPTY_RANGE, FetchDataInfo
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.offset_index import OffsetPosition
@@ -25,7 +24,8 @@ from odradek.log.files.segment import LogSegment, delete_segment_files
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.spare_descriptors import with_spare
 from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.fetch_data import EMPTY_RANGE, FetchDataInfo
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.news import News

@@ -5,12 +5,10 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable
 
-from odradek.log._snapshot_removal import discard_snapshots
-from odradek.log.files._start_checkpoint import remove_start, write_start
-from odradek.log.files.checkpoint import fsync_directory
+from odradek.log.files.checkpoint import _remove_start, _write_start, fsync_directory
 from odradek.log.files.segment import LogSegment
-from odradek.log.management.recovery import rebuild_producer_state
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.recovery import rebuild_producer_state
 
 logger = logging.getLogger("log.truncation")
 
@@ -62,13 +60,13 @@ def _start_over(log: PartitionLog, offset: int, log_start_offset: int | None) ->
     start = offset if log_start_offset is None else log_start_offset
     if log.config.remote_storage_enable:
         # After a crash, the offsets between an older start and the new segment would count as uploaded.
-        write_start(log.directory, max(start, log.log_start_offset))
+        _write_start(log.directory, max(start, log.log_start_offset))
     log.local.truncate_fully_and_start_at(offset)
     log.producers.truncate_fully_and_start_at(offset)
     _sync_cut(log)
     log.leader_epoch_cache.clear()
     if log.config.remote_storage_enable:
-        remove_start(log.directory)
+        _remove_start(log.directory)
     log.log_start_offset = start
     if log_start_offset is not None:
         rebuild_producer_state(log.producers, log.local.segments, log_start_offset, offset, log.env.clock.wall_ms())
@@ -84,4 +82,18 @@ def _sync_cut(log: PartitionLog) -> None:
 
 def delete_producer_snapshots(log: PartitionLog, segments: Iterable[LogSegment]) -> None:
     """Set the snapshots at the base offsets of deleted segments aside, and delete them with the same delay."""
-    discard_snapshots(log, log.producers.forget_snapshots(segment.base_offset for segment in segments))
+    _discard_snapshots(log, log.producers.forget_snapshots(segment.base_offset for segment in segments))
+
+
+def _discard_snapshots(log: PartitionLog, offsets: Iterable[int]) -> None:
+    """Set aside snapshots that the producer state has forgotten, and delete them after `file.delete.delay.ms`."""
+    marked = [path for path in map(log.producers.set_snapshot_aside, offsets) if path is not None]
+    if not marked:
+        return
+
+    def delete() -> None:
+        with log.io("deleting producer snapshots"):
+            for path in marked:
+                log.producers.delete_marked_snapshot(path)
+
+    log.env.scheduler.schedule_once("delete-producer-snapshot", delete, log.config.file_delete_delay_ms)

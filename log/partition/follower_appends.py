@@ -9,8 +9,6 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from odradek.log._leader_appends import is_flush_due
-from odradek.log.append_info import LogAppendInfo
 from odradek.log.errors import (
     NoDescriptorError,
     OffsetsOutOfOrderError,
@@ -18,11 +16,11 @@ from odradek.log.errors import (
     UnexpectedAppendOffsetError,
 )
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET
-from odradek.log.partition_log import PartitionLog
-from odradek.log.producer_entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, ProducerStateEntry
-from odradek.log.records._replicated import Produced, scan
+from odradek.log.partition._leader_appends import LogAppendInfo, is_flush_due
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.producer_entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, ProducerStateEntry
 from odradek.log.records.batch import CONTROL_MASK, MAX_INT32, TRANSACTIONAL_MASK, Buffer, RecordBatch, peek
-from odradek.log.records.validation import AppendOrigin
+from odradek.log.records.validation import AppendOrigin, _Produced, _scan_replicated
 
 logger = logging.getLogger("log.appends")
 
@@ -47,7 +45,7 @@ def append_as_follower(log: PartitionLog, records: Buffer) -> LogAppendInfo:
 def append_unflushed(log: PartitionLog, records: Buffer) -> LogAppendInfo:
     """`append_as_follower` for a caller that holds a lock, and flushes after releasing it."""
     view = memoryview(records)
-    size, first, last, max_timestamp, offset_of_max, increase, epochs, produced = scan(view)
+    size, first, last, max_timestamp, offset_of_max, increase, epochs, produced = _scan_replicated(view)
     if not size:
         return LogAppendInfo(log_start_offset=log.log_start_offset)
     last_epoch = epochs[-1][0]
@@ -100,7 +98,7 @@ def _forget_epochs(log: PartitionLog) -> None:
         log.leader_epoch_cache.clear()
 
 
-def _write(log: PartitionLog, info: LogAppendInfo, data: memoryview, produced: list[Produced], is_old: bool) -> None:
+def _write(log: PartitionLog, info: LogAppendInfo, data: memoryview, produced: list[_Produced], is_old: bool) -> None:
     local, size, last = log.local, info.valid_bytes, info.last_offset
     if size > local.config.segment_bytes:
         raise RecordBatchTooLargeError(
@@ -135,7 +133,7 @@ def _base_for_roll(log: PartitionLog, info: LogAppendInfo, is_old: bool) -> int:
 
 
 def _check_producers(
-    log: PartitionLog, data: memoryview, produced: list[Produced], continued: _Continued
+    log: PartitionLog, data: memoryview, produced: list[_Produced], continued: _Continued
 ) -> tuple[dict[int, ProducerAppendInfo], list[CompletedTxn]]:
     """Collect what the batches change, without changing it.
 

@@ -16,15 +16,8 @@ from operator import itemgetter
 from typing import NamedTuple, TypeVar
 
 from odradek.log.errors import CorruptSnapshotError, LogError
-from odradek.log.files.producer_snapshot import (
-    decode_snapshot,
-    list_snapshots,
-    read_snapshot,
-    snapshot_name,
-    write_snapshot,
-)
 from odradek.log.files.spare_descriptors import open_with_spare
-from odradek.log.producer_entry import (
+from odradek.log.producers.producer_entry import (
     BatchMetadata,
     CompletedTxn,
     ProducerAppendInfo,
@@ -32,10 +25,17 @@ from odradek.log.producer_entry import (
     VerificationGuard,
     VerificationState,
 )
+from odradek.log.producers.producer_snapshot import (
+    decode_snapshot,
+    list_snapshots,
+    read_snapshot,
+    snapshot_name,
+    write_snapshot,
+)
+from odradek.log.producers.unstable_transactions import UnstableTransactions
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
-from odradek.log.unstable_transactions import UnstableTransactions
 from odradek.timer.clock import Clock
 
 __all__ = [

@@ -8,15 +8,15 @@ leaves, so the order is Kafka's: leader epoch, size limit, roll, producer state,
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from struct import Struct
 from typing import Any, Final
 
-from odradek.log.append_info import LogAppendInfo
-from odradek.log.earlier_batches import recall_earlier_batches
 from odradek.log.errors import InvalidTxnStateError, LogError, RecordBatchTooLargeError
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment
-from odradek.log.partition_log import PartitionLog
-from odradek.log.producer_entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, VerificationGuard
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.earlier_batches import recall_earlier_batches
+from odradek.log.producers.producer_entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, VerificationGuard
 from odradek.log.records._append_types import AppendOrigin, CheckedBatch
 from odradek.log.records._batch_checks import check_batch
 from odradek.log.records._budget import Budget
@@ -28,6 +28,7 @@ from odradek.log.records.batch import (
     TRANSACTIONAL_MASK,
     RecordBatch,
 )
+from odradek.log.records.validation import Conversion
 
 MAX_BATCHES_PER_WRITE: Final = 128
 """Bounds the batch headers that a read scans from an index entry."""
@@ -36,6 +37,33 @@ _MAX_JOINED_BYTES: Final = 128 << 10
 
 _ASSIGNED: Final = Struct(">qii")  # base offset, length, leader epoch
 _assigned: Final = _ASSIGNED.pack
+
+
+@dataclass(slots=True)
+class LogAppendInfo:
+    """Offsets, timestamps and sizes of one append to one partition.
+
+    `first_offset` and `last_offset` are -1 if nothing was appended. `max_timestamp` is the largest record timestamp
+    in ms, and `offset_of_max_timestamp` the last offset of the first batch that has it. `log_append_time` is -1 unless
+    the topic uses LogAppendTime. `valid_bytes` are the bytes written. A `duplicate` is a batch that was written before:
+    the offsets are those of then, and nothing was written. `conversion`: see `ValidatedRecords`.
+    """
+
+    first_offset: int = -1
+    last_offset: int = -1
+    max_timestamp: int = -1
+    offset_of_max_timestamp: int = -1
+    log_append_time: int = -1
+    log_start_offset: int = -1
+    last_leader_epoch: int = -1
+    valid_bytes: int = 0
+    duplicate: bool = False
+    conversion: Conversion | None = None
+
+    @property
+    def message_count(self) -> int:
+        """Offsets taken by the append."""
+        return self.last_offset - self.first_offset + 1 if self.first_offset >= 0 else 0
 
 
 class Append:

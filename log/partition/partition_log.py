@@ -14,22 +14,21 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from odradek.log._offset_moved import OffsetMovedError
 from odradek.log.config import LogConfig
 from odradek.log.errors import (
+    OffsetMovedError,
     OffsetOutOfRangeError,
     StorageError,
 )
-from odradek.log.fetch_data import FetchDataInfo, FetchIsolation
-from odradek.log.files._start_checkpoint import remove_start
-from odradek.log.files.checkpoint import CheckpointFile
+from odradek.log.files.checkpoint import CheckpointFile, _remove_start
 from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.leader_epoch import EpochEntry, LeaderEpochCache
-from odradek.log.local_log import LocalLog
-from odradek.log.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.durability import LogDurability
+from odradek.log.partition.fetch_data import FetchDataInfo, FetchIsolation
+from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
+from odradek.log.partition.local_log import LocalLog
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.offsets import LogOffsets
-from odradek.log.producer_state import (
+from odradek.log.producers.producer_state import (
     ActiveProducer,
     CompletedTxn,
     ProducerAppendInfo,
@@ -81,7 +80,7 @@ class PartitionLog(LogOffsets, LogDurability):
                 with suppress(StorageError), self.io("disabling tiered storage"), self.files_lock:
                     self.maybe_increment_log_start_offset(self.local_log_start_offset, "tiered storage is disabled")
                     self.local.truncations += 1  # local retention, if it is under way, relies on the file
-                    remove_start(self.directory)
+                    _remove_start(self.directory)
             super().update_config(config)
 
     # ---- appending

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import ExitStack
 
-from odradek.log._remote_start import sync_start_for_deletion
-from odradek.log._snapshot_removal import discard_snapshots
 from odradek.log.files.segment import LogSegment
-from odradek.log.partition_log import PartitionLog
+from odradek.log.partition._remote_start import sync_start_for_deletion
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.partition.truncation import _discard_snapshots
 
 Breach = Callable[[LogSegment, LogSegment | None], bool]
 
@@ -108,7 +108,7 @@ def delete_oldest(
             snapshots = log.producers.forget_snapshots(segment.base_offset for segment in doomed)
         # There may be thousands of files to rename, so appends go on meanwhile.
         log.local.remove_and_delete(doomed, asynchronously=True, reason=reason)
-        discard_snapshots(log, snapshots)
+        _discard_snapshots(log, snapshots)
         return len(doomed)
 
 

@@ -6,10 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 
-from odradek.log.files._memory_range import MemoryRange
-from odradek.log.files.file_range import LogFileRange
+from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.files.txn_index import AbortedTxn
-from odradek.log.offset_metadata import LogOffsetMetadata
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
 
 
 class FetchIsolation(IntEnum):

@@ -15,7 +15,7 @@ from odradek.log.errors import CorruptSnapshotError
 from odradek.log.files.handles import file_names, write_fully
 from odradek.log.files.names import offset_in
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
-from odradek.log.producer_entry import BatchMetadata, ProducerStateEntry
+from odradek.log.producers.producer_entry import BatchMetadata, ProducerStateEntry
 from odradek.log.records.checksum import crc32c
 
 SNAPSHOT_SUFFIX = ".snapshot"

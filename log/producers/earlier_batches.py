@@ -13,7 +13,7 @@ import os
 from typing import TYPE_CHECKING
 
 from odradek.log.errors import CorruptRecordError
-from odradek.log.producer_entry import NUM_BATCHES_TO_RETAIN, BatchMetadata, ProducerStateEntry
+from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN, BatchMetadata, ProducerStateEntry
 from odradek.log.records.batch import HEADER_SIZE, RecordBatch, increment_sequence
 
 if TYPE_CHECKING:
