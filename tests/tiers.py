@@ -76,6 +76,7 @@ SYSTEM_OR_LONG = {
     "fuzz/": LONG,
     "fuzz/test_parsers.py": SYSTEM,
     "installation/": LONG,
+    "installation/test_previous_release.py::test_every_name_method_and_parameter_is_kept[a8363a9]": SYSTEM,
     "operations/": LONG,
     "reference/": LONG,
     "registry/test_security.py": LONG,

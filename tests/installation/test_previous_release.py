@@ -1,6 +1,6 @@
 """Programs written for the earlier releases, after `pip install --upgrade` from each."""
 
-import ast
+import contextlib
 import json
 import re
 
@@ -8,45 +8,55 @@ import pytest
 
 from _odradek_aliases import PACKAGES
 from odradek import Cluster
-from odradek.dev.processes import free_ports
+from odradek.dev.processes import ManagedProcess, free_ports
 from odradek.network.version import VERSION
 from odradek.spark_jobs.package import build_zip
+from tests.installation import released_names
 from tests.installation.environments import Environment, write
 from tests.installation.interface import documented_imports, listed
 from tests.site.test_start import ADDRESS
-from tests.support.releases import EMBEDDED_RELEASE, KAFKA4_RELEASE, since, source_of
+from tests.support.polling import eventually
+from tests.support.releases import EMBEDDED_RELEASE, KAFKA4_RELEASE, TIERED_RELEASE, since, source_of
 
 pytestmark = pytest.mark.system
 
-REMOVED = {
-    # Guards against top-level names that the wheel does not install.
-    "odradek._path:",
-    "odradek._path:put_ours_first",
-    "spark_jobs.guard:",
-    "spark_jobs.guard:ShadowedPackageError",
-    "spark_jobs.guard:check_packages",
-    # Only tests used these.
-    "log.files.meta_properties:ensure_meta_properties",
-    "log.files.txn_index:CompletedTransaction",
-    "spark_jobs.resolve:check_data_loss",
+_REMOVED_IN_0_3 = {
+    "spark_jobs.fetcher:FETCH_VERSION",
+    "spark_jobs.fetcher:MOVED",
+    "spark_jobs.fetcher:RETRY_BACKOFF_MS",
+    "spark_jobs.producer:MAX_SEQUENCE",
+    "spark_jobs.producer:RETRY_BACKOFF_MS",
 }
-"""Undocumented internals of `EMBEDDED_RELEASE`, which the changelog lists."""
-
-MISSING = """
-import json, pkgutil, sys
-missing = []
-for name, fields in json.load(open(sys.argv[1])).items():
-    try:
-        found = pkgutil.resolve_name(name)
-    except (ImportError, AttributeError):
-        missing.append(name)
-    else:
-        if fields and list(getattr(found, "_fields", ())) != fields:
-            missing.append(f"{name} with the fields {fields}")
-print(json.dumps(missing))
-"""
+_PRODUCE_LIMITS = ("MAX_PRODUCE_BYTES", "MAX_PRODUCE_PARTITIONS", "OUTLINE_ABOVE")
+REMOVED = {
+    EMBEDDED_RELEASE: {
+        *_REMOVED_IN_0_3,
+        *(f"broker.requests.inline_apis:{name}" for name in (*_PRODUCE_LIMITS, "MAX_COMMIT_BYTES")),
+        "broker.groups.base:GroupKeeper.on_commit",
+        "broker.groups.consumer.changes:Change cannot be called",
+        "broker.groups.consumer.changes:Change.apply",
+        "broker.groups.consumer.changes:Change.record",
+        "broker.http.console.records.fetching:MAX_VERSION",
+        "log.files.meta_properties:ensure_meta_properties",
+        "log.files.txn_index:CompletedTransaction",
+        "log.files.txn_index:TransactionIndex.append_completed",
+        "spark_jobs.cluster:open_client(request_timeout_ms)",
+        *(f"spark_jobs.guard:{name}" for name in ("", "SIGNS", "ShadowedPackageError", "check_packages")),
+        "spark_jobs.resolve:check_data_loss",
+    },
+    KAFKA4_RELEASE: {
+        *_REMOVED_IN_0_3,
+        *(f"broker.assembly.inline_apis:{name}" for name in _PRODUCE_LIMITS),
+        "broker.console.records.fetching:MAX_VERSION",
+        "broker.turns.produce:Groups",
+        "broker.turns.produce:Stored",
+        "spark_jobs.fetcher:FETCH_BY_ID_VERSION",
+    },
+}
+"""Undocumented internals that 0.3.0 had lost already, as the changelog says. Nothing is added: restore the name."""
 
 below_odradek = pytest.mark.parametrize("commit", since(KAFKA4_RELEASE), indirect=True, scope="module")
+with_registry = pytest.mark.parametrize("commit", since(TIERED_RELEASE), indirect=True, scope="module")
 
 
 @pytest.fixture(scope="module", params=since(EMBEDDED_RELEASE))
@@ -60,38 +70,63 @@ def release(commit, tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def upgraded(commit, release, wheel, tmp_path_factory):
+def upgrade(commit, release, wheel, tmp_path_factory):
+    """An environment that had the release and now has the wheel, and the description of the release's names."""
     environment = Environment(tmp_path_factory.mktemp("upgraded"))
     environment.install(release)
     shown = environment.evaluate("import broker.cli.main as main; print(main.__name__)")
     earlier_names = {EMBEDDED_RELEASE: "broker.cli.main", KAFKA4_RELEASE: "odradek.broker.cli.main"}
     assert shown == earlier_names.get(commit, "odradek.cli.main")
+    described = inspected(environment, "describe", released_names.names_in(release, (*PACKAGES, "odradek")))
     environment.install("--upgrade", wheel)
-    return environment
+    return environment, described
 
 
-def released_names(release, packages, prefix=""):
-    """`module:` and `module:name` of its functions and classes, each with its fields if it is a named tuple."""
-    names = {}
-    for file in (file for package in packages for file in (release / package).rglob("*.py") if file == file.resolve()):
-        module = ".".join(file.relative_to(release).with_suffix("").parts).removesuffix(".__init__")
-        module = module if module.startswith("odradek") else prefix + module
-        names[f"{module}:"] = None
-        for each in ast.parse(file.read_text()).body:
-            if not getattr(each, "name", "_").startswith("_"):
-                is_tuple = "NamedTuple" in map(ast.unparse, getattr(each, "bases", ()))
-                fields = [part.target.id for part in each.body if isinstance(part, ast.AnnAssign)] if is_tuple else None
-                names[f"{module}:{each.name}"] = fields
-    return names
+@pytest.fixture
+def upgraded(upgrade):
+    return upgrade[0]
 
 
-def missing(environment, names, tmp_path, **variables):
-    (tmp_path / "names.json").write_text(json.dumps(names))
-    return set(json.loads(environment.run(environment.python, "-c", MISSING, tmp_path / "names.json", **variables)))
+@pytest.fixture
+def offered(upgrade):
+    return upgrade[1]
 
 
-def examples(page):
-    return re.findall(r"```python\n(.*?)```", page.read_text(), re.DOTALL)
+def inspected(environment, action, given, **variables):
+    """What the script `released_names` prints in an environment."""
+    (environment.directory / "given.json").write_text(json.dumps(given))
+    command = [environment.python, "-P", released_names.__file__, action, "given.json"]
+    return json.loads(environment.run(*command, **variables))
+
+
+def below_the_package(name):
+    return name if name.startswith("odradek") else f"odradek.{name}"
+
+
+def broken(environment, offered, rename=str, **variables):
+    """What no longer works of the names that a release offered, if a program imports them as `rename` says."""
+    return set(inspected(environment, "compare", {rename(name): each for name, each in offered.items()}, **variables))
+
+
+def examples(page, language="python"):
+    return re.findall(rf"```{language}\n(.*?)```", page.read_text(), re.DOTALL)
+
+
+@contextlib.contextmanager
+def dev_cluster(environment, directory, *options):
+    """Runs `odradek dev` on free ports. Yields a shell in `directory` whose commands find it, and its status."""
+    own = {"XDG_STATE_HOME": str(directory), "XDG_CONFIG_HOME": str(directory)}
+    own |= {"ODRADEK_DISK_WARNING": "101", "ODRADEK_DISK_CRITICAL": "101"}
+
+    def shell(script, *arguments):
+        return environment.run("bash", "-e", "-o", "pipefail", "-c", script, "-", *arguments, cwd=directory, **own)
+
+    try:
+        shell('odradek dev --detach --port 0 "$@"', *options)
+        [status] = json.loads(shell("odradek dev status --json"))
+        yield shell, status
+    finally:
+        shell("odradek dev stop --all")
 
 
 def test_the_upgrade_leaves_no_old_module(upgraded):
@@ -99,24 +134,25 @@ def test_the_upgrade_leaves_no_old_module(upgraded):
     assert upgraded.run(upgraded.python, "-m", "broker", "--version") == f"odradek, version {VERSION}"
 
 
-def test_every_module_function_and_class_can_be_imported(commit, release, upgraded, tmp_path):
-    names = released_names(release, (*PACKAGES, "odradek"))
-    assert len(names) > 3000
-    assert any(names.values())
-    assert missing(upgraded, names, tmp_path) == (REMOVED if commit == EMBEDDED_RELEASE else set())
+def test_every_name_method_and_parameter_is_kept(commit, offered, upgraded):
+    assert len(offered) > 4000
+    assert any(each.get("fields") for each in offered.values())
+    assert broken(upgraded, offered) == REMOVED.get(commit, set())
 
 
 @below_odradek
-def test_the_names_below_odradek_need_no_aliases(release, upgraded, tmp_path):
-    names = released_names(release, (*PACKAGES, "odradek"), "odradek.")
-    assert missing(upgraded, names, tmp_path, ODRADEK_NO_ALIASES="1") == set()
+def test_the_names_below_odradek_need_no_aliases(commit, offered, upgraded):
+    found = broken(upgraded, offered, below_the_package, ODRADEK_NO_ALIASES="1")
+    assert found == set(map(below_the_package, REMOVED.get(commit, ())))
 
 
 @below_odradek
-def test_the_zip_for_spark_has_the_names_that_it_had(release, environment, tmp_path):
-    names = released_names(release, ("log", "network", "spark_jobs", "timer"), "odradek.")
+def test_the_zip_for_spark_has_the_names_that_it_had(commit, offered, environment, tmp_path):
+    packages = ("log", "network", "spark_jobs", "timer")
+    zipped = {name: each for name, each in offered.items() if name.startswith(packages)}
     build_zip(tmp_path / "odradek.zip")
-    assert missing(environment, names, tmp_path, PYTHONPATH=str(tmp_path / "odradek.zip")) == set()
+    found = broken(environment, zipped, below_the_package, PYTHONPATH=str(tmp_path / "odradek.zip"))
+    assert found == {below_the_package(name) for name in REMOVED.get(commit, ()) if name.startswith(packages)}
 
 
 def test_documented_imports_are_in_the_public_interface(release):
@@ -152,3 +188,59 @@ def test_the_spark_examples(release, upgraded, tmp_path):
         program = f"{program}{register}print(clicks.count())".replace(ADDRESS, cluster.bootstrap_servers)
         shown = upgraded.evaluate(program, JDK_JAVA_OPTIONS="-XX:TieredStopAtLevel=1")
     assert shown.splitlines()[-1] == "1000"
+
+
+@with_registry
+def test_the_examples_of_the_readme(release, upgraded, tmp_path):
+    program, test, _ = examples(release / "README.md")
+    upgraded.evaluate(program)
+    files = {"test_it.py": f"from confluent_kafka import Producer\n{test}"}
+    assert "1 passed" in upgraded.run(upgraded.python, "-m", "pytest", cwd=write(tmp_path, files))
+
+
+@with_registry
+def test_the_schema_examples(release, upgraded, tmp_path):
+    page = release / "docs" / "start" / "schemas.md"
+    _, *steps, _ = examples(page, "sh")
+    [test], [program] = examples(page), examples(release / "docs" / "registry" / "README.md")
+    with dev_cluster(upgraded, tmp_path) as (shell, status):
+        assert upgraded.evaluate(program.replace("http://127.0.0.1:8081", status["schema_registry"])) == "1"
+        shown = shell("".join(steps))
+    assert set("".join(examples(page, "text")).splitlines()) <= set(shown.splitlines())
+    assert "1 passed" in upgraded.run(upgraded.python, "-m", "pytest", cwd=write(tmp_path, {"test_it.py": test}))
+
+
+@with_registry
+def test_the_work_queue_example(release, upgraded, tmp_path):
+    page = release / "docs" / "start" / "work-queue.md"
+    [commands], [program] = examples(page, "sh"), examples(page)
+    with dev_cluster(upgraded, tmp_path) as (shell, status):
+        shell(commands)
+        command = [str(upgraded.python), "-c", program.replace(ADDRESS, status["bootstrap_servers"])]
+        worker = ManagedProcess("worker", command, tmp_path / "worker.log")
+        try:
+            eventually(lambda: {"16", "25"} <= set(worker.log_tail().split()), worker.log_tail)
+            eventually(lambda: shell("odradek consume dlq.jobs --from-beginning -e") == "six")
+        finally:
+            worker.kill()
+
+
+@with_registry
+def test_the_command_line_examples(release, upgraded, tmp_path):
+    page = (release / "docs" / "start" / "command-line.md").read_text()
+    tour = page.partition("From the shell:")[2].partition("## One broker by itself")[0]
+    shown = ""
+    with dev_cluster(upgraded, tmp_path, "--brokers", "4") as (shell, _):
+        for line in re.findall(r"^    (.*)", tour, re.MULTILINE):
+            if "repeat until complete" in line:
+                eventually(lambda: shell('if eval "$1" >&2; then echo complete; fi', line))  # noqa: B023
+            else:
+                shown += f"{shell(line)}\n"
+    assert {"Created topic orders.", "alice\t3 apples", "bob\ta pear"} <= set(shown.splitlines())
+
+
+@with_registry
+def test_the_security_example(release, upgraded, tmp_path):
+    [program] = examples(release / "docs" / "security" / "README.md")
+    with dev_cluster(upgraded, tmp_path, "--secure", "--data-dir", "dev"):
+        assert upgraded.evaluate(program, cwd=tmp_path) == "b'three apples'"
