@@ -17,6 +17,7 @@ from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import CommittedIsr, IsrState, LeaderAndIsr, LeaderRecoveryState
 from odradek.broker.replication.partition_environment import PartitionEnvironment
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
+from odradek.log.partition._cuts import keep_gap, start_after_remote
 from odradek.log.partition._leader_appends import (
     Append,
     LogAppendInfo,
@@ -25,7 +26,6 @@ from odradek.log.partition._leader_appends import (
     is_flush_due,
     write_appends,
 )
-from odradek.log.partition._remote_start import start_after_remote
 from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
@@ -159,7 +159,7 @@ class Partition:
                 if broker_id != local and broker_id not in self.remote_replicas:
                     self.remote_replicas[broker_id] = RemoteReplica(broker_id)
             log = self._ensure_log(topic_id, is_new=state.is_new)
-            log.gap_offset = None  # what a leader does not have, nobody is to have
+            keep_gap(log)  # what a leader does not have, nobody is to have
             if is_new_epoch:
                 epoch_start = log.log_end_offset
                 self.leader_epoch_start_offset = epoch_start
@@ -216,7 +216,8 @@ class Partition:
         gap = log.gap_offset
         if gap is not None and not (in_isr and gap < self._first_dirty_offset(log)):
             self.truncate_to(gap)
-        log.gap_offset = None
+        else:
+            keep_gap(log)
 
     def _first_dirty_offset(self, log: PartitionLog) -> int:
         cleaner = self.environment.log_manager.cleaner

@@ -25,6 +25,7 @@ from odradek.log.records.batch import (
     MIN_COUNTED_SIZE,
     TRANSACTIONAL_MASK,
 )
+from odradek.log.records.visibility import is_hidden
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.clock import Clock
 
@@ -145,11 +146,14 @@ def span_of(records: LogFileRange | MemoryRange, first: int, last: int, aborted:
     """The batches of the range that hold the offsets. Goes beyond `last` only while it has found nothing to deliver."""
     skipped: list[tuple[int, int]] = []
     following, size = first, 0
+    waiting = sorted((txn.first_offset, txn.producer_id) for txn in aborted if txn.last_offset >= first)
+    open_ids: set[int] = set()
     for batch in _headers(records, first):
         if batch.first_offset > following:
             _skip(skipped, following, batch.first_offset - 1)
             following = batch.first_offset
-        if batch.attributes & CONTROL_MASK or (aborted and _is_aborted(batch, aborted)):
+        is_control, is_transactional = batch.attributes & CONTROL_MASK != 0, batch.attributes & TRANSACTIONAL_MASK != 0
+        if is_hidden(waiting, open_ids, batch.last_offset, batch.producer_id, is_control, is_transactional):
             _skip(skipped, following, batch.last_offset)
         elif following > last:
             break
@@ -167,13 +171,6 @@ def _skip(skipped: list[tuple[int, int]], first: int, last: int) -> None:
     if skipped and skipped[-1][1] == first - 1:
         first = skipped.pop()[0]
     skipped.append((first, last))
-
-
-def _is_aborted(batch: _Header, aborted: Sequence[AbortedTxn]) -> bool:
-    return bool(batch.attributes & TRANSACTIONAL_MASK) and any(
-        txn.producer_id == batch.producer_id and txn.first_offset <= batch.first_offset <= txn.last_offset
-        for txn in aborted
-    )
 
 
 def _headers(records: LogFileRange | MemoryRange, first: int) -> Iterator[_Header]:

@@ -17,9 +17,8 @@ from odradek.log._remote.reader import Reader
 from odradek.log._remote.store import StoreError
 from odradek.log._remote.upload import Upload
 from odradek.log._remote.writer import ManifestWriter
-from odradek.log.partition._remote_start import producer_snapshot_at
+from odradek.log.partition._producer_replay import producer_snapshot_at, replayed
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.recovery import _replayed
 from odradek.log.producers.producer_snapshot import decode_snapshot
 
 logger = logging.getLogger("log.remote")
@@ -113,7 +112,7 @@ def _beginning(writer: ManifestWriter, reader: Reader, segment: Segment, end: in
         data = below(part, end)
         upload.add(data)
         batches = (batch for _, batch in batches_in(data))
-        snapshot = _replayed(writer.leadership.log.topic_partition, decode_snapshot(snapshot), batches)
+        snapshot = replayed(writer.leadership.log.topic_partition, decode_snapshot(snapshot), batches)
     return upload.finish(end, reader.index(place, segment).aborted, snapshot, _now_ms(writer))
 
 

@@ -13,9 +13,9 @@ from odradek.log._remote.remote_logs import RemoteLog
 from odradek.log._remote.writer import Leadership
 from odradek.log.errors import OffsetMovedError
 from odradek.log.files.segment import LogSegment
-from odradek.log.partition._remote_start import producer_snapshot_at, sync_start_for_deletion
+from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.retention import deletable, delete_oldest, over_size, too_old
+from odradek.log.partition.retention import _sync_start_for_deletion, deletable, delete_oldest, over_size, too_old
 
 
 class Span(NamedTuple):
@@ -159,5 +159,5 @@ def _sync_state(log: PartitionLog, start: int, truncations: int) -> bool:
         if log.offline or log.local.truncations != truncations:
             return False
         log.producers.sync_snapshot(start)
-        sync_start_for_deletion(log, start)
+        _sync_start_for_deletion(log, start)
     return True

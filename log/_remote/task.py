@@ -17,7 +17,7 @@ from odradek.log._remote.sweep import Grace, delete_keys, displaced_retention_ms
 from odradek.log._remote.upload import Upload
 from odradek.log._remote.writer import Leadership, ManifestWriter
 from odradek.log.errors import LogError
-from odradek.log.partition._remote_start import producer_snapshot_at
+from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.timer.chance import Chance
 
 logger = logging.getLogger("log.remote")

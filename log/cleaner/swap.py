@@ -14,8 +14,8 @@ from collections.abc import Callable, Sequence
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import SWAP_SUFFIX
 from odradek.log.files.segment import LogSegment
+from odradek.log.partition._cuts import discard_snapshots_of
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.truncation import delete_producer_snapshots
 from odradek.log.topic_partition import TopicPartition
 
 
@@ -60,5 +60,5 @@ def replace_segments(
     with log.files_lock:
         fsync_directory(log.directory)
     with log.lock:
-        delete_producer_snapshots(log, [segment for segment in old if segment.base_offset not in new_bases])
+        discard_snapshots_of(log, [segment for segment in old if segment.base_offset not in new_bases])
     on_step("done")

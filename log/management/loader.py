@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from itertools import zip_longest
 from typing import TypeVar
@@ -12,7 +12,7 @@ from typing import TypeVar
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptIndexError, OffsetsOutOfOrderError
 from odradek.log.files._rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
-from odradek.log.files.checkpoint import START_CHECKPOINT, _read_start, _remove_start, fsync_directory
+from odradek.log.files.checkpoint import START_CHECKPOINT, _read_start, _remove_start
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import file_names, unlink_if_exists
 from odradek.log.files.names import (
@@ -30,15 +30,16 @@ from odradek.log.files.names import (
     parse_dir_name,
 )
 from odradek.log.files.partition_metadata import PartitionMetadataFile
-from odradek.log.files.salvage import salvage_segment, salvage_tail
 from odradek.log.files.segment import LogSegment, SegmentOffsetOverflowError
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.split import split_overflowed_segment
+from odradek.log.partition._cuts import LoadingCuts
+from odradek.log.partition._producer_replay import rebuild_producer_state
 from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
 from odradek.log.partition.local_log import LocalLog, LogEnvironment, open_segment
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.recovery import _restore_epochs, rebuild_producer_state, recover_segment
+from odradek.log.partition.recovery import _restore_epochs, _scan_segment
 from odradek.log.producers.producer_state import ProducerStateConfig, ProducerStateManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.sharing import shared
@@ -140,6 +141,7 @@ class _Loader:
         self.epochs = epochs
         self.producers = producers
         self.producer_config = producer_config
+        self.cuts = LoadingCuts(directory, config, env, segments, epochs, producers, options.recovery_point)
         self.deleting = False
         self.rebuilt_segment = False
         self.was_tiered = False
@@ -273,7 +275,7 @@ class _Loader:
             logger.warning("%s: rebuilding the indexes of segment %d: %s", self.tp, base_offset, error)
             if not missing:
                 begin_rebuild(self.directory, base_offset)
-            self._recover_segment(segment, is_in_tail=False)
+            self._recover_segment(segment, end_offset, is_in_tail=False)
             segment.flush()  # no later flush covers it
             end_rebuild(self.directory, base_offset)
         return segment
@@ -325,26 +327,16 @@ class _Loader:
                 self.options.on_progress(len(pending) - number, done)
             done += segment.size
             try:
-                cut = self._recover_segment(segment, is_in_tail=True)
+                if not self._recover_segment(segment, None, is_in_tail=True):
+                    break
             except OffsetsOutOfOrderError as error:
                 logger.warning("%s: emptying segment %d: %s", self.tp, segment.base_offset, error)
-                salvage_tail(segment.records, 0)
-                self._remove_segments_after(segment)
-                cut = segment.truncate_to(segment.base_offset)
-            if cut:
-                segment.flush()  # or another power failure could bring back what was cut
+                self.cuts.cut_tail(segment, None)
                 break
             if self.gap_offset is None and number + 1 < len(pending):
                 self._look_for_gap(segment, pending[number + 1])
         if self.options.on_progress is not None:
             self.options.on_progress(0, done)
-
-    def _remove_segments_after(self, damaged: LogSegment) -> None:
-        """Call this before truncating `damaged`: after a crash, only its damage shows that the later ones must go."""
-        if later := self.segments.from_floor(damaged.base_offset)[1:]:
-            self._delete_later(later)
-        else:
-            fsync_directory(self.directory)  # a killed recovery may have removed them without syncing
 
     def _look_for_gap(self, segment: LogSegment, following: LogSegment) -> None:
         end = segment.read_next_offset()
@@ -352,7 +344,8 @@ class _Loader:
             self.gap_offset = end
             logger.warning("%s: offsets %d to %d are missing", self.tp, end, following.base_offset - 1)
 
-    def _recover_segment(self, segment: LogSegment, *, is_in_tail: bool) -> int:
+    def _recover_segment(self, segment: LogSegment, next_base_offset: int | None, *, is_in_tail: bool) -> bool:
+        """Rebuild the segment's indexes; False if it was damaged, and has been cut."""
         self.rebuilt_segment = True
         producers = _new_producer_state(self.tp, self.directory, self.env, self.producer_config)
         rebuild_producer_state(
@@ -362,11 +355,17 @@ class _Loader:
             segment.base_offset,
             self.env.clock.wall_ms(),
         )
-        before_cut = self._remove_segments_after if is_in_tail else None
-        cut = recover_segment(segment, producers, self.epochs, is_in_tail=is_in_tail, before_cut=before_cut)
+        intact = _scan_segment(segment, producers, self.epochs, is_in_tail=is_in_tail)
+        is_whole = intact.size == segment.size
+        if is_whole:
+            segment.finish_recovery(intact.size, intact.largest)
+        elif is_in_tail:
+            self.cuts.cut_tail(segment, intact)
+        else:
+            self.cuts.drop_inside(segment, intact, next_base_offset)
         # Not synced: if it is lost or torn at another crash, this is done again.
         producers.take_snapshot(sync=False)
-        return cut
+        return is_whole
 
     def _log_end_unless_below_start(self) -> int | None:
         """The log end offset; None, with everything dropped, if there is no segment or it ends before the start."""
@@ -377,27 +376,8 @@ class _Loader:
         if end >= start:
             return end
         logger.warning("%s: dropping all segments: they end at %d, before the log start offset %d", self.tp, end, start)
-        self._delete_later(list(self.segments))
-        self.epochs.clear()
-        self.producers.truncate_fully_and_start_at(start)
+        self.cuts.start_over(start)
         return None
-
-    def _delete_later(self, segments: Iterable[LogSegment]) -> None:
-        doomed = list(segments)
-        for segment in doomed:
-            self.segments.remove(segment.base_offset)
-            self.producers.delete_snapshot(segment.base_offset)
-            salvage_segment(segment.records)
-            segment.change_suffix(DELETED_SUFFIX)
-            segment.close_handles()
-
-        def delete() -> None:
-            for segment in doomed:
-                segment.delete_files()
-
-        if doomed:
-            fsync_directory(self.directory)  # or they could come back behind what is written in their place
-            self.env.scheduler.schedule_once("delete-file", delete, self.config.file_delete_delay_ms)
 
     def _in_dir(self, name: str) -> str:
         return os.path.join(self.directory, name)

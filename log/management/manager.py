@@ -41,7 +41,7 @@ from odradek.log.management.manager_settings import DEFAULT_SETTINGS, LogManager
 from odradek.log.management.moves import LogMoves
 from odradek.log.management.strays import FindAssignment, StrayReview, apply_rename
 from odradek.log.management.topic_configs import TopicConfigs
-from odradek.log.partition import truncation
+from odradek.log.partition._cuts import cut_tail, start_over
 from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_state import ProducerStateConfig
@@ -401,7 +401,7 @@ class LogManager:
             if log is None:
                 continue
             with self._cleaning_stopped(log, offset):
-                if truncation.truncate_to(log, offset):
+                if cut_tail(log, offset):
                     touched.add(log.parent_dir)
                     self._checkpoint_start(log)
         for path in touched:
@@ -414,7 +414,7 @@ class LogManager:
         log = self.get_log(tp, is_future)
         if log is not None:
             with self._cleaning_stopped(log, -1):
-                truncation.truncate_fully_and_start_at(log, offset, log_start_offset)
+                start_over(log, offset, log_start_offset)
             self.maintenance.checkpoint_recovery_points(log.parent_dir)
             self._checkpoint_start(log)
 

@@ -314,13 +314,13 @@ class LocalLog:
             self.recovery_point = offset
             self.last_flushed_ms = self.env.clock.wall_ms()
 
-    # ---- cutting and deleting
+    # ---- cutting and deleting. `_cuts.py` has the order of these steps, and the syncs between them.
 
     def truncate_to(self, offset: int) -> list[LogSegment]:
         """Drop everything from `offset` on; returns the segments that left the map (deleted in the background)."""
         self.truncations += 1
         doomed = [segment for segment in self.segments if segment.base_offset > offset]
-        self._remove_tail(doomed, f"truncation to {offset}")
+        self.remove_and_delete(doomed[::-1], asynchronously=True, reason=f"truncation to {offset}")
         active = self.segments.active
         active.truncate_to(offset)
         active.become_active()
@@ -329,19 +329,24 @@ class LocalLog:
 
     def truncate_fully_and_start_at(self, offset: int) -> list[LogSegment]:
         """Drop everything and go on with one empty segment at `offset`; returns the segments that left the map."""
+        doomed = self._remove_all_files(f"full truncation to {offset}")
+        self._start_at(offset)
+        return doomed
+
+    def _remove_all_files(self, reason: str) -> list[LogSegment]:
+        """The map keeps the segments for readers until `_start_at`."""
         self.truncations += 1
         doomed = list(self.segments)
-        self._remove_tail(doomed, f"full truncation to {offset}")
+        logger.info("%s: deleting segments %s: %s", self.topic_partition, self.segments.base_offsets()[::-1], reason)
+        self.delete_files(doomed[::-1], asynchronously=True)
+        return doomed
+
+    def _start_at(self, offset: int) -> None:
         delete_segment_files(self.directory, offset)
         segment = self.new_segment(offset)
         segment.records.unused = False  # what it takes the place of may be on the disk
-        self.segments.add(segment)
+        self.segments.replace_all(segment)
         self.update_log_end_offset(offset)
-        return doomed
-
-    def _remove_tail(self, segments: Sequence[LogSegment], reason: str) -> None:
-        """Newest first: a crash must not leave a gap, or a tiered log that takes missing segments for uploaded."""
-        self.remove_and_delete(segments[::-1], asynchronously=True, reason=reason)
 
     def remove_and_delete(self, segments: Sequence[LogSegment], *, asynchronously: bool, reason: str) -> None:
         """Take `segments` out of the map and delete their files, in the background after `file.delete.delay.ms`."""

@@ -1,10 +1,10 @@
-"""Rebuilding what a crash may have left wrong: a segment's end and indexes, producer state, leader epochs."""
+"""Rebuilding what a crash may have left wrong: a segment's end and indexes, and the leader epochs."""
 
 from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from struct import Struct
 from typing import TYPE_CHECKING
@@ -12,14 +12,15 @@ from typing import TYPE_CHECKING
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError, InvalidRecordError
 from odradek.log.files.file_records import parse_batch
-from odradek.log.files.salvage import is_torn_write, salvage_tail
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
 from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.partition._cuts import IntactPart, cut_segment
+from odradek.log.partition._producer_replay import load_producers as load_producers
+from odradek.log.partition._producer_replay import rebuild_producer_state as rebuild_producer_state
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
-from odradek.log.producers.producer_snapshot import encode_snapshot
-from odradek.log.producers.producer_state import CompletedTxn, ProducerStateEntry, ProducerStateManager
+from odradek.log.producers.producer_state import ProducerStateManager
 from odradek.log.records.batch import (
     ATTRIBUTES_OFFSET,
     HEADER,
@@ -32,11 +33,9 @@ from odradek.log.records.batch import (
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.validation import AppendOrigin
-from odradek.log.topic_partition import TopicPartition
-from odradek.timer.clock import ManualClock
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable
 
 logger = logging.getLogger("log.management.recovery")
 
@@ -61,23 +60,25 @@ def recover_segment(
     `is_in_tail`: all later segments will be recovered too. Only then are `epochs` corrected, which drops later ones.
     `before_cut` is called while the invalid bytes are still in the segment.
     """
+    size = segment.size
+    intact = _scan_segment(segment, producers, epochs, is_in_tail=is_in_tail)
+    cut_segment(segment, intact, is_in_tail=is_in_tail, before_cut=before_cut)
+    return size - intact.size
+
+
+def _scan_segment(
+    segment: LogSegment, producers: ProducerStateManager | None, epochs: LeaderEpochCache | None, *, is_in_tail: bool
+) -> IntactPart:
+    """`recover_segment` without the cut."""
     segment.prepare_recovery()
     scan = _Scan(segment, producers, epochs, is_in_tail)
     try:
         scan.run()
     except (CorruptRecordError, InvalidRecordError) as error:
         logger.warning("%s: invalid data at position %d, truncating the log there: %s", segment.path, scan.valid, error)
-    cut = segment.size - scan.valid
-    if cut:
-        logger.warning("%s: truncating %d bytes after the last complete batch", segment.path, cut)
-        if not is_in_tail or not is_torn_write(segment.records, scan.valid, segment.config.max_message_bytes):
-            salvage_tail(segment.records, scan.valid)
-        if before_cut is not None:
-            before_cut(segment)
-    segment.finish_recovery(scan.valid, TimestampOffset(scan.max_timestamp, scan.offset_of_max_timestamp))
     if scan.new_epochs and epochs is not None:
         epochs.flush()
-    return cut
+    return IntactPart(scan.valid, scan.previous + 1, TimestampOffset(scan.max_timestamp, scan.offset_of_max_timestamp))
 
 
 class _Scan:
@@ -201,77 +202,6 @@ class _Scan:
                     AbortedTxn(completed.producer_id, completed.first_offset, completed.last_offset, stable)
                 )
             producers.complete_txn(completed)
-
-
-def rebuild_producer_state(
-    producers: ProducerStateManager,
-    segments: LogSegments,
-    log_start_offset: int,
-    end_offset: int,
-    now_ms: int,
-    *,
-    clean: bool = False,
-) -> None:
-    """Bring `producers` to `end_offset`: newest usable snapshot, then the batches behind it.
-
-    After a clean shutdown without any snapshot there were no producers: empty snapshots are written so that this is
-    known next time. Otherwise snapshots are written at the last two base offsets passed and at the end.
-    """
-    bases = segments.base_offsets()
-    snapshot_at = [*bases[-2:], end_offset]
-    producers.is_durable = clean
-    if clean and producers.latest_snapshot_offset is None:
-        for offset in snapshot_at:
-            producers.map_end_offset = offset
-            producers.take_snapshot()
-        return
-    was_empty_there = producers.is_empty and producers.map_end_offset >= end_offset
-    producers.truncate_and_reload(log_start_offset, end_offset, now_ms)
-    if end_offset > producers.map_end_offset and not was_empty_there:
-        for segment in segments.between(producers.map_end_offset, end_offset):
-            start = max(segment.base_offset, producers.map_end_offset, log_start_offset)
-            producers.map_end_offset = start
-            if segment.base_offset in snapshot_at:
-                producers.take_snapshot()
-            load_producers(producers, _stored_batches(segment, start, end_offset))
-    producers.map_end_offset = end_offset
-    producers.take_snapshot()
-
-
-def load_producers(producers: ProducerStateManager, batches: Iterable[RecordBatch]) -> None:
-    """Apply stored batches to `producers`."""
-    for batch in batches:
-        if not batch.has_producer_id:
-            continue
-        update = producers.prepare_update(batch.producer_id, AppendOrigin.REPLICATION)
-        completed: CompletedTxn | None = update.append(batch)
-        producers.update(update)
-        if completed is not None:
-            producers.complete_txn(completed)
-
-
-def _replayed(
-    partition: TopicPartition, entries: Iterable[ProducerStateEntry], batches: Iterable[RecordBatch | LegacyBatch]
-) -> bytes:
-    """The producer snapshot after `batches`, given the entries of the one before them."""
-    producers = ProducerStateManager(partition, os.devnull, ManualClock())  # it needs no files, and nothing expires
-    for entry in entries:
-        producers.load_entry(entry)
-    load_producers(producers, (batch for batch in batches if isinstance(batch, RecordBatch)))
-    return encode_snapshot(producers.entries())
-
-
-def _stored_batches(segment: LogSegment, start: int, end: int) -> Iterator[RecordBatch]:
-    """The magic 2 batches of `segment` from the one holding `start` to the last one below `end`."""
-    first = segment.translate_offset(start)
-    if first is None:
-        return
-    for _, data in segment.records.batches(first.position):
-        batch = parse_batch(data)
-        if batch.base_offset >= end:
-            return
-        if isinstance(batch, RecordBatch):
-            yield batch
 
 
 def _restore_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int, end: int) -> None:

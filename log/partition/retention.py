@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import ExitStack
 
+from odradek.log.files.checkpoint import _read_start
 from odradek.log.files.segment import LogSegment
-from odradek.log.partition._remote_start import sync_start_for_deletion
+from odradek.log.partition._cuts import discard_snapshots, sync_start
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.truncation import _discard_snapshots
 
 Breach = Callable[[LogSegment, LogSegment | None], bool]
 
@@ -44,8 +44,13 @@ def _below_synced_start(log: PartitionLog) -> Breach:
     with log.files_lock:
         if log.offline or log.local.truncations != truncations:
             return _never
-        sync_start_for_deletion(log, first_kept.base_offset)
+        _sync_start_for_deletion(log, first_kept.base_offset)
     return lambda segment, _: segment in doomed and log.local.truncations == truncations
+
+
+def _sync_start_for_deletion(log: PartitionLog, first_kept: int) -> None:
+    """Under `files_lock`, before segments below `first_kept` are deleted. A deletion further on may be under way."""
+    sync_start(log, min(log.log_start_offset, max(first_kept, _read_start(log.directory) or 0)))
 
 
 def over_size(log: PartitionLog, limit: int) -> Breach:
@@ -108,7 +113,7 @@ def delete_oldest(
             snapshots = log.producers.forget_snapshots(segment.base_offset for segment in doomed)
         # There may be thousands of files to rename, so appends go on meanwhile.
         log.local.remove_and_delete(doomed, asynchronously=True, reason=reason)
-        _discard_snapshots(log, snapshots)
+        discard_snapshots(log, snapshots)
         return len(doomed)
 
 

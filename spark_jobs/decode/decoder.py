@@ -20,6 +20,7 @@ from odradek.log.records.checksum import crc32c
 from odradek.log.records.compression import GrowingRoom, decompress_into
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import ControlType, control_type_of, iter_records
+from odradek.log.records.visibility import is_hidden
 from odradek.spark_jobs.compiled import new_buffer
 from odradek.spark_jobs.decode import columns as col
 from odradek.spark_jobs.decode import walk
@@ -66,15 +67,11 @@ class AbortedTransactions:
 
     def excludes(self, row: Any, is_abort_marker: Callable[[], bool]) -> bool:
         """Whether a batch belongs to an aborted transaction; called once a batch, in offset order."""
-        last_offset = int(row[walk.BASE_OFFSET] + row[walk.LAST_OFFSET_DELTA])
-        while self.by_first_offset and self.by_first_offset[0][0] <= last_offset:
-            self.open_ids.add(self.by_first_offset.pop(0)[1])
-        producer_id = int(row[walk.PRODUCER_ID])
-        if row[walk.ATTRIBUTES] & CONTROL:
-            if is_abort_marker():
-                self.open_ids.discard(producer_id)
+        is_control, is_transactional = bool(row[walk.ATTRIBUTES] & CONTROL), bool(row[walk.ATTRIBUTES] & TRANSACTIONAL)
+        if is_control and not is_abort_marker():
             return True
-        return bool(row[walk.ATTRIBUTES] & TRANSACTIONAL) and producer_id in self.open_ids
+        last_offset, producer_id = int(row[walk.BASE_OFFSET] + row[walk.LAST_OFFSET_DELTA]), int(row[walk.PRODUCER_ID])
+        return is_hidden(self.by_first_offset, self.open_ids, last_offset, producer_id, is_control, is_transactional)
 
 
 class Decoder:

@@ -15,7 +15,7 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset
 from odradek.log.errors import OffsetMovedError
 from odradek.log.management.manager import LogManager
-from odradek.log.partition._remote_start import producer_snapshot_at
+from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
@@ -52,9 +52,8 @@ def begin(partition: Partition, log_manager: LogManager, directory: str) -> bool
         if partition.future_log is None:
             future = log_manager.get_or_create_log(partition.topic_partition, is_future=True, topic_id=current.topic_id)
             partition.future_log = future
-            gap, future.gap_offset = future.gap_offset, None
-            if gap is not None:
-                partition.truncate_to(gap, is_future=True)
+            if future.gap_offset is not None:
+                partition.truncate_to(future.gap_offset, is_future=True)
             if future.latest_epoch is None and future.log_end_offset > current.high_watermark:
                 # Without leader epochs only what is committed is known to be the same.
                 partition.truncate_to(current.high_watermark, is_future=True)

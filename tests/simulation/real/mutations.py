@@ -32,7 +32,7 @@ from odradek.log.files import checkpoint
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.index_file import IndexFile
 from odradek.log.management import moves
-from odradek.log.partition import _leader_appends, durability, local_log, recovery
+from odradek.log.partition import _leader_appends, _producer_replay, durability, local_log, recovery
 from odradek.log.partition.local_log import LocalLog
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import ProducerAppendInfo, ProducerStateEntry
@@ -85,7 +85,7 @@ def earlier_batches_are_not_looked_for(patch: Patch) -> None:
 
 @mutation(Invariant.IDEMPOTENCE, ONE_BROKER)
 def recovery_forgets_the_producers(patch: Patch) -> None:
-    patch.setattr(recovery, "load_producers", lambda producers, batches: None)
+    patch.setattr(_producer_replay, "load_producers", lambda producers, batches: None)
     patch.setattr(ProducerStateManager, "_load", lambda self, log_start_offset, now_ms: None)
     for name in dir(recovery):
         found = getattr(recovery, name)

@@ -16,7 +16,8 @@ from odradek.log._remote.retention import delete_uploaded_segments
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptSnapshotError, LogError, OffsetMovedError, OffsetOutOfRangeError
 from odradek.log.files.checkpoint import START_CHECKPOINT
-from odradek.log.partition._remote_start import producer_snapshot_at, start_after_remote
+from odradek.log.partition._cuts import start_after_remote
+from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.log.partition.appends import append_as_follower, append_as_leader
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, EpochEntry

@@ -17,7 +17,7 @@ from odradek.log._remote.batches import batches_in
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.retention import delete_uploaded_segments
 from odradek.log._remote.upload import Upload
-from odradek.log.partition._remote_start import producer_snapshot_at
+from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.log.partition.appends import append_as_leader
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.records.validation import AppendOrigin

@@ -14,7 +14,7 @@ from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.retention import delete_uploaded_segments
 from odradek.log._remote.upload import Upload
 from odradek.log.files.txn_index import ENTRY
-from odradek.log.partition._remote_start import producer_snapshot_at
+from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin

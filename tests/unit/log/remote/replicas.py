@@ -9,7 +9,7 @@ from odradek.log._remote.remote_logs import RemoteLogs
 from odradek.log._remote.retention import apply_local_retention, apply_total_retention
 from odradek.log._remote.task import LeaderTask
 from odradek.log._remote.writer import Leadership
-from odradek.log.partition._remote_start import start_after_remote
+from odradek.log.partition._cuts import start_after_remote
 from odradek.log.partition.appends import append_as_follower
 from odradek.log.records.record import iter_records
 from odradek.timer.chance import SeededChance

@@ -1,0 +1,119 @@
+"""Producer state from a snapshot and the batches after it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from itertools import chain
+
+from odradek.log.errors import CorruptSnapshotError, OffsetMovedError
+from odradek.log.files.file_records import parse_batch
+from odradek.log.files.segment import LogSegment
+from odradek.log.files.segments import LogSegments
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.producer_snapshot import encode_snapshot, list_snapshots, read_snapshot
+from odradek.log.producers.producer_state import CompletedTxn, ProducerStateEntry, ProducerStateManager
+from odradek.log.records.batch import RecordBatch
+from odradek.log.records.old_formats import LegacyBatch
+from odradek.log.records.validation import AppendOrigin
+from odradek.log.topic_partition import TopicPartition
+from odradek.timer.clock import ManualClock
+
+
+def rebuild_producer_state(
+    producers: ProducerStateManager,
+    segments: LogSegments,
+    log_start_offset: int,
+    end_offset: int,
+    now_ms: int,
+    *,
+    clean: bool = False,
+) -> None:
+    """Bring `producers` to `end_offset`: newest usable snapshot, then the batches behind it.
+
+    After a clean shutdown without any snapshot there were no producers: empty snapshots are written so that this is
+    known next time. Otherwise snapshots are written at the last two base offsets passed and at the end.
+    """
+    bases = segments.base_offsets()
+    snapshot_at = [*bases[-2:], end_offset]
+    producers.is_durable = clean
+    if clean and producers.latest_snapshot_offset is None:
+        for offset in snapshot_at:
+            producers.map_end_offset = offset
+            producers.take_snapshot()
+        return
+    was_empty_there = producers.is_empty and producers.map_end_offset >= end_offset
+    producers.truncate_and_reload(log_start_offset, end_offset, now_ms)
+    if end_offset > producers.map_end_offset and not was_empty_there:
+        for segment in segments.between(producers.map_end_offset, end_offset):
+            start = max(segment.base_offset, producers.map_end_offset, log_start_offset)
+            producers.map_end_offset = start
+            if segment.base_offset in snapshot_at:
+                producers.take_snapshot()
+            load_producers(producers, _stored_batches(segment, start, end_offset))
+    producers.map_end_offset = end_offset
+    producers.take_snapshot()
+
+
+def load_producers(producers: ProducerStateManager, batches: Iterable[RecordBatch]) -> None:
+    """Apply stored batches to `producers`."""
+    for batch in batches:
+        if not batch.has_producer_id:
+            continue
+        update = producers.prepare_update(batch.producer_id, AppendOrigin.REPLICATION)
+        completed: CompletedTxn | None = update.append(batch)
+        producers.update(update)
+        if completed is not None:
+            producers.complete_txn(completed)
+
+
+def replayed(
+    partition: TopicPartition, entries: Iterable[ProducerStateEntry], batches: Iterable[RecordBatch | LegacyBatch]
+) -> bytes:
+    """The producer snapshot after `batches`, given the entries of the one before them."""
+    producers = ProducerStateManager(partition, os.devnull, ManualClock())  # it needs no files, and nothing expires
+    for entry in entries:
+        producers.load_entry(entry)
+    load_producers(producers, (batch for batch in batches if isinstance(batch, RecordBatch)))
+    return encode_snapshot(producers.entries())
+
+
+def _stored_batches(segment: LogSegment, start: int, end: int) -> Iterator[RecordBatch]:
+    """The magic 2 batches of `segment` from the one holding `start` to the last one below `end`."""
+    first = segment.translate_offset(start)
+    if first is None:
+        return
+    for _, data in segment.records.batches(first.position):
+        batch = parse_batch(data)
+        if batch.base_offset >= end:
+            return
+        if isinstance(batch, RecordBatch):
+            yield batch
+
+
+def producer_snapshot_at(log: PartitionLog, offset: int) -> bytes:
+    """The producer state just before `offset`, from the nearest snapshot and the local batches after it.
+
+    Takes no lock, so the caller checks that the log was not truncated meanwhile. Raises `OffsetMovedError` if
+    the segments before `offset` are gone, and `StorageError`.
+    """
+    snapshot = log.reading(lambda: _replay(log, offset))
+    if offset < (log.local.segments.first_base_offset or 0):
+        raise OffsetMovedError(f"{log.topic_partition}: offset {offset} is below the first local segment")
+    return snapshot
+
+
+def _replay(log: PartitionLog, offset: int) -> bytes:
+    segments = log.local.segments.between(0, offset)
+    start, entries = _newest_snapshot(log, segments[0].base_offset if segments else offset, offset)
+    later = (_stored_batches(each, max(start, each.base_offset), offset) for each in segments if start < offset)
+    return replayed(log.topic_partition, entries, chain.from_iterable(later))
+
+
+def _newest_snapshot(log: PartitionLog, start: int, end: int) -> tuple[int, list[ProducerStateEntry]]:
+    """The offset and entries of the last intact snapshot from `start` to `end`, or `start` and no entries."""
+    for taken_at in reversed([each for each in list_snapshots(log.directory) if start <= each <= end]):
+        with suppress(CorruptSnapshotError):
+            return taken_at, read_snapshot(log.producers.snapshot_path(taken_at))
+    return start, []
