@@ -191,6 +191,12 @@ class ClusterClient:
                 raise ApiError(code, name)
             self._pause(min(self._backoff_ms, left))
 
+    def forget_topics(self, names: Iterable[str]) -> None:
+        """Their leaders may have been replaced: the next call asks for them again."""
+        with self._condition:
+            for name in names:
+                self._topics.pop(name, None)
+
     def known_topics(self) -> dict[str, TopicMetadata]:
         """The topics whose metadata is in memory and fresh. Sends no request."""
         oldest = self._clock.monotonic_ms() - self._max_age_ms

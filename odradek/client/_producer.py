@@ -201,16 +201,18 @@ class Producer:
         self._dispatch()
 
     def _back_off(self) -> None:
-        now = self._clock.monotonic_ms()
+        now, topics = self._clock.monotonic_ms(), sorted({each.topic for each in self._queues})
         for partition, queue in self._queues.items():
             if queue[0].failure is not None and queue[0].deadline_ms <= now:
+                self._client.forget_topics(topics)  # a leader that hangs leaves no time to look for its successor
                 raise self._expired(partition, queue[0].failure) from queue[0].failure
         pause(self._clock, self._client.retry_backoff_ms)
         self._must_back_off = False
         try:
-            self._client.metadata(sorted({each.topic for each in self._queues}))
+            self._client.metadata(topics)
         except OSError as error:
             if self.settings.fails_fast or not is_retriable(error):
+                self._client.forget_topics(topics)
                 raise
             self._log(logging.INFO, f"the metadata refresh failed: {error}")
 
