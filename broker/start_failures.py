@@ -19,6 +19,7 @@ from odradek.broker.config.broker_keys import BROKER_KEYS, synonyms_of
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError, ConfigType
 from odradek.controller.zk.brokers import BrokerIdInUseError
+from odradek.controller.zk.kazoo_session import split_connect_string
 from odradek.controller.zk.session import AuthenticationFailedError, ConnectTimeoutError, SessionExpiredError
 from odradek.log.errors import InconsistentMetadataError, LogError, StorageError
 from odradek.log.management.dir_identity import LogDirLayoutError
@@ -97,7 +98,7 @@ def _may_be_told(name: str) -> bool:
 
 
 def _zookeeper(config: KafkaConfig) -> str:
-    servers = config.get_str(_CONNECT).partition("/")[0]
+    servers, _ = split_connect_string(config.get_str(_CONNECT))
     unknown = [host for host in map(_host, servers.split(",")) if not _resolves(host)]
     if unknown:
         return f"cannot resolve ZooKeeper host {', '.join(unknown)}; correct {_CONNECT}"
@@ -112,7 +113,7 @@ def _host(server: str) -> str:
 def _resolves(host: str) -> bool:
     try:
         socket.getaddrinfo(host, None)
-    except OSError:
+    except (OSError, UnicodeError):
         return False
     return True
 

@@ -46,21 +46,26 @@ class Features:
 
     def setup(self) -> None:
         """At failover: bring the znode into the form of this IBP, and wait until the own cache has it."""
-        config, zk = self._core.config, self._core.zk
-        found = zk.feature()
-        current = None if found is None else found[0]
-        if current is not None and current.enabled and current.features.keys() & set(FEATURES):
-            wanted = current
-        elif not config.uses_features:
-            wanted = FeatureZnode(config.feature_json_version, enabled=False)
-        elif current is not None and current.enabled:
-            wanted = FeatureZnode(config.feature_json_version, True, current.features)
-        else:
-            wanted = FeatureZnode(config.feature_json_version, enabled=True)
-        version = found[1] if found is not None and current == wanted else zk.write_feature(wanted)
-        self._core.context.finalized_features = dict(wanted.features)
-        if config.uses_features and self._await_version is not None:
+        core = self._core
+        if core.zk.feature() is None:
+            core.zk.create_feature(FeatureZnode(core.config.feature_json_version, core.config.uses_features))
+
+        def change(current: FeatureZnode) -> FeatureZnode:
+            wanted = self._in_own_form(current)
+            core.context.finalized_features = dict(wanted.features)
+            return wanted
+
+        version = core.zk.update_feature(change, core.fence)
+        if core.config.uses_features and self._await_version is not None:
             self._await_version(version)
+
+    def _in_own_form(self, current: FeatureZnode) -> FeatureZnode:
+        config = self._core.config
+        if current.enabled and current.features.keys() & set(FEATURES):
+            return current
+        if not config.uses_features:
+            return FeatureZnode(config.feature_json_version, enabled=False)
+        return FeatureZnode(config.feature_json_version, True, current.features if current.enabled else {})
 
     def update(
         self, updates: Sequence[FeatureUpdate], validate_only: bool, *, all_or_none: bool = False
@@ -80,7 +85,8 @@ class Features:
         if validate_only or finalized == self._core.context.finalized_features:
             return results
         try:
-            version = self._core.zk.write_feature(FeatureZnode(self._core.config.feature_json_version, True, finalized))
+            wanted = FeatureZnode(self._core.config.feature_json_version, True, finalized)
+            version = self._core.zk.update_feature(lambda _: wanted, self._core.fence)  # only a controller writes it
             self._core.context.finalized_features = finalized
             if self._await_version is not None:
                 self._await_version(version)

@@ -330,10 +330,13 @@ class Reassignment:
 
     def _write_assignment(self, partition: TopicPartition, assignment: ReplicaAssignment) -> None:
         context = self._core.context
-        whole = dict(context.assignments.get(partition.topic, {}))
-        whole[partition.partition] = assignment
-        znode = TopicZnode(context.topic_ids.get(partition.topic), whole)
-        self._core.zk.set_topic(partition.topic, znode, self._core.fence)
+        known = {**context.assignments.get(partition.topic, {}), partition.partition: assignment}
+
+        def change(stored: TopicZnode) -> TopicZnode:
+            # It may have partitions that were added a moment ago.
+            return TopicZnode(stored.topic_id, {**stored.assignment, **known})
+
+        self._core.zk.update_topic(partition.topic, change, self._core.fence)
 
     # -- bookkeeping ---------------------------------------------------------------------------------------------------
 

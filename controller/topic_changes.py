@@ -5,15 +5,15 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.topic_deletion import TopicDeletion
 from odradek.controller.zk import paths
-from odradek.controller.zk.ops import Code
 from odradek.controller.zk.payloads import TopicZnode
-from odradek.controller.zk.session import DataHandler
+from odradek.controller.zk.session import DataHandler, SessionExpiredError, ZkError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.uuids import new_uuid
 
@@ -153,18 +153,17 @@ class TopicChanges:
         return partitions
 
     def _with_ids(self, topics: Mapping[str, TopicZnode]) -> Mapping[str, TopicZnode]:
-        chance = self._core.chance
-        nameless = {
-            topic: replace(znode, topic_id=new_uuid(chance)) for topic, znode in topics.items() if not znode.topic_id
-        }
-        if not nameless:
-            return topics
-        whole = dict(topics)
-        for topic, code in self._core.zk.set_topics(nameless, self._core.fence).items():
-            if code is Code.OK:
-                whole[topic] = nameless[topic]
+        core, whole = self._core, dict(topics)
+        for topic in (name for name, znode in topics.items() if not znode.topic_id):
+            topic_id = new_uuid(core.chance)
+            try:
+                core.zk.update_topic(topic, partial(replace, topic_id=topic_id), core.fence)
+            except SessionExpiredError:
+                raise
+            except ZkError as error:
+                logger.error("Could not assign an id to topic %s: %s", topic, error.code.name)
             else:
-                logger.error("Could not assign an id to topic %s: %s", topic, code.name)
+                whole[topic] = replace(topics[topic], topic_id=topic_id)
         return whole
 
     def _create_partitions(self, partitions: Sequence[TopicPartition]) -> None:

@@ -1,12 +1,14 @@
 """Changing dynamic configs of topics and brokers: the checks, then the znode and its notification.
 
-A resource's overrides are always replaced as a whole; an incremental change reads them, changes them and writes them.
+A resource's overrides are always replaced as a whole; an incremental change reads them, changes them and writes them
+unless another writer has come between.
 """
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.broker.config._tiering import is_tiered, refuse_internal
@@ -22,6 +24,7 @@ from odradek.broker.groups.consumer.config import is_enabled
 from odradek.broker.telemetry.match import MatchError
 from odradek.broker.telemetry.subscriptions import Subscription
 from odradek.controller.zk import paths
+from odradek.controller.zk.configs import ANY_VERSION, without_conflict
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 if TYPE_CHECKING:
@@ -71,10 +74,31 @@ class ConfigAdmin:
 
         Raises INVALID_CONFIG for a topic by a name that no path can hold, as Kafka does.
         """
+        return self._versioned(resource_type, name)[0]
+
+    def _versioned(self, resource_type: int, name: str) -> tuple[dict[str, str], int]:
         if resource_type == TOPIC_RESOURCE and name and not paths.can_hold(name):
             raise ApiError(ErrorCode.INVALID_CONFIG, _invalid(name, f"ZooKeeper takes no path that ends in {name!r}"))
-        found = self._zk.config(self.entity_path(resource_type, name))
-        return self._passwords.readable(found) if resource_type == BROKER_RESOURCE and name else found
+        found, version = self._zk.versioned_config(self.entity_path(resource_type, name))
+        return self._passwords.readable(found) if resource_type == BROKER_RESOURCE and name else found, version
+
+    def alter(self, resource_type: int, name: str, operations: Sequence[Operation], *, validate_only: bool) -> None:
+        """Apply incremental operations to the stored overrides of a resource that is no logger."""
+        write: Callable[..., None]
+        if resource_type in _NO_NAME:
+            _check_name(resource_type, name)
+            write = self.write_group if resource_type == GROUP_RESOURCE else self.write_client_metrics
+            change = partial(_apply_plain, operations=operations)
+        else:
+            is_topic = resource_type == TOPIC_RESOURCE
+            write = self.write_topic if is_topic else self.write_broker
+            change = partial(self.apply, operations=operations, keys=TOPIC_KEYS if is_topic else BROKER_KEYS)
+
+        def attempt() -> None:
+            stored, version = self._versioned(resource_type, name)
+            write(name, change(stored), validate_only=validate_only, version=version)
+
+        without_conflict(attempt)
 
     def entity_path(self, resource_type: int, name: str) -> str:
         """Raises INVALID_REQUEST for a broker resource that is not this broker's, or empty."""
@@ -145,18 +169,11 @@ class ConfigAdmin:
         """The overrides of a group or of a subscription to client metrics that result from incremental operations.
         Kafka takes none of their configs for a list."""
         _check_name(resource_type, name)
-        result = self.stored(resource_type, name)
-        for name, kind, value in operations:
-            if kind in (APPEND, SUBTRACT):
-                what = "APPEND" if kind == APPEND else "SUBTRACT"
-                raise ApiError(ErrorCode.INVALID_CONFIG, f"Can't {what} to key {name} because its type is not LIST.")
-            if kind == DELETE:
-                result.pop(name, None)
-            else:
-                result[name] = value or ""
-        return result
+        return _apply_plain(self.stored(resource_type, name), operations)
 
-    def write_group(self, group: str, overrides: Mapping[str, str], *, validate_only: bool) -> None:
+    def write_group(
+        self, group: str, overrides: Mapping[str, str], *, validate_only: bool, version: int = ANY_VERSION
+    ) -> None:
         """The group need not exist."""
         _check_name(GROUP_RESOURCE, group)
         try:
@@ -164,11 +181,13 @@ class ConfigAdmin:
         except ConfigError as error:
             raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from None
         if not validate_only:
-            self._admin.change_configs(paths.group_config(group), overrides)
+            self._admin.change_configs(paths.group_config(group), overrides, version)
             for line in group_warnings(overrides):
                 logger.warning("group %r: %s", group, line)
 
-    def write_client_metrics(self, name: str, overrides: Mapping[str, str], *, validate_only: bool) -> None:
+    def write_client_metrics(
+        self, name: str, overrides: Mapping[str, str], *, validate_only: bool, version: int = ANY_VERSION
+    ) -> None:
         """Without overrides there is no such subscription any more."""
         _check_name(CLIENT_METRICS_RESOURCE, name)
         checked = overrides
@@ -185,9 +204,11 @@ class ConfigAdmin:
         except ConfigError as error:
             raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
         if not validate_only:
-            self._admin.change_configs(paths.client_metrics_config(name), overrides)
+            self._admin.change_configs(paths.client_metrics_config(name), overrides, version)
 
-    def write_topic(self, topic: str, overrides: Mapping[str, str], *, validate_only: bool) -> None:
+    def write_topic(
+        self, topic: str, overrides: Mapping[str, str], *, validate_only: bool, version: int = ANY_VERSION
+    ) -> None:
         if not topic:
             raise ApiError(ErrorCode.INVALID_REQUEST, "Default topic resources are not allowed.")
         if not paths.can_hold(topic) or not self._zk.topic_exists(topic):
@@ -206,9 +227,11 @@ class ConfigAdmin:
         except ConfigError as error:
             raise ApiError(ErrorCode.INVALID_CONFIG, _invalid(topic, error)) from None
         if not validate_only:
-            self._admin.change_configs(f"topics/{topic}", overrides)
+            self._admin.change_configs(f"topics/{topic}", overrides, version)
 
-    def write_broker(self, name: str, overrides: Mapping[str, str], *, validate_only: bool) -> None:
+    def write_broker(
+        self, name: str, overrides: Mapping[str, str], *, validate_only: bool, version: int = ANY_VERSION
+    ) -> None:
         path = self.entity_path(BROKER_RESOURCE, name)
         if self._has_kafka4() and overrides.get("cordoned.log.dirs"):
             raise ApiError(
@@ -223,7 +246,20 @@ class ConfigAdmin:
         except ConfigError as error:
             raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
         if not validate_only:
-            self._admin.change_configs(path, stored)
+            self._admin.change_configs(path, stored, version)
+
+
+def _apply_plain(base: Mapping[str, str], operations: Sequence[Operation]) -> dict[str, str]:
+    result = dict(base)
+    for name, kind, value in operations:
+        if kind in (APPEND, SUBTRACT):
+            what = "APPEND" if kind == APPEND else "SUBTRACT"
+            raise ApiError(ErrorCode.INVALID_CONFIG, f"Can't {what} to key {name} because its type is not LIST.")
+        if kind == DELETE:
+            result.pop(name, None)
+        else:
+            result[name] = value or ""
+    return result
 
 
 def _invalid(topic: str, problem: object) -> str:

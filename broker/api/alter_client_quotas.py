@@ -13,6 +13,7 @@ from odradek.broker.quotas.alteration import alter
 from odradek.broker.requests.cluster_action import require_cluster
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
+from odradek.controller.zk.configs import without_conflict
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.protocol.messages.alter_client_quotas import (
@@ -44,10 +45,10 @@ def handle(call: Call[AlterClientQuotasRequest]) -> AlterClientQuotasResponse:
 
 
 def _alter(call: Call[AlterClientQuotasRequest], entry: EntryDataRequest, validate_only: bool) -> EntryDataResponse:
-    broker = call.broker
+    edit = call.broker.zk_admin.edit_configs()
     answer = EntryDataResponse(error_message=None, entity=entry.entity)
     try:
-        alter(broker.zk, broker.zk_admin, entry.entity, entry.ops, validate_only=validate_only)
+        without_conflict(lambda: alter(edit, edit, entry.entity, entry.ops, validate_only=validate_only))
     except Exception as error:
         code, answer.error_message = error_of(error)
         answer.error_code = code

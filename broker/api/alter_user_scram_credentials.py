@@ -33,10 +33,10 @@ def _error_form(
 def handle(call: Call[AlterUserScramCredentialsRequest]) -> AlterUserScramCredentialsResponse:
     require_controller(call)
     require_cluster(call, Operation.ALTER)
-    broker, request = call.broker, call.request
+    edit, request = call.broker.zk_admin.edit_configs(), call.request
     return AlterUserScramCredentialsResponse(
         results=[
             AlterUserScramCredentialsResult(user=user, error_code=code, error_message=message)
-            for user, code, message in alter(broker.zk, broker.zk_admin, request.deletions, request.upsertions)
+            for user, code, message in alter(edit, edit, request.deletions, request.upsertions)
         ]
     )

@@ -11,19 +11,13 @@ from functools import partial
 
 from odradek.broker.admin.configs import (
     APPEND,
-    BROKER_RESOURCE,
-    CLIENT_METRICS_RESOURCE,
     DELETE,
-    GROUP_RESOURCE,
     LOGGER_RESOURCE,
     SET,
     SUBTRACT,
-    TOPIC_RESOURCE,
     Operation,
 )
 from odradek.broker.config import loggers
-from odradek.broker.config.broker_keys import BROKER_KEYS
-from odradek.broker.config.topic_keys import TOPIC_KEYS
 from odradek.broker.requests.cluster_action import require_cluster
 from odradek.broker.requests.config_resources import alter_each, altered, authorize_alter_configs
 from odradek.broker.requests.registry import Call, api
@@ -76,18 +70,7 @@ def _alter(call: Call[IncrementalAlterConfigsRequest], resource: AlterConfigsRes
         _alter_loggers(operations, validate_only=validate_only)
         return
     authorize_alter_configs(call, resource.resource_type, name)
-    if resource.resource_type == TOPIC_RESOURCE:
-        stored = admin.stored(TOPIC_RESOURCE, name)
-        admin.write_topic(name, admin.apply(stored, operations, TOPIC_KEYS), validate_only=validate_only)
-    elif resource.resource_type == GROUP_RESOURCE:
-        changed = admin.apply_plain(GROUP_RESOURCE, name, operations)
-        admin.write_group(name, changed, validate_only=validate_only)
-    elif resource.resource_type == CLIENT_METRICS_RESOURCE:
-        changed = admin.apply_plain(CLIENT_METRICS_RESOURCE, name, operations)
-        admin.write_client_metrics(name, changed, validate_only=validate_only)
-    else:
-        stored = admin.stored(BROKER_RESOURCE, name)
-        admin.write_broker(name, admin.apply(stored, operations, BROKER_KEYS), validate_only=validate_only)
+    admin.alter(resource.resource_type, name, operations, validate_only=validate_only)
 
 
 def _alter_loggers(operations: list[Operation], *, validate_only: bool) -> None:

@@ -92,9 +92,10 @@ class InternalTopicCheck:
     def _check_configs(self, name: str) -> None:
         required = required_configs(name, self._broker.config)
         try:
-            overrides = self._broker.zk.topic_config(name)
+            edit, path = self._broker.zk_admin.edit_configs(), f"{paths.TOPIC_CONFIG}/{name}"
+            overrides = edit.config(path)
             if missing := {key: value for key, value in required.items() if key not in overrides}:
-                self._broker.zk_admin.change_configs(f"{paths.TOPIC_CONFIG}/{name}", overrides | missing)
+                edit.change_configs(path, overrides | missing)
                 logger.warning("set the configs that the internal topic %s lacked: %s", name, missing)
         except (ControllerMovedError, ZkError):
             self._scheduler.schedule_once("internal topic configs", partial(self._check_configs, name), RETRY_MS)

@@ -94,6 +94,7 @@ class BrokerShareServices:
 
     def _deleted(self, topics: Mapping[bytes, str]) -> Collection[bytes]:
         try:
+            self._broker.zk.sync()
             stored = {name: self._broker.zk.topic(name) for name in topics.values()}
         except (ZkError, PayloadError) as error:
             logger.debug("cannot tell whether topics are deleted: %s", error)

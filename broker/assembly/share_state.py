@@ -54,6 +54,7 @@ class BrokerCluster:
         if not unknown:
             return unknown
         zk = self._broker.zk
+        zk.sync()
         return unknown - {topic.topic_id for topic in zk.topics(sorted(zk.topic_names())).values()}
 
 

@@ -96,6 +96,7 @@ class MetadataLeaders:
         if self._broker.metadata_cache.contains(partition.topic, partition.partition):
             return False
         try:
+            self._broker.zk.sync()
             known = self._broker.zk.topic(partition.topic)
             if known is None or partition.partition not in known.assignment:
                 return True

@@ -47,7 +47,9 @@ def check_values(values: Mapping[str, Any]) -> None:
             raise ConfigError(text)
 
     require(bool(values["zookeeper.connect"]), "Missing required configuration `zookeeper.connect`")
-    for server in str(values["zookeeper.connect"] or "").partition("/")[0].split(","):
+    servers = str(values["zookeeper.connect"]).partition("/")[0].split(",")
+    require(any(map(str.strip, servers)), "zookeeper.connect names no server")
+    for server in servers:
         # A host alone stands for port 2181; an address of IPv6 is in brackets.
         port = re.fullmatch(r"(?:\[.*\]|[^:\[]*):(.+)", server.strip())
         require(

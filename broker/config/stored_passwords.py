@@ -13,6 +13,7 @@ from odradek.broker.config.broker_keys import BROKER_KEYS
 from odradek.broker.config.keys import ConfigError, ConfigType, UpdateMode
 from odradek.broker.config.password_encoder import PasswordEncoder, PasswordError
 from odradek.controller.zk.access import ControllerMovedError
+from odradek.controller.zk.configs import ConfigConflictError
 
 if TYPE_CHECKING:
     from odradek.broker.config.kafka_config import KafkaConfig
@@ -121,7 +122,7 @@ class PasswordRotation:
             if renewed is not None:
                 self._store(renewed)
                 logger.info("re-encoded this broker's passwords in ZooKeeper with the new password.encoder.secret")
-        except ControllerMovedError:
+        except (ConfigConflictError, ControllerMovedError):
             self.start(_RETRY_MS)
         except ConfigError as error:
             logger.error("could not re-encode the passwords in ZooKeeper, which are unchanged: %s", error)

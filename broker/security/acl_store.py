@@ -158,6 +158,8 @@ class AclStore:
         with self._lock:
             known = self._known.get(pattern)
             for _ in range(MAX_RETRIES + 1):
+                if known is None:
+                    self._zk.sync()
                 entries, version = self._read(pattern) if known is None else known
                 wanted = change(entries)
                 if wanted == entries and known is not None:
@@ -198,7 +200,8 @@ class AclStore:
             request = Create(path, data) if version < 0 else SetData(path, data, version)
             response = self._zk.session.submit([request])[0]
             if response.code in _CONFLICTS:
-                return None
+                found, now = self._read(pattern)
+                return now if found == entries else None  # the answer to this very write may have been lost
             expect(response, path)
             return 0 if version < 0 else _version(response)
         response = self._zk.session.submit([Delete(path, version)])[0]

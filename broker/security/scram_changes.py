@@ -7,9 +7,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
+from functools import partial
 from typing import Protocol
 
 from odradek.controller.zk import paths
+from odradek.controller.zk.configs import without_conflict
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.alter_user_scram_credentials import (
     ScramCredentialDeletion,
@@ -42,7 +44,10 @@ def alter(
     deletions: Iterable[ScramCredentialDeletion],
     upsertions: Iterable[ScramCredentialUpsertion],
 ) -> Iterator[Outcome]:
-    """Carry out what can be, one write a user. Waits for ZooKeeper."""
+    """Carry out what can be, one write a user. Waits for ZooKeeper.
+
+    Pass one `ConfigEdit` as `zk` and `writer`, so that no concurrent change of a user is lost.
+    """
     by_user: dict[str, list[Change]] = {}
     changes: list[Change] = [*deletions, *upsertions]
     for change in changes:
@@ -51,7 +56,7 @@ def alter(
         refusal = _refusal(wanted)
         if refusal is None:
             try:
-                refusal = _write(zk, writer, user, wanted)
+                refusal = without_conflict(partial(_write, zk, writer, user, wanted))
             except ValueError:  # a name that no path can hold, as "..": Kafka fails them all
                 raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR) from None
         yield (user, *(refusal or (ErrorCode.NONE, "")))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from odradek.controller.zk.ops import (
     Check,
@@ -17,12 +17,16 @@ from odradek.controller.zk.ops import (
     Response,
     SetData,
     Stat,
+    Sync,
 )
 from odradek.controller.zk.paths import CONTROLLER_EPOCH
 from odradek.controller.zk.session import Session, SessionHandler, ZkError
 
 # Expected version that turns fencing off.
 UNFENCED = -1
+
+# Of a conditional write. Each failed attempt means that another writer has succeeded.
+MAX_ATTEMPTS = 1_000
 
 # A group of fenced writes travels as one multi; both bounds keep it far below jute.maxbuffer of a default server.
 _MAX_GROUP_OPS = 200
@@ -41,6 +45,10 @@ class ZnodeAccess:
 
     def __init__(self, session: Session) -> None:
         self.session = session
+
+    def sync(self) -> None:
+        """Later reads see every write that any client had completed before this call."""
+        expect(self._one(Sync()), "/")
 
     def read(self, path: str) -> tuple[bytes | None, Stat] | None:
         """Data and stat, or None if the znode does not exist. Arms the watch if a data handler is registered."""
@@ -89,6 +97,28 @@ class ZnodeAccess:
         if response.code is Code.NODE_EXISTS and not fail_if_exists:
             return
         expect(response, path)
+
+    def update(self, path: str, change: Callable[[bytes | None], bytes | None], fence: int = UNFENCED) -> int:
+        """Replace a znode's data by what `change` makes of it, and start over if it has changed meanwhile.
+
+        Nothing is written if `change` returns the same data. Returns the znode's version. Raises `ZkError` with
+        `NO_NODE`. `change` is not applied twice for a lost answer, unless another write has followed already.
+        """
+        self.sync()
+        sent: list[bytes | None] = []
+        for _ in range(MAX_ATTEMPTS):
+            found = self.read(path)
+            if found is None:
+                raise ZkError(Code.NO_NODE, path)
+            data, stat = found
+            if data in sent or (wanted := change(data)) == data:
+                return stat.version
+            sent = [wanted]
+            response = self.fenced([SetData(path, wanted, stat.version)], fence)[0]
+            if response.code is not Code.BAD_VERSION:
+                expect(response, path)
+                return stat.version + 1
+        raise ZkError(Code.BAD_VERSION, path)
 
     def delete_recursive(self, path: str, fence: int = UNFENCED) -> bool:
         """Delete a znode and everything below it, children first; each delete is its own request.

@@ -8,20 +8,15 @@ from odradek.controller.replica_placement import assign_replicas
 from odradek.controller.topic_names import can_collide, check_collision, check_topic_name
 from odradek.controller.zk import paths
 from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.configs import ANY_VERSION, ConfigEdit
 from odradek.controller.zk.ops import Code
-from odradek.controller.zk.payloads import ReplicaAssignment, TopicZnode
+from odradek.controller.zk.payloads import ReplicaAssignment, TopicZnode, encode_config, encode_topic
 from odradek.controller.zk.session import RequestTooLargeError, ZkError
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.uuids import new_uuid
 from odradek.timer.chance import Chance
 
 Assignment = Mapping[int, Sequence[int]]
-
-
-# Entities that are nothing but their configs.
-_REMOVABLE = (
-    paths.USER_CONFIG, paths.CLIENT_CONFIG, paths.IP_CONFIG, paths.GROUP_CONFIG, paths.CLIENT_METRICS_CONFIG
-)  # fmt: skip
 
 
 def _accept(_config: Mapping[str, str]) -> None:
@@ -72,23 +67,32 @@ class AdminZkClient:
     def create_topic(self, topic: str, assignment: Assignment, config: Mapping[str, str] | None = None) -> bytes | None:
         """Create a topic with this assignment (partition to brokers, preferred leader first); returns its id.
 
-        The configs are written before the topic, so a broker that hears of the topic finds them.
+        The topic and its configs are written in one transaction, so a refused request leaves nothing.
         """
         overrides = dict(config or {})
         self.validate_new_topic(topic, assignment, overrides)
         topic_id = new_uuid(self._chance) if self._use_topic_ids else None
-        self._client.set_config(f"{paths.TOPIC_CONFIG}/{topic}", overrides)
+        znode = TopicZnode(topic_id, {number: ReplicaAssignment(tuple(ids)) for number, ids in assignment.items()})
+        data = encode_topic(znode)
         try:
-            self._client.create_topic(topic, topic_id, assignment)
+            self._client.create_with_config(paths.topic(topic), data, f"{paths.TOPIC_CONFIG}/{topic}", overrides)
         except RequestTooLargeError as error:
-            if not self._client.topic_exists(topic):
-                self._client.delete_config(f"{paths.TOPIC_CONFIG}/{topic}")
+            if len(encode_config(overrides)) > len(data):
+                raise
             raise _too_many_partitions(len(assignment), error) from error
         except ZkError as error:
-            if error.code is Code.NODE_EXISTS:
+            if error.code is not Code.NODE_EXISTS:
+                raise
+            if not self._is_stored(topic, znode, overrides):
                 raise ApiError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{topic}' already exists.") from error
-            raise
         return topic_id
+
+    def _is_stored(self, topic: str, znode: TopicZnode, overrides: Mapping[str, str]) -> bool:
+        """Whether the existing topic is this one, whose answer was lost. Without an id, its content tells."""
+        stored = self._client.topic(topic)
+        if znode.topic_id is not None:
+            return stored is not None and stored.topic_id == znode.topic_id
+        return stored == znode and self._client.topic_config(topic) == overrides
 
     def add_partitions(
         self,
@@ -104,9 +108,40 @@ class AdminZkClient:
         `brokers` are the live brokers with their racks. Without `new_assignment` the new partitions are spread on
         from where partition 0 started.
         """
-        znode = self._client.topic(topic)
-        if znode is None:
-            raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{topic}' does not exist.")
+        added: dict[int, list[int]] = {}
+
+        def grow(znode: TopicZnode) -> TopicZnode:
+            # If only the answer was lost, the controller may have written the znode again since.
+            if added and all(znode.assignment.get(n) == ReplicaAssignment(tuple(ids)) for n, ids in added.items()):
+                return znode
+            added.clear()
+            added.update(self._added(topic, znode, count, brokers, new_assignment))
+            new = {number: ReplicaAssignment(tuple(ids)) for number, ids in added.items()}
+            return TopicZnode(znode.topic_id, {**znode.assignment, **new})
+
+        try:
+            if not validate_only:
+                self._client.update_topic(topic, grow)
+            elif (stored := self._client.topic(topic)) is not None:
+                grow(stored)
+            else:
+                raise _unknown(topic)
+        except RequestTooLargeError as error:
+            raise _too_many_partitions(count, error) from error
+        except ZkError as error:
+            if error.code is Code.NO_NODE:
+                raise _unknown(topic) from error
+            raise
+        return added
+
+    def _added(
+        self,
+        topic: str,
+        znode: TopicZnode,
+        count: int,
+        brokers: Mapping[int, str | None],
+        new_assignment: Sequence[Sequence[int]] | None,
+    ) -> dict[int, list[int]]:
         if any(entry.being_reassigned for entry in znode.assignment.values()):
             raise ApiError(
                 ErrorCode.REASSIGNMENT_IN_PROGRESS,
@@ -125,17 +160,8 @@ class AdminZkClient:
             raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR, f"Partition 0 of topic '{topic}' is missing in ZooKeeper.")
         added = count - current
         if new_assignment is None:
-            added_replicas = self._spread(first.replicas, brokers, added, current)
-        else:
-            added_replicas = _check_added(new_assignment, added, current, len(first.replicas), brokers)
-        if not validate_only:
-            grown = dict(znode.assignment)
-            grown.update({number: ReplicaAssignment(tuple(ids)) for number, ids in added_replicas.items()})
-            try:
-                self._client.set_topic(topic, TopicZnode(znode.topic_id, grown))
-            except RequestTooLargeError as error:
-                raise _too_many_partitions(count, error) from error
-        return added_replicas
+            return self._spread(first.replicas, brokers, added, current)
+        return _check_added(new_assignment, added, current, len(first.replicas), brokers)
 
     def delete_topic(self, topic: str) -> None:
         """Ask the controller to delete a topic; asking again is no error."""
@@ -159,40 +185,31 @@ class AdminZkClient:
 
     # -- configs -----------------------------------------------------------------------------------------------------
 
-    def change_configs(self, entity_path: str, config: Mapping[str, str]) -> None:
+    def change_configs(self, entity_path: str, config: Mapping[str, str], version: int = ANY_VERSION) -> None:
         """Replace all overrides of an entity such as `topics/t`, `brokers/<default>`, `users/alice/clients/app`.
 
-        All brokers are notified. An empty config of what is nothing but its config removes the znode.
+        All brokers are notified. An empty config of what is nothing but its config removes the znode. Raises
+        `ConfigConflictError` if the znode no longer has `version`.
         """
-        entity_type = entity_path.partition("/")[0]
+        entity_type, _, name = entity_path.partition("/")
         if entity_type == paths.TOPIC_CONFIG:
-            topic = entity_path.partition("/")[2]
-            if not self._client.topic_exists(topic):
-                raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{topic}' does not exist.")
+            if not self._client.topic_exists(name):
+                raise _unknown(name)
             self._validate_topic_config(config)
-        is_removable = entity_type in _REMOVABLE
-        if config or not is_removable or not self._remove_empty(entity_path):
-            self._client.set_config(entity_path, config)
-        self._client.create_config_change(entity_path)
+        try:
+            self._client.change_config(entity_path, config, version)
+        except ZkError as error:
+            if error.code is Code.NO_NODE and entity_type == paths.TOPIC_CONFIG:
+                raise _unknown(name) from error
+            raise
 
-    def _remove_empty(self, entity_path: str) -> bool:
-        """Delete the znode of an entity without config, with parents that are then empty too.
+    def edit_configs(self) -> ConfigEdit:
+        """For a change that depends on the stored overrides."""
+        return ConfigEdit(self._client, self.change_configs)
 
-        Returns False if it has to stay because something is below it.
-        """
-        if self._client.children(paths.config_entity(entity_path), watch=False):
-            return False
-        removable = entity_path
-        parts = entity_path.split("/")
-        if len(parts) == 4:
-            user, clients = "/".join(parts[:2]), "/".join(parts[:3])
-            if self._client.children(paths.config_entity(clients), watch=False) == [parts[3]]:
-                removable = clients
-                only_clients = self._client.children(paths.config_entity(user), watch=False) == ["clients"]
-                if only_clients and not self._client.config(user):
-                    removable = user
-        self._client.delete_config(removable)
-        return True
+
+def _unknown(topic: str) -> ApiError:
+    return ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{topic}' does not exist.")
 
 
 def _too_many_partitions(count: int, cause: RequestTooLargeError) -> ApiError:

@@ -20,6 +20,6 @@ class ConsumerZnodes(ZnodeAccess):
         path, data = paths.consumer_offset(group, partition), str(offset).encode()
         (response,) = self.session.submit([SetData(path, data)])
         if response.code is Code.NO_NODE:
-            self.create_recursive(path, data)
-        else:
-            expect(response, path)
+            self.create_recursive(path, data, fail_if_exists=False)  # it may exist by now, also by a lost answer
+            (response,) = self.session.submit([SetData(path, data)])
+        expect(response, path)

@@ -3,6 +3,7 @@
 - A server gets its share of the session timeout to accept the session, not all of it.
 - A server that sends nothing for two thirds of the session timeout is dropped, however much is sent to it.
 - After a lost connection the other servers are tried first.
+- A server's refusal of an unknown request ends the connection, not the session.
 - Watches survive a reconnect, and those that missed a change fire.
 
 All of this runs on kazoo's connection thread. kazoo has no public hooks for it, so its version is capped.
@@ -73,6 +74,10 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
         self._login_worked = False
         self._watches_zxid = 0
 
+    def limit_first_connect(self, timeout_ms: int) -> None:
+        """The caller waits only this long for a session, so the servers share this time if it is the shorter."""
+        self._session_timeout_ms = min(self._session_timeout_ms, timeout_ms)
+
     def _expand_client_hosts(self) -> list[Address]:
         with self.handler.waiting_for_network():
             addresses: list[Address] = super()._expand_client_hosts()
@@ -131,6 +136,11 @@ class FailoverConnection(connection.ConnectionHandler):  # type: ignore[misc]
 
     def _read_response(self, header: Any, buffer: bytes, offset: int) -> object:
         pending = self.client._pending
+        if header.err == Code.UNIMPLEMENTED:
+            # A server sends this ahead of earlier responses, for which kazoo would end the session, and disconnects.
+            pending.rotate(-[xid for _, _, xid in pending].index(header.xid))
+            super()._read_response(header, buffer, offset)
+            raise ConnectionDropped("the server does not implement a request")
         request, result, xid = pending[0]
         kind = _WATCH_SET.get((request.type, header.err))
         if kind is not None and request.watcher:

@@ -37,6 +37,7 @@ from odradek.controller.zk.ops import (
     Response,
     SetData,
     Stat,
+    Sync,
     WriteOp,
 )
 from odradek.controller.zk.session import AuthenticationFailedError, ConnectTimeoutError, SessionExpiredError
@@ -86,6 +87,7 @@ class KazooHandle:
         self.session_id = 0
         # Whether the servers know multiRead (3.6 and newer); found out by the first one.
         self.reads_many = True
+        self.has_read_many = False
         self._watches = Watches()
         self._threads = OneSessionThreads(tls, news, socket_path)
         self._client = KazooClient(
@@ -96,12 +98,15 @@ class KazooHandle:
             connection_retry={"max_tries": -1, "delay": 0.05, "backoff": 2, "max_delay": 1.0, "max_jitter": 0.2},
             **(client_options or {}),
         )
-        FailoverConnection(self._client, session_timeout_ms, self._watches, self._on_event, self._on_connected)
+        self._connection = FailoverConnection(
+            self._client, session_timeout_ms, self._watches, self._on_event, self._on_connected
+        )
         self._client.add_listener(self._on_state)
 
     def start(self, timeout_ms: int, must_stop: Callable[[], bool] = lambda: False) -> None:
         """Connect; raises `ConnectTimeoutError` or `AuthenticationFailedError`, and `SessionExpiredError` if
         `must_stop` ends the wait."""
+        self._connection.limit_first_connect(timeout_ms)
         self._client.start_async()
         with self._state_changed:
             for waited_ms in range(0, timeout_ms, _STOP_CHECK_MS):
@@ -175,6 +180,8 @@ class KazooHandle:
                 return client.delete_async(self._full(path), version)
             case SetData(path, data, version):
                 return client.set_async(self._full(path), data, version)
+            case Sync(path):
+                return client.sync_async(self._full(path))
             case Multi(ops):
                 transaction = client.transaction()
                 transaction.operations.extend(self._wire_op(op) for op in ops)
@@ -208,8 +215,8 @@ class KazooHandle:
                 wire = serialization.Transaction([self._wire_op(op) for op in ops])
             case GetMany(paths):
                 wire = MultiRead(tuple(self._full(path) for path in paths))
-            case GetData(path) | Exists(path) | GetChildren(path):
-                wire = serialization.Exists(self._full(path), None)  # all three are a path and a flag
+            case GetData(path) | Exists(path) | GetChildren(path) | Sync(path):
+                wire = serialization.Exists(self._full(path), None)  # each is a path and at most a flag
             case _:
                 wire = self._wire_op(request)
         return _REQUEST_HEADER_BYTES + len(wire.serialize())
@@ -239,11 +246,12 @@ class KazooHandle:
                 return Response(Code.OK, children=children, stat=_stat(stat))
             case Create():
                 return Response(Code.OK, path=self._relative(value))
-            case Delete():
+            case Delete() | Sync():
                 return Response(Code.OK)
             case SetData():
                 return Response(Code.OK, stat=_stat(value))
             case GetMany():
+                self.has_read_many = True
                 return Response(Code.OK, results=tuple(_read_result(item) for item in value))
             case Multi():
                 results = tuple(self._multi_result(item) for item in value)

@@ -14,13 +14,14 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
+from kazoo.hosts import collect_hosts
+
 from odradek.controller.zk.handlers import HandlerTable
 from odradek.controller.zk.kazoo_handle import KazooHandle
 from odradek.controller.zk.kazoo_log import ServerNews
 from odradek.controller.zk.kazoo_threads import TlsContext
-from odradek.controller.zk.ops import Code, Exists, GetData, GetMany, Request, Response
+from odradek.controller.zk.ops import Code, Exists, GetData, GetMany, Request, Response, Sync
 from odradek.controller.zk.session import (
-    AuthenticationFailedError,
     ChildHandler,
     ConnectTimeoutError,
     DataHandler,
@@ -52,9 +53,35 @@ class _Waited(threading.local):
 
 
 def split_connect_string(connect: str) -> tuple[str, str]:
-    """`h1:p1,h2:p2/chroot` as hosts and chroot; the chroot is empty or starts with `/` and has no trailing one."""
-    hosts, slash, chroot = connect.partition("/")
-    return hosts, (slash + chroot).rstrip("/")
+    """`h1:p1,h2:p2/chroot` as hosts and chroot; the chroot is empty or starts with `/` and has no trailing one.
+
+    As in Kafka, blanks around a member and empty members are ignored.
+    """
+    hosts, slash, chroot = connect.strip().partition("/")
+    return ",".join(filter(None, map(str.strip, hosts.split(",")))), (slash + chroot).rstrip("/")
+
+
+def _usable_members(hosts: str) -> str:
+    """Without those that can be no address, each of which would end kazoo's client. Raises if none is left."""
+    usable = []
+    for member in hosts.split(","):
+        host, _, port = member.rpartition(":")
+        address = f"[{host}]:{port}" if ":" in host and not host.startswith("[") else member  # Kafka needs no brackets
+        try:
+            collect_hosts(address)[0][0][0].encode("idna")  # as the resolver does
+        except ValueError as error:
+            logger.warning("zookeeper.connect: ignoring %r, which is not a valid host:port: %s", member, error)
+        else:
+            usable.append(address)
+    if not usable:
+        raise ConnectTimeoutError(f"zookeeper.connect has no valid host:port: {hosts!r}")
+    return ",".join(usable)
+
+
+def _await(handle: KazooHandle, request: Request) -> Response:
+    while (response := handle.await_response(request, handle.issue(request))).code is Code.CONNECTION_LOSS:
+        handle.wait_connected()
+    return response
 
 
 class KazooSession:
@@ -85,7 +112,8 @@ class KazooSession:
         """
         if max_in_flight < 1:
             raise ValueError("zookeeper.max.in.flight.requests must be at least 1")
-        self._hosts, self._chroot = split_connect_string(connect)
+        hosts, self._chroot = split_connect_string(connect)
+        self._hosts = _usable_members(hosts)
         self._session_timeout_ms = session_timeout_ms
         self._connection_timeout_ms = session_timeout_ms if connection_timeout_ms is None else connection_timeout_ms
         self._permits = threading.BoundedSemaphore(max_in_flight)
@@ -182,6 +210,8 @@ class KazooSession:
                     handle.reads_many = False
                     interrupted.extend(indexes)
                 elif response.code is Code.CONNECTION_LOSS:
+                    if isinstance(parcel[0], GetMany) and not handle.has_read_many:
+                        handle.reads_many = False  # the disconnect that follows UNIMPLEMENTED can overtake it
                     lost.append(parcel[0])
                     interrupted.extend(indexes)
                 elif isinstance(parcel[0], GetMany):
@@ -318,16 +348,19 @@ class KazooSession:
             socket_path=self._socket_path,
         )
         handle.start(self._connection_timeout_ms, lambda: not self._renewer.is_started and self._must_stop())
+        try:
+            # A server refuses a session that has seen more than it has, but a new session has seen nothing.
+            _await(handle, Sync())
+        except BaseException:
+            handle.close()
+            raise
         return handle
 
     def _ensure_chroot(self, handle: KazooHandle) -> None:
         """Create a missing chroot with its parents."""
         if not self._chroot:
             return
-        root = Exists("/")
-        while (code := handle.await_response(root, handle.issue(root)).code) is Code.CONNECTION_LOSS:
-            handle.wait_connected()
-        if code is Code.OK:
+        if _await(handle, Exists("/")).ok:
             return
         path = ""
         for name in self._chroot.strip("/").split("/"):
@@ -363,7 +396,7 @@ class KazooSession:
         try:
             with self._waiting():
                 new = self._open_handle()
-        except (ConnectTimeoutError, AuthenticationFailedError, OSError) as error:
+        except (ConnectTimeoutError, ZkError, OSError) as error:
             if self._news.is_new(str(error)):
                 logger.error("Could not start a new ZooKeeper session, trying again: %s", error)
             return _NEW_SESSION_RETRY_MS

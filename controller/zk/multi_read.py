@@ -1,6 +1,6 @@
 """Many reads in one request: ZooKeeper's multiRead operation (3.6 and newer), which kazoo does not know.
 
-It leaves no watches. A server that is older answers UNIMPLEMENTED.
+It leaves no watches. A server that is older answers UNIMPLEMENTED and closes the connection.
 """
 
 from __future__ import annotations

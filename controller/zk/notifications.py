@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from odradek.controller.zk import paths
 from odradek.controller.zk.access import ZnodeAccess
@@ -70,8 +70,8 @@ class NotificationZnodes(ZnodeAccess):
     def delete_log_dir_events(self, names: Sequence[str], fence: int) -> None:
         self.fenced([Delete(f"{paths.LOG_DIR_EVENTS}/{name}") for name in names], fence)
 
-    def allocate_producer_id_block(self, broker_id: int) -> ProducerIdBlock:
-        """Take the next block of producer ids for `broker_id`.
+    def allocate_producer_id_block(self, broker_id: int, lowest: int = 0) -> ProducerIdBlock:
+        """Take the next block of producer ids for `broker_id`, skipping the ids below `lowest`.
 
         Raises `ProducerIdsExhaustedError`, and `PayloadError` if the znode cannot be read. An answer lost on the way
         skips a block, which is harmless.
@@ -82,7 +82,7 @@ class NotificationZnodes(ZnodeAccess):
                 self.create_recursive(paths.PRODUCER_ID_BLOCK, None, fail_if_exists=False)
                 continue
             current = decode_producer_id_block(found[0])
-            first = 0 if current is None else current.last + 1
+            first = max(lowest, 0 if current is None else current.last + 1)
             if current is not None and current.last > _MAX_PRODUCER_ID - PRODUCER_ID_BLOCK_SIZE:
                 raise ProducerIdsExhaustedError(f"no producer ids left after {current.last}, the last allocated id")
             block = ProducerIdBlock(broker_id, first, first + PRODUCER_ID_BLOCK_SIZE - 1)
@@ -100,6 +100,16 @@ class NotificationZnodes(ZnodeAccess):
     def create_feature(self, feature: FeatureZnode) -> None:
         """Create `/feature`, unless it exists."""
         self.create_recursive(paths.FEATURE, encode_feature(feature), fail_if_exists=False)
+
+    def update_feature(self, change: Callable[[FeatureZnode], FeatureZnode], fence: int) -> int:
+        """`update` for `/feature`; returns its version."""
+
+        def changed(data: bytes | None) -> bytes | None:
+            current = decode_feature(data)
+            wanted = change(current)
+            return data if wanted == current else encode_feature(wanted)
+
+        return self.update(paths.FEATURE, changed, fence)
 
     def write_feature(self, feature: FeatureZnode) -> int:
         """Create or replace `/feature`; returns its new version."""

@@ -119,7 +119,14 @@ class GetMany:
     paths: tuple[str, ...]
 
 
-Request = Create | Delete | SetData | GetData | GetMany | Exists | GetChildren | Multi
+@dataclass(frozen=True, slots=True)
+class Sync:
+    """Answered once the session's server has every write that the ensemble had committed; reads alone can lag."""
+
+    path: str = "/"
+
+
+Request = Create | Delete | SetData | GetData | GetMany | Exists | GetChildren | Multi | Sync
 
 
 @dataclass(frozen=True, slots=True)

@@ -368,11 +368,13 @@ def encode_config(config: Mapping[str, str]) -> bytes:
     return _encode({"version": 1, "config": dict(config)})
 
 
-def decode_config(data: bytes | None) -> dict[str, str]:
-    """All overrides of an entity; empty for missing, unreadable or empty content."""
+def decode_config(data: bytes | None, *, strict: bool = False) -> dict[str, str]:
+    """All overrides of an entity; empty for missing or empty content, and unless `strict` for unreadable content."""
     value = _parse_leading(data, decode_config) or {}
     config = value.get("config")
     if not isinstance(config, dict):
+        if strict and data:
+            raise PayloadError(f"not the content of a config znode: {data[:100]!r}")
         return {}
     return {name: _str(item, f"config {name}") for name, item in config.items()}
 

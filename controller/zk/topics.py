@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from odradek.controller.zk import paths
 from odradek.controller.zk.access import UNFENCED, ZnodeAccess, expect
@@ -59,6 +59,10 @@ class TopicZnodes(ZnodeAccess):
             topic_id, {partition: ReplicaAssignment(tuple(replicas)) for partition, replicas in assignment.items()}
         )
         self.create_recursive(paths.topic(topic), encode_topic(znode))
+
+    def update_topic(self, topic: str, change: Callable[[TopicZnode], TopicZnode], fence: int = UNFENCED) -> None:
+        """`update` for a topic's id and assignment, which the controller and CreatePartitions both write."""
+        self.update(paths.topic(topic), lambda data: encode_topic(change(decode_topic(topic, data))), fence)
 
     def set_topic(self, topic: str, znode: TopicZnode, fence: int = UNFENCED) -> None:
         """Replace a topic's id and assignment; anything that must survive is in `znode`."""

@@ -15,6 +15,7 @@ from odradek.cli.output import line, say
 from odradek.client.errors import CommandError
 from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.configs import without_conflict
 from odradek.controller.zk.embedded import snapshots
 from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.payloads import PayloadError
@@ -42,14 +43,17 @@ def delete_stored(
     if entity.name and not entity.name.isdecimal():
         raise CommandError(f"a broker id is a number, not {entity.name!r}", exit_code=2)
     path = f"brokers/{entity.name or '<default>'}"
+
+    def attempt(zk: ZkClient) -> tuple[dict[str, str], bool]:
+        stored, version = zk.versioned_config(path)
+        kept = {key: value for key, value in stored.items() if key not in keys}
+        if is_changed := kept != stored and not dry_run:
+            zk.change_config(path, kept, version, needs_controller=False)
+        return stored, is_changed
+
     try:
         with _connected(connect, directory, config_file) as zk:
-            stored = zk.config(path)
-            kept = {key: value for key, value in stored.items() if key not in keys}
-            is_changed = kept != stored and not dry_run
-            if is_changed:
-                zk.set_config(path, kept, needs_controller=False)
-                zk.create_config_change(path)
+            stored, is_changed = without_conflict(lambda: attempt(zk))
     except (ConfigError, ConnectTimeoutError, ControllerMovedError, PayloadError, ValueError, ZkError) as error:
         raise CommandError(f"cannot change {entity} in ZooKeeper: {error}") from None
     for key in keys:

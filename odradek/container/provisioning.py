@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
 from contextlib import suppress
+from functools import partial
 
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.security import scram_changes
@@ -14,6 +14,7 @@ from odradek.container.topics import VARIABLE
 from odradek.controller.replica_placement import assign_replicas
 from odradek.controller.zk import paths
 from odradek.controller.zk.client import ZkClient
+from odradek.controller.zk.configs import ConfigEdit
 from odradek.controller.zk.payloads import encode_cluster_id
 from odradek.controller.zk.session import SessionExpiredError
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -26,17 +27,6 @@ def say(line: str) -> None:
     print(f"odradek: {line}", file=sys.stderr, flush=True)
 
 
-class _EarlyWriter:
-    """Writes configs before there is a controller, which may itself need the credentials to reach the brokers."""
-
-    def __init__(self, zk: ZkClient) -> None:
-        self._zk = zk
-
-    def change_configs(self, entity_path: str, config: Mapping[str, str]) -> None:
-        self._zk.set_config(entity_path, config, needs_controller=False)
-        self._zk.create_config_change(entity_path)
-
-
 def prepare_zookeeper(plan: Plan, zk: ZkClient) -> None:
     """Users are written at every start, as Bitnami's image does in ZooKeeper mode. In KRaft mode it writes them only
     once, so on the embedded ZooKeeper a changed password or a deleted user stays that way."""
@@ -47,7 +37,9 @@ def prepare_zookeeper(plan: Plan, zk: ZkClient) -> None:
             for user, password in plan.scram_users.items()
             for mechanism in MECHANISMS
         ]
-        for user, error, text in scram_changes.alter(zk, _EarlyWriter(zk), [], credentials):
+        # There is no controller yet, which may itself need the credentials to reach the brokers.
+        edit = ConfigEdit(zk, partial(zk.change_config, needs_controller=False))
+        for user, error, text in scram_changes.alter(edit, edit, [], credentials):
             if error is not ErrorCode.NONE:
                 raise ApiError(error, f"the SCRAM user {user!r} cannot be created: {text}")
     elif plan.scram_users:

@@ -4,29 +4,17 @@
 """
 
 import json
-import subprocess
 
 from odradek.dev.processes import free_ports
-from tests.reference.kafka import FETCH_TIMEOUT_S, cache_folder
-from tests.support.fetched import fetched_once
-from tests.support.prerequisites import require
+from tests.reference.kafka import maven_jars
 
 VERSION = "1.0.1"
 _ARTIFACT = f"io.prometheus.jmx:jmx_prometheus_javaagent:{VERSION}"
-_COPY = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy"
 
 
 def agent():
     """The path of the Java agent."""
-    folder = cache_folder() / f"jmx-exporter-{VERSION}"
-
-    def fetch():
-        maven = require("mvn", "maven")
-        command = [maven, "-q", "-B", "-ntp", _COPY, f"-Dartifact={_ARTIFACT}", f"-DoutputDirectory={folder}"]
-        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S, check=False)
-        assert done.returncode == 0, f"Maven could not fetch {_ARTIFACT}: {done.stdout[-500:]}"
-
-    return fetched_once(folder, fetch) / f"jmx_prometheus_javaagent-{VERSION}.jar"
+    return maven_jars(f"jmx-exporter-{VERSION}", _ARTIFACT) / f"jmx_prometheus_javaagent-{VERSION}.jar"
 
 
 def _rule(pattern, name, kind="GAUGE", **labels):

@@ -15,12 +15,14 @@ from pathlib import Path
 from odradek.client.errors import MissingPrerequisiteError
 from odradek.dev.java import find_java
 from tests import tiers
+from tests.support import prerequisites
 from tests.support.fetched import fetched_once
 from tests.support.prerequisites import unavailable
 
 VERSION = "3.9.1"
 ROOT = Path(__file__).resolve().parents[2]
 FETCH_TIMEOUT_S = 900
+_COPY = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy"
 
 LOG4J = """\
 log4j.rootLogger=INFO, out
@@ -75,6 +77,22 @@ def tiered_storage_jars() -> Path:
         return fetched_once(folder, fetch)
     except ReferenceUnavailableError as error:
         unavailable(f"no Apache Kafka here: {error}")
+
+
+def maven_jars(name: str, *artifacts: str) -> Path:
+    """A folder in the cache with these artifacts, without their dependencies."""
+    folder = cache_folder() / name
+
+    def fetch() -> None:
+        copy = [prerequisites.require("mvn", "maven"), "-q", "-B", "-ntp", _COPY, f"-DoutputDirectory={folder}"]
+        for artifact in artifacts:
+            command = [*copy, f"-Dartifact={artifact}"]
+            done = subprocess.run(
+                command, cwd=folder, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S, check=False
+            )
+            assert done.returncode == 0, f"Maven could not fetch {artifact}: {done.stdout[-500:]}"
+
+    return fetched_once(folder, fetch)
 
 
 def _fetch(version: str, folder: Path, goal: tuple[str, ...] = ("dependency:copy-dependencies",)) -> None:

@@ -30,6 +30,7 @@ from odradek.controller.zk.ops import (
     Request,
     Response,
     SetData,
+    Sync,
     WriteOp,
 )
 from odradek.controller.zk.session import ChildHandler, DataHandler, SessionExpiredError, SessionHandler
@@ -129,6 +130,8 @@ def _translated(request: Request, watch: bool) -> tuple[int, records.Request]:
             return codes.GET_CHILDREN2, records.Read(path, watch)
         case GetMany(paths):
             return codes.MULTI_READ, records.MultiRead([(codes.GET_DATA, records.Read(path)) for path in paths])
+        case Sync(path):
+            return codes.SYNC, records.OfPath(path)
         case Multi(operations):
             return codes.MULTI, records.Multi([_write(op)[1] for op in operations])
         case _:

@@ -13,6 +13,7 @@ from odradek.dev.polling import wait_until
 from odradek.dev.processes import ManagedProcess, free_ports
 from odradek.dev.zookeeper import java_command
 from tests.support.cluster import CLOCK, HOST, START_TIMEOUT_MS
+from tests.support.proxy import Proxy
 from tests.support.suspend import suspend
 
 SERVERS = range(3)
@@ -29,6 +30,7 @@ class Ensemble:
         ports = free_ports(9)
         self._ports, quorum, election = ports[:3], ports[3:6], ports[6:]
         self._members = "".join(f"server.{number}={HOST}:{quorum[number]}:{election[number]}\n" for number in SERVERS)
+        self._quorum = quorum
         self._running: dict[int, ManagedProcess] = {}
         self._paused: set[int] = set()
         self.addresses = [f"{HOST}:{port}" for port in self._ports]
@@ -48,7 +50,16 @@ class Ensemble:
         for number in list(self._running):
             self.kill(number)
 
-    def start(self, number: int) -> None:
+    def put_behind_proxy(self, number: int) -> Proxy:
+        """Restart a follower with a proxy between it and the leader. While that holds, it serves old data."""
+        leader = f"{HOST}:{self._quorum[self.leader()]}"
+        proxy = Proxy(leader)
+        self.kill(number)
+        self.start(number, self._members.replace(f"={leader}:", f"={proxy.address}:"))
+        assert self.wait_ready()[number] == "follower"
+        return proxy
+
+    def start(self, number: int, members: str | None = None) -> None:
         """Start a server on its existing data, without waiting for it."""
         assert number not in self._running, f"ZooKeeper server {number} is already running"
         home = self._folder / f"zookeeper-{number}"
@@ -56,7 +67,7 @@ class Ensemble:
         (home / "data").mkdir(exist_ok=True)
         (home / "data" / "myid").write_text(f"{number}\n")
         with Path(command[-1]).open("a", encoding="utf-8") as file:
-            file.write(f"initLimit=10\nsyncLimit=5\n4lw.commands.whitelist=srvr,cons\n{self._members}")
+            file.write(f"initLimit=10\nsyncLimit=5\n4lw.commands.whitelist=srvr,cons\n{members or self._members}")
         tied = [sys.executable, "-I", "-S", str(Path(parent.__file__).resolve())]
         self._running[number] = ManagedProcess(home.name, [*tied, *command], home / "zookeeper.log", tied=True)
 

@@ -88,7 +88,7 @@ class Proxy:
         try:
             while data := source.recv(65_536):
                 self._flows.wait()
-                sink.sendall(data)
+                self._forward(data, source, sink)
             self._flows.wait()
         except OSError:
             pass
@@ -98,6 +98,10 @@ class Proxy:
             with contextlib.suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)
             # The other direction's thread may still be in a call on it; the last reference closes it.
+
+    def _forward(self, data: bytes, source: socket.socket, sink: socket.socket) -> None:
+        """Raises OSError to end the connection."""
+        sink.sendall(data)
 
     def _reset_all(self) -> None:
         with self._lock:

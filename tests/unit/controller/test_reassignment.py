@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 
 import pytest
 
@@ -63,6 +64,24 @@ def reassign(
     assert answers[0].error_code == 0
     result = answers[0].responses[0].partitions[0]
     return result.error_code, result.error_message
+
+
+def test_a_reassignment_keeps_a_partition_that_was_added_meanwhile(five: Harness, monkeypatch) -> None:
+    five.create_topic("t", {0: [1, 2]})
+    zk = five.controller._zk
+    fenced = zk.fenced
+
+    def add_first(requests, fence):
+        if any(each.path == paths.topic("t") for each in requests):
+            monkeypatch.undo()
+            stored = five.zk.topic("t")
+            five.zk.set_topic("t", replace(stored, assignment={**stored.assignment, 1: ReplicaAssignment((3, 4))}))
+        return fenced(requests, fence)
+
+    monkeypatch.setattr(zk, "fenced", add_first)
+    reassign(five, tp("t-0"), [1, 3])
+    assignment = five.zk.topic("t").assignment
+    assert (assignment[0].being_reassigned, assignment.get(1)) == (True, ReplicaAssignment((3, 4)))
 
 
 def running(harness: Harness, *partitions: TopicPartition) -> dict[TopicPartition, tuple[list[int], ...]]:
