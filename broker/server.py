@@ -16,10 +16,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from odradek.broker.assembly._administration import follow_configs, start_administration
-from odradek.broker.assembly._cluster import hand_over_leadership, make_controller, register, start_controller_channel
+from odradek.broker.assembly._cluster import (
+    hand_over_leadership,
+    keep_producer_ids_new,
+    make_controller,
+    register,
+    start_controller_channel,
+)
 from odradek.broker.assembly._coordinators import start_coordinators, start_shares
 from odradek.broker.assembly._security import secure_listeners, start_authorization
-from odradek.broker.assembly._storage import make_log_manager, make_storage, start_conversions
+from odradek.broker.assembly._storage import check_deletions, make_log_manager, make_storage, start_conversions
 from odradek.broker.assembly.features import apply_features, finalize_initial_features, refuse_old_protocol
 from odradek.broker.assembly.group_lag import GroupLagSampler
 from odradek.broker.assembly.handlers import import_handlers
@@ -171,7 +177,8 @@ class BrokerServer:
         context.add(start_coordinators(context, scheduler, started))
         context.add(start_authorization(context, started, self.dispatcher))
         self._start_tiering()
-        follow_configs(self, started, self.dynamic_config, self.scram_credentials, self.dispatcher)
+        configs = follow_configs(self, started, self.dynamic_config, self.scram_credentials, self.dispatcher)
+        self.deletion_check.reload = configs.apply_again
         started.add("background scheduler", scheduler.shutdown)
 
         context.start_gate.close(scheduler)
@@ -268,6 +275,7 @@ class BrokerServer:
     def _recover_logs(self) -> None:
         self.log_dir_failures = LogDirFailures(self._handle_log_dir_failure, self.clock, self.context.workers)
         self.log_manager, recover = make_log_manager(self.context, self.scheduler, self.log_dir_failures.on_failure)
+        self.deletion_check = check_deletions(self.context, self.scheduler, self.log_manager, self._parts)
         recover()
         self.health.add("log directories", log_dirs_check(self.log_manager))
         self._parts.add("log manager", self.log_manager.shutdown)
@@ -327,6 +335,7 @@ class BrokerServer:
         config, context = self.config, self.context
         ports = {endpoint.listener_name: self.bound_port(endpoint.listener_name) for endpoint in config.listeners}
         info = self.broker_info = broker_info(config, ports, context.features.levels)
+        keep_producer_ids_new(context, self.log_manager)
         context.broker_epoch = register(context, info, self._must_stop)
         StoredTopics(self.zk, context.metadata_cache, self.scheduler, context.start_gate.open).load()
         settings = self.controller_settings = controller_config(config)

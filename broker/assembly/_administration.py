@@ -11,7 +11,7 @@ from odradek.broker.assembly.telemetry import expire_subscription_changes, liste
 from odradek.broker.assembly.tokens import expire_tokens_on_election, listen_for_tokens
 from odradek.broker.assembly.topics import make_topic_admin
 from odradek.broker.cluster.controller_channel import ControllerChannel
-from odradek.broker.config.change_listener import DynamicBrokerConfig
+from odradek.broker.config.change_listener import ConfigListener, DynamicBrokerConfig
 from odradek.broker.config.share_settings import ShareGroupSettings
 from odradek.broker.config.stored_passwords import PasswordRotation, StoredPasswords
 from odradek.broker.config.view import ConfigView
@@ -45,8 +45,8 @@ def start_administration(
     configs = ConfigAdmin(
         config, passwords, zk, zk_admin, ListenerTrial(security), context.has_kafka4, context.has_tiering
     )
-    own = f"brokers/{config.broker_id}"
-    PasswordRotation(passwords, partial(zk.config, own), partial(zk_admin.change_configs, own), scheduler).start()
+    own, edit = f"brokers/{config.broker_id}", zk_admin.edit_configs()
+    PasswordRotation(passwords, partial(edit.config, own), partial(edit.change_configs, own), scheduler).start()
     view = ConfigView(config, context.has_kafka4)
     source = make_producer_id_source(config, channel, zk, scheduler, lambda: context.broker_epoch)
     producer_ids = ProducerIdManager(source, scheduler, context.clock)
@@ -55,7 +55,7 @@ def start_administration(
 
 def follow_configs(
     parts: Parts, started: Started, dynamic: DynamicBrokerConfig, credentials: ScramCredentials, dispatcher: Dispatcher
-) -> None:
+) -> ConfigListener:
     """From now on the broker applies dynamic configs, quotas, delegation tokens and client metrics subscriptions."""
     context, scheduler = parts.context, parts.scheduler
     reconfiguration = Reconfiguration(parts)
@@ -64,7 +64,8 @@ def follow_configs(
     on_ip_rate = parts.socket_server.quotas.update_ip_rate
     quotas = context.quotas = Quotas(context.config, context.clock, context.metrics, on_first_quota, on_ip_rate)
     started.add("quotas", quotas.close)
-    started.add("config listener", listen_for_configs(context, reconfiguration, dynamic, credentials, quotas).close)
+    listener = listen_for_configs(context, reconfiguration, dynamic, credentials, quotas)
+    started.add("config listener", listener.close)
     if context.tokens is not None:
         started.add("token listener", listen_for_tokens(context, context.tokens).close)
         expire_tokens_on_election(context, context.tokens, scheduler)
@@ -73,3 +74,4 @@ def follow_configs(
     else:
         expire_subscription_changes(context, scheduler)
     started.add("group config listener", GroupConfigListener(context, reconfiguration).close)
+    return listener

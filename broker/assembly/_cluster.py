@@ -14,11 +14,14 @@ from odradek.broker.registration import register_when_free
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.server_settings import controller_config
 from odradek.broker.stopping import Started
+from odradek.broker.transactions._used_ids import skip_used_ids
 from odradek.controller import broker_connection
 from odradek.controller.channel_manager import ChannelManager
 from odradek.controller.config import ControllerConfig
 from odradek.controller.controller import Controller
 from odradek.controller.zk.payloads import BrokerInfo
+from odradek.controller.zk.session import SessionHandler
+from odradek.log.management.manager import LogManager
 from odradek.timer.scheduler import Scheduler
 
 
@@ -36,6 +39,16 @@ def start_controller_channel(context: BrokerContext, started: Started) -> Contro
     channel.start()
     started.add("controller channel", channel.shutdown)
     return channel
+
+
+def keep_producer_ids_new(context: BrokerContext, logs: LogManager) -> None:
+    """Now and in each new session. Call before the controller starts, whose handler registers the broker again."""
+
+    def skip() -> None:
+        skip_used_ids(context.zk, context.broker_id, logs.all_logs(), context.clock, context.chance)
+
+    context.zk.register_session_handler(SessionHandler("producer-ids", after_new_session=skip))
+    skip()
 
 
 def register(context: BrokerContext, info: BrokerInfo, must_stop: Callable[[], bool]) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import partial
 
+from odradek.broker.assembly._deletion_check import DeletionCheck
 from odradek.broker.assembly.replication import make_replica_manager
 from odradek.broker.cluster.controller_channel import ControllerChannel
 from odradek.broker.config._tiering import is_tiered, refuse_start, report_missing_store
@@ -19,6 +20,7 @@ from odradek.broker.stopping import Started
 from odradek.broker.topics.stray_assignment import find_assignment
 from odradek.log.management.manager import LogManager
 from odradek.log.partition.conversion_process import IS_POSSIBLE
+from odradek.timer.executor import ThreadExecutor
 from odradek.timer.scheduler import Scheduler
 
 
@@ -60,6 +62,15 @@ def make_log_manager(
         known.clear()  # later logs get the configs of their own time
 
     return manager, recover
+
+
+def check_deletions(context: BrokerContext, scheduler: Scheduler, logs: LogManager, started: Started) -> DeletionCheck:
+    """From now on the logs delete no records without ZooKeeper's confirmation. Call before they are loaded."""
+    executor = ThreadExecutor("deletion-check", workers=context.workers)
+    check = DeletionCheck(context.zk, context.config, executor, scheduler, context.clock)
+    started.add("deletion check", check.shutdown)
+    logs.env.is_config_current = check.is_current
+    return check
 
 
 def make_storage(context: BrokerContext, scheduler: Scheduler, logs: LogManager, channel: ControllerChannel) -> Storage:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Collection, Mapping
 from typing import Final
 
+from odradek.broker.assembly._bounded_reads import BoundedReads
 from odradek.broker.groups.offsets._topic_ids import RegisteredTopic
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC
 from odradek.controller.zk.payloads import PayloadError
@@ -21,29 +21,27 @@ logger = logging.getLogger("broker.groups.offsets.removal")
 
 WAIT_MS: Final = 5_000
 """How long a load waits for ZooKeeper."""
-_STOP_MS: Final = 1_000
 
 _Found = Mapping[str, RegisteredTopic] | None
 
 
 class ZooKeeperTopics:
-    """A `TopicRegistry` for one calling thread.
-
-    ZooKeeper's client waits without a limit for a connection, so `executor` does the reading. While a read is overdue,
-    further calls return at once.
-    """
+    """A `TopicRegistry` that waits for ZooKeeper only briefly; `executor` does the reading."""
 
     def __init__(self, zk: TopicZnodes, executor: Executor, clock: Clock, *, deletes_topics: bool) -> None:
         self._zk = zk
-        self._executor = executor
-        self._clock = clock
+        self._reads = BoundedReads(executor, clock, WAIT_MS)
         self._deletes_topics = deletes_topics
-        self._changed = threading.Condition()
-        self._is_reading = False
-        self._found: _Found = None
 
     def find(self, names: Collection[str], partition: int, leader_epoch: int) -> _Found:
-        found = None if self._is_reading else self._await(names, TopicPartition(OFFSETS_TOPIC, partition), leader_epoch)
+        def read() -> _Found:
+            try:
+                return self._read(names, TopicPartition(OFFSETS_TOPIC, partition), leader_epoch)
+            except (ZkError, PayloadError) as error:
+                logger.warning("cannot read the topics from ZooKeeper: %s", error)
+                return None
+
+        found = self._reads.result_of(read)
         if found is None:
             logger.warning(
                 "ZooKeeper did not confirm the topics of the offsets in %s-%d; all are kept", OFFSETS_TOPIC, partition
@@ -51,27 +49,7 @@ class ZooKeeperTopics:
         return found
 
     def shutdown(self) -> None:
-        self._executor.shutdown(_STOP_MS)
-
-    def _await(self, names: Collection[str], elected: TopicPartition, leader_epoch: int) -> _Found:
-        def work() -> None:
-            found = None
-            try:
-                found = self._read(names, elected, leader_epoch)
-            except (ZkError, PayloadError) as error:
-                logger.warning("cannot read the topics from ZooKeeper: %s", error)
-            finally:
-                with self._changed:
-                    self._found, self._is_reading = found, False
-                    self._changed.notify()
-
-        self._found, self._is_reading = None, True
-        deadline = self._clock.monotonic_ms() + WAIT_MS
-        self._executor.submit(work)
-        with self._changed:
-            while self._is_reading and (left := deadline - self._clock.monotonic_ms()) > 0:
-                self._clock.wait(self._changed, left)
-            return self._found
+        self._reads.shutdown()
 
     def _read(self, names: Collection[str], elected: TopicPartition, leader_epoch: int) -> _Found:
         # A server of an ensemble can lag. One that has the election has every topic that the log can refer to.

@@ -14,7 +14,7 @@ from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.stored_passwords import StoredPasswords
 from odradek.controller.zk import paths
 from odradek.controller.zk.change_listener import ChangeListener
-from odradek.controller.zk.payloads import decode_config_change
+from odradek.controller.zk.payloads import decode_config, decode_config_change
 from odradek.controller.zk.session import SessionExpiredError
 
 if TYPE_CHECKING:
@@ -57,12 +57,23 @@ class ConfigListener:
     def start(self) -> None:
         """Listen first, then load what is there, so that nothing is missed in between."""
         self._listener.start()
-        if paths.TOPIC_CONFIG in self._handlers:
-            with self._applying:
-                for topic, overrides in self._zk.topic_configs(self._zk.config_entities(paths.TOPIC_CONFIG)).items():
-                    self._handlers[paths.TOPIC_CONFIG](topic, overrides)
+        self._apply_topics()
         for entity_path in self._entities():
             self._apply(entity_path)
+
+    def _apply_topics(self) -> None:
+        if paths.TOPIC_CONFIG not in self._handlers:
+            return
+        with self._applying:
+            self._zk.sync()
+            topics = self._zk.config_entities(paths.TOPIC_CONFIG)
+            found = self._zk.read_all([paths.config_entity(f"{paths.TOPIC_CONFIG}/{topic}") for topic in topics])
+            for topic, item in zip(topics, found, strict=True):
+                try:
+                    if item is not None:
+                        self._handlers[paths.TOPIC_CONFIG](topic, decode_config(item[0]))
+                except Exception:
+                    logger.exception("Could not apply the configs of topic %s", topic)
 
     def _entities(self) -> Iterator[str]:
         """All but topics."""
@@ -75,12 +86,13 @@ class ConfigListener:
                         yield f"{entity_type}/{name}/clients/{client}"
 
     def _reload(self) -> None:
-        """Notifications may have been removed while there was no session, of a password that is good no more, say.
-        Topics are not read again: there may be very many, and no safety rests on theirs."""
+        """Notifications may have been removed while there was no session, of a password that is good no more, say."""
         for entity_path in sorted(self._set.union(self._entities())):
-            self._apply_again(entity_path)
+            self.apply_again(entity_path)
+        self._apply_topics()
 
-    def _apply_again(self, entity_path: str) -> None:
+    def apply_again(self, entity_path: str) -> None:
+        """Read and apply an entity's configs without a notification. Raises only `SessionExpiredError`."""
         try:
             self._apply(entity_path)
         except SessionExpiredError:

@@ -122,8 +122,8 @@ class KafkaConfig:
             if plain_name(name) != name and plain_name(name) in OWN_LISTENER_KEYS
         }
         old = {name: self.of_listener(name) for name in named}
+        self._values = values  # first: whoever sees the new overrides takes them for applied
         self.dynamic_broker, self.dynamic_default = dict(broker), dict(default)
-        self._values = values
         changed.update({name: (old[name], new) for name in named if (new := self.of_listener(name)) != old[name]})
         return changed
 

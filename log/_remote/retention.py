@@ -68,6 +68,8 @@ def apply_total_retention(leadership: Leadership, manifest: Manifest | None) -> 
             if span.end_offset > limit or not (is_over_size or is_too_old or span.size == 0):
                 break
             start, excess = span.end_offset, excess - span.size
+        if start <= log.log_start_offset or not log.env.is_config_current(log.topic_partition, log.topic_id, config):
+            return False
         with log.lock:
             return leadership.holds() and log.maybe_increment_log_start_offset(start, "retention of both tiers")
 

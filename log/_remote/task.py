@@ -16,6 +16,7 @@ from odradek.log._remote.store import StoreError
 from odradek.log._remote.sweep import Grace, delete_keys, displaced_retention_ms, unlisted
 from odradek.log._remote.upload import Upload
 from odradek.log._remote.writer import Leadership, ManifestWriter
+from odradek.log.config import LogConfig
 from odradek.log.errors import LogError
 from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.timer.chance import Chance
@@ -61,14 +62,15 @@ class LeaderTask:
         self.has_more = False
         config = self.leadership.log.config
         if not config.remote_storage_enable:
-            yield from self._run_disabled(delete_delay_ms)
+            if self._is_current(config):
+                yield from self._run_disabled(delete_delay_ms, config)
             return
         if not (self._is_aligned and self._writer.is_claimed):
             with self._counted("Copy", is_request=False):
                 self._claim()
         self._synchronize()
         try:
-            yield from self._sweep(delete_delay_ms, self._now_ms() - displaced_retention_ms(config))
+            yield from self._sweep(config, delete_delay_ms, self._now_ms() - displaced_retention_ms(config))
             failure = None
         except StoreError as error:
             failure = error  # a store that refuses to delete must not fill the disks
@@ -98,7 +100,7 @@ class LeaderTask:
             with self._counted("Delete", is_request=False):
                 self._writer.commit(updated)
 
-    def _run_disabled(self, delete_delay_ms: int) -> Iterator[int]:
+    def _run_disabled(self, delete_delay_ms: int, config: LogConfig) -> Iterator[int]:
         """The manifest stays, empty, since it fences earlier leaders."""
         writer = self._writer
         if self._is_aligned or not writer.is_claimed:
@@ -110,9 +112,13 @@ class LeaderTask:
                 start, revision = self.leadership.log.log_start_offset, loaded.manifest.revision
                 writer.claim(loaded._replace(manifest=Manifest(revision, log_start_offset=start, was_cut=True)))
             self._runs_until_sweep = 0
-        yield from self._sweep(delete_delay_ms, math.inf)
+        yield from self._sweep(config, delete_delay_ms, math.inf)
 
-    def _sweep(self, delay_ms: int, displaced_since_ms: float) -> Iterator[int]:
+    def _is_current(self, config: LogConfig) -> bool:
+        log = self.leadership.log
+        return log.env.is_config_current(log.topic_partition, log.topic_id, config)
+
+    def _sweep(self, config: LogConfig, delay_ms: int, displaced_since_ms: float) -> Iterator[int]:
         if self._runs_until_sweep > 0:
             self._runs_until_sweep -= 1
             return
@@ -120,6 +126,8 @@ class LeaderTask:
         with self._counted("Delete", is_request=False):
             names = unlisted(store, place, self._writer.manifest, displaced_since_ms)
         expired = self._grace.expired(names, self.leadership.log.env.clock.monotonic_ms(), delay_ms)
+        if expired and not self._is_current(config):
+            return
         for name in expired[:DELETIONS_PER_RUN]:
             with self._counted("Delete"):
                 yield from (0 for _ in delete_keys(store, store.keys(place.key(name))))

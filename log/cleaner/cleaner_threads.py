@@ -199,8 +199,19 @@ class LogCleaner:
             self.manager.done_deleting(deletable)
         return 0 if cleaned else self.config.backoff_ms
 
+    def _grab_confirmed(self) -> LogToClean | None:
+        """The log that needs cleaning most among those whose config is current."""
+        skipped: set[tuple[str, bytes | None]] = set()
+        while (target := self.manager.grab_filthiest(skipped)) is not None:
+            log, config = target.log, target.log.config
+            if config.compact and log.env.is_config_current(log.topic_partition, log.topic_id, config):
+                break
+            self.manager.done_cleaning(log, None)
+            skipped.add((log.topic_partition.topic, log.topic_id))
+        return target
+
     def _clean_one(self, number: int) -> bool:
-        target = self.manager.grab_filthiest()
+        target = self._grab_confirmed()
         if target is None:
             return False
         log = target.log

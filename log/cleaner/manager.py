@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
@@ -226,8 +226,11 @@ class CleanerManager:
 
     # ---- the choice
 
-    def grab_filthiest(self) -> LogToClean | None:
-        """The log with the highest dirty ratio among those due for cleaning, now in progress; None if none is due."""
+    def grab_filthiest(self, skipped: Container[tuple[str, bytes | None]] = ()) -> LogToClean | None:
+        """The log with the highest dirty ratio among those due for cleaning, now in progress; None if none is due.
+
+        `skipped` are topics, by name and id.
+        """
         now = self._clock.wall_ms()
         with self._changed:
             self.facts = SelectionFacts(last_run_ms=now)
@@ -236,7 +239,7 @@ class CleanerManager:
             best: LogToClean | None = None
             for log in logs:
                 tp = log.topic_partition
-                if tp in self._states or self.is_uncleanable(log):
+                if tp in self._states or self.is_uncleanable(log) or (tp.topic, log.topic_id) in skipped:
                     continue
                 if log.gap_offset is not None:
                     continue  # merging segments would hide the gap from the next recovery

@@ -63,6 +63,9 @@ class LogEnvironment:
         self.chance = chance
         self.faults = News(clock)
         """What goes wrong again and again without taking a directory offline: for the log."""
+        self.is_config_current: Callable[[TopicPartition, bytes | None, LogConfig], bool] = lambda *_: True
+        """Asked with a log's partition, topic id and config after that config has condemned records, and before they
+        are deleted. It may wait, so no lock is held."""
 
     def jitter_ms(self, config: LogConfig) -> int:
         """How much earlier than `segment.ms` a new segment rolls, drawn once per segment."""

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 
+from odradek.log.config import LogConfig
 from odradek.log.files.checkpoint import _read_start
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition._cuts import discard_snapshots, sync_start
@@ -25,9 +27,27 @@ def delete_old_segments(log: PartitionLog) -> int:
         breach = _below_synced_start(log) if config.remote_storage_enable else _below_log_start(log)
         deleted = _delete(log, breach, "below the log start offset")
         if config.delete and not config.remote_storage_enable:
-            deleted += _delete(log, over_size(log, config.retention_bytes), f"retention.bytes={config.retention_bytes}")
-            deleted += _delete(log, too_old(log, config.retention_ms), f"retention.ms={config.retention_ms}")
+            size, age = config.retention_bytes, config.retention_ms
+            deleted += _expire(log, config, partial(over_size, log, size), f"retention.bytes={size}")
+            deleted += _expire(log, config, partial(too_old, log, age), f"retention.ms={age}")
         return deleted
+
+
+def _expire(log: PartitionLog, config: LogConfig, rule: Callable[[], Breach], reason: str) -> int:
+    """Apply a rule of `config` if that is still current, and only to records from before the confirmation."""
+    with log.lock:
+        end = log.log_end_offset
+        if not deletable(log, rule()):
+            return 0
+    if not log.env.is_config_current(log.topic_partition, log.topic_id, config):
+        return 0
+    breach = rule()
+
+    def confirmed(segment: LogSegment, following: LogSegment | None) -> bool:
+        segment_end = log.log_end_offset if following is None else following.base_offset
+        return segment_end <= end and breach(segment, following)
+
+    return _delete(log, confirmed, reason)
 
 
 def _below_log_start(log: PartitionLog) -> Breach:

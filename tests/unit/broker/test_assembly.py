@@ -39,6 +39,7 @@ STOP_ORDER = [
     "controller channel",
     "feature listener",
     "log manager",
+    "deletion check",
     "controller",
     "ZooKeeper client",
     "HTTP server",

@@ -292,6 +292,21 @@ def test_a_store_that_lacks_the_history_is_refused_until_that_is_accepted(replic
     assert a.upload().remote_values() == values(0, 4, 6)
 
 
+@pytest.mark.parametrize(
+    "settings", [{"retention_bytes": 0}, {"remote_storage_enable": False, "remote_log_delete_on_disable": True}]
+)
+def test_nothing_leaves_the_store_by_a_config_that_is_not_confirmed(replica, settings):
+    a = replica().lead(0).write(2, 2).upload()
+    a.configure(**settings)
+    a.log.env.is_config_current = lambda *_: False
+    assert a.expire() == 0
+    assert a.upload().remote_values() == values(0, 0, 4)
+
+    a.log.env.is_config_current = lambda *_: True
+    a.expire()
+    assert a.upload().remote_values() == []
+
+
 def test_disabling_copies_keeps_the_history(replica):
     a = replica().lead(0).write(2).upload()
     a.configure(remote_log_copy_disable=True)
