@@ -14,8 +14,7 @@ from typing import Protocol
 from odradek.controller.zk.brokers import BrokerIdInUseError
 from odradek.log.errors import LogError
 from odradek.log.files.meta_properties import read_meta_properties
-from odradek.timer._pause import pause
-from odradek.timer.clock import Clock
+from odradek.timer.clock import Clock, pause
 
 logger = logging.getLogger("broker.registration")
 

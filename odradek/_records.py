@@ -7,7 +7,7 @@ import itertools
 from collections.abc import Callable, Mapping, Sequence
 from typing import TypeVar
 
-from odradek._record import Record
+from odradek._values import Record
 from odradek.client._fetcher import Fetcher, FetchError, FetchSettings
 from odradek.client._offsets import EARLIEST, LATEST, find_offsets
 from odradek.client._outgoing import Batch
@@ -24,8 +24,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.client.security import client_security
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer._pause import pause
-from odradek.timer.clock import SystemClock
+from odradek.timer.clock import SystemClock, pause
 from odradek.timer.plurals import counted
 
 T = TypeVar("T")

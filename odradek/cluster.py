@@ -10,8 +10,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
-from odradek._record import Record
-from odradek._schema_registry import SchemaRegistry, config_of
+from odradek._values import Record, SchemaRegistry, config_of
 from odradek.errors import ClusterConfigWarning, ClusterError
 from odradek.supervisor import Connection, SupervisorProcess
 

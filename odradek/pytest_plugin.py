@@ -243,8 +243,7 @@ def kafka(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 
 
 def _session_cluster(config: pytest.Config, directory: Path, settings: Settings) -> SharedCluster:
-    from odradek._workers_cluster import WorkersCluster
-    from odradek.shared import SharedCluster
+    from odradek.shared import SharedCluster, _WorkersCluster
 
     name, kind = _name_of(settings), SharedCluster
     if (worker := getattr(config, "workerinput", None)) is not None:
@@ -252,7 +251,7 @@ def _session_cluster(config: pytest.Config, directory: Path, settings: Settings)
         if _option(config, "kafka_workers") == "separate":
             name += f"-{worker['workerid']}"
         elif worker["workercount"] > 1:
-            kind = WorkersCluster
+            kind = _WorkersCluster
     data = _option(config, "kafka_data_dir")
     return kind(
         directory,

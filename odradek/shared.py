@@ -102,3 +102,11 @@ class SharedCluster(Cluster):
 def _private(path: str, flags: int) -> int:
     """The note holds a token: it is its writer's alone."""
     return os.open(path, flags, 0o600)
+
+
+class _WorkersCluster(SharedCluster):
+    def reset(self) -> None:
+        """Refused, because it would remove the topics of tests that are running in other workers."""
+        raise ClusterError(
+            "nothing was reset: pytest-xdist's workers share this cluster; run pytest with --kafka-workers=separate"
+        )

@@ -18,8 +18,7 @@ from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.spark_jobs.connection import ClientSettings, required_bootstrap
 from odradek.spark_jobs.group_offsets import COMMIT_TIMEOUT_MS, GroupCommits, committed_offsets
 from odradek.spark_jobs.options import EARLIEST, LATEST, Partition, ReadOptions
-from odradek.timer._pause import pause
-from odradek.timer.clock import Clock, SystemClock
+from odradek.timer.clock import Clock, SystemClock, pause
 
 # How long offsets are asked for while partitions change their leader, by default.
 OFFSETS_TIMEOUT_MS = ClientSettings().api_timeout_ms

@@ -15,8 +15,7 @@ from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.security import ClientSecurity
 from odradek.network.config_providers import PROVIDERS, resolve
-from odradek.spark_jobs._numbers import count, positive
-from odradek.spark_jobs.option_table import OptionError
+from odradek.spark_jobs.option_table import OptionError, count, positive
 from odradek.timer.clock import SystemClock
 
 if TYPE_CHECKING:

@@ -33,8 +33,7 @@ from odradek.spark_jobs.encode import records as enc
 from odradek.spark_jobs.encode.encoder import Slices
 from odradek.spark_jobs.options import Partition
 from odradek.spark_jobs.write_options import WriteOptions
-from odradek.timer._pause import pause
-from odradek.timer.clock import Clock
+from odradek.timer.clock import Clock, pause
 from odradek.timer.plurals import counted
 
 QUERY_ID = "sql.streaming.queryId"

@@ -18,8 +18,7 @@ from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.options import EARLIEST, LATEST, ReadOptions
 from odradek.spark_jobs.planning import Range
-from odradek.timer._pause import pause
-from odradek.timer.clock import Clock
+from odradek.timer.clock import Clock, pause
 
 logger = logging.getLogger("spark_jobs.fetcher")
 

@@ -11,11 +11,11 @@ from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
 from odradek.schemas.registry import open_registry
+from odradek.spark_jobs._driver.batches import with_defaults
+from odradek.spark_jobs._driver.checkpoint import Checkpoint
+from odradek.spark_jobs._driver.session import Files
 from odradek.spark_jobs.cluster import ClusterMetadata, data_loss_reporter
 from odradek.spark_jobs.compat import ReadAllAvailable
-from odradek.spark_jobs.jobs.batches import with_defaults
-from odradek.spark_jobs.jobs.checkpoint import Checkpoint
-from odradek.spark_jobs.jobs.session import Files
 from odradek.spark_jobs.jobs.table import checkpoint_name, open_table
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import ReadOptions
@@ -24,13 +24,11 @@ from odradek.spark_jobs.resolve import earliest
 from odradek.spark_jobs.stream import StreamPlanner
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._batch import RECORD, caching, decode_batch
-from odradek.spark_jobs.tables._progress import locate
-from odradek.spark_jobs.tables._ranges import read_ranges
-from odradek.spark_jobs.tables._sql import configured
+from odradek.spark_jobs.tables._progress import locate, read_ranges
 from odradek.spark_jobs.tables.decoding import JsonValues, RawValues, RegistryValues, Values
 from odradek.spark_jobs.tables.formats import Table
 from odradek.spark_jobs.tables.jars import DELTA, ICEBERG
-from odradek.spark_jobs.tables.sql import SUBSTITUTION, quoted
+from odradek.spark_jobs.tables.sql import SUBSTITUTION, _configured, quoted
 from odradek.timer.clock import SystemClock
 
 if TYPE_CHECKING:
@@ -77,7 +75,7 @@ def read_history(
     if registry is not None:
         values = RegistryValues(open_registry(registry, user=user, password=password, ca=ca, context=context), message)
     try:
-        with configured(spark, {SUBSTITUTION: "false"}):
+        with _configured(spark, {SUBSTITUTION: "false"}):
             files = Files(spark, path.rstrip("/"))
             table = open_table(format, files.uri, iceberg_table, spark)
             if not table.exists() or table.mode() != "append":

@@ -1,9 +1,9 @@
-"""Checks the names of options against the table in ``_options``. Running this module prints the table as a page."""
+"""Checks options: names against the table in ``_options``, and numbers. Run as a module, it prints the table's page."""
 
 from __future__ import annotations
 
 import difflib
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from odradek.spark_jobs._options import TABLE
 from odradek.spark_jobs._options.page import markdown
@@ -58,6 +58,55 @@ def _nearest(name: str, where: str) -> str:
         plain[each] for each in difflib.get_close_matches(name.removeprefix("kafka."), plain, 1)
     ]
     return f"; did you mean {names[close[0]]}?" if close else ""
+
+
+def _check_definition(options: Mapping[str, str], format_name: str) -> None:
+    """Raise OptionError if Spark asks for the columns of a catalog table, whose options name their provider."""
+    if options.get("provider", "").lower() == format_name:
+        raise OptionError(_advice(format_name))
+
+
+def _check_read(options: Mapping[str, str], format_name: str) -> None:
+    """Raise OptionError for a read without options. A table with a list of columns is created without a check."""
+    if not options:
+        raise OptionError(f"the read has no options. {_advice(format_name)}")
+
+
+def _advice(format_name: str) -> str:
+    name = format_name if format_name.isidentifier() else f"`{format_name}`"
+    return (
+        "CREATE TABLE is not supported, because Spark does not pass a table's options to a Python data source; "
+        f"use CREATE TEMPORARY VIEW name USING {name} OPTIONS (...)"
+    )
+
+
+def _is_number(text: str) -> bool:
+    """Digits only. `int` rejects some of those: superscripts, and more than 4,300."""
+    try:
+        int(text)
+    except ValueError:
+        return False
+    return text.isdigit()
+
+
+def positive(given: Mapping[str, str], name: str) -> int | None:
+    """A positive integer of lower-cased options, None without it. Raises OptionError."""
+    text = given.get(name.lower())
+    if text is None:
+        return None
+    if _is_number(text.strip()) and int(text) > 0:
+        return int(text)
+    raise OptionError(f"option {name} is {text!r}; expected a positive integer")
+
+
+def count(given: Mapping[str, str], name: str, default: int) -> int:
+    """A non-negative integer of lower-cased options. Raises OptionError."""
+    text = given.get(name.lower())
+    if text is None:
+        return default
+    if _is_number(text.strip()):
+        return int(text)
+    raise OptionError(f"option {name} is {text!r}; expected an integer of at least 0")
 
 
 if __name__ == "__main__":

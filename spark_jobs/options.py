@@ -14,13 +14,12 @@ from enum import Enum
 from typing import TYPE_CHECKING
 
 from odradek.network.client.security import ClientSecurity
-from odradek.spark_jobs._numbers import count as count
-from odradek.spark_jobs._numbers import is_number
-from odradek.spark_jobs._numbers import positive as positive
+from odradek.network.java_regex.pattern import PatternError, compile_java
 from odradek.spark_jobs.connection import BOOTSTRAP, CLIENT_ID, ClientSettings, client_security_of, required_bootstrap
 from odradek.spark_jobs.connection import client_settings as client_settings
-from odradek.spark_jobs.option_table import OptionError, check_names
-from odradek.spark_jobs.topic_pattern import PatternError, compile_java
+from odradek.spark_jobs.option_table import OptionError, _is_number, check_names
+from odradek.spark_jobs.option_table import count as count
+from odradek.spark_jobs.option_table import positive as positive
 
 if TYPE_CHECKING:
     from odradek.spark_jobs._remote.settings import StoreOptions
@@ -280,7 +279,7 @@ def _by_partition(text: str, option: str) -> dict[Partition, int]:
         if not isinstance(partitions, dict):
             raise OptionError(f"option {option}: {topic!r} needs an object of partitions; {example}")
         for partition, value in partitions.items():
-            if not is_number(partition) or type(value) is not int:
+            if not _is_number(partition) or type(value) is not int:
                 raise OptionError(
                     f"option {option}: invalid entry {partition!r}: {value!r} for topic {topic!r}; {example}"
                 )

@@ -13,8 +13,7 @@ from typing import TYPE_CHECKING
 from pyspark.sql.datasource import DataSource, DataSourceReader, InputPartition
 from pyspark.sql.types import StructType
 
-from odradek.spark_jobs._catalog import check_definition, check_read
-from odradek.spark_jobs.option_table import OptionError
+from odradek.spark_jobs.option_table import OptionError, _check_definition, _check_read
 from odradek.spark_jobs.options import Subscription, flag, positive, read_columns, subscription
 from odradek.spark_jobs.pushdown import FilteredReader
 from odradek.spark_jobs.row_filter import RowFilter
@@ -89,11 +88,11 @@ class SegmentsDataSource(DataSource):
         return FORMAT
 
     def schema(self) -> StructType:
-        check_definition(self.options, FORMAT)
+        _check_definition(self.options, FORMAT)
         return spark_schema(SegmentOptions.parse(self.options).columns)
 
     def reader(self, schema: StructType) -> DataSourceReader:
-        check_read(self.options, FORMAT)
+        _check_read(self.options, FORMAT)
         return SegmentsReader(dict(self.options))
 
 

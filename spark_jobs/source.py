@@ -13,9 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 from pyspark.sql.types import StructType
 
-from odradek.spark_jobs._catalog import check_definition, check_read
 from odradek.spark_jobs.compat import DataSource, DataSourceReader, register_source, require_pushdown
-from odradek.spark_jobs.option_table import OptionError, check_names, ignored_options
+from odradek.spark_jobs.option_table import OptionError, _check_definition, _check_read, check_names, ignored_options
 from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.tasks import spark_schema
 
@@ -38,7 +37,7 @@ class OdradekDataSource(DataSource):
         return FORMAT
 
     def schema(self) -> StructType:
-        check_definition(self.options, FORMAT)
+        _check_definition(self.options, FORMAT)
         check_names(map(str.lower, self.options), "R")
         # The columns do not depend on whether it is a stream; limits are checked by the reader.
         options = {k: v for k, v in self.options.items() if not k.lower().startswith(("starting", "ending"))}
@@ -48,13 +47,13 @@ class OdradekDataSource(DataSource):
     def reader(self, schema: StructType) -> DataSourceReader:
         from odradek.spark_jobs.batch import OdradekReader
 
-        check_read(self.options, FORMAT)
+        _check_read(self.options, FORMAT)
         return OdradekReader(dict(self.options))
 
     def streamReader(self, schema: StructType) -> Any:
         from odradek.spark_jobs.stream import OdradekStreamReader
 
-        check_read(self.options, FORMAT)
+        _check_read(self.options, FORMAT)
         return OdradekStreamReader(dict(self.options))
 
     def writer(self, schema: StructType, overwrite: bool) -> Any:

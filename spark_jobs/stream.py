@@ -26,8 +26,7 @@ from odradek.spark_jobs.planning import GROUP_REPORT, OffsetJson, Offsets, Range
 from odradek.spark_jobs.position import INITIAL, Position
 from odradek.spark_jobs.resolve import TopicMetadata, earliest, latest, named_in, resolve
 from odradek.spark_jobs.tasks import read_range, tasks
-from odradek.timer._pause import pause
-from odradek.timer.clock import Clock, SystemClock
+from odradek.timer.clock import Clock, SystemClock, pause
 
 if TYPE_CHECKING:
     import pyarrow as pa

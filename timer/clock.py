@@ -121,3 +121,8 @@ class ManualClock:
         """How many threads sleep with a deadline on this clock (for tests that must wait until one does)."""
         with self._lock:
             return len(self._waiters)
+
+
+def pause(clock: Clock, duration_ms: float) -> None:
+    with (idle := threading.Condition()):
+        clock.wait(idle, duration_ms)

@@ -9,8 +9,11 @@ Versions: 2 a strict limit on the number of records (KIP-1206), and renewal of l
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
+from itertools import starmap
+from struct import Struct
+from typing import Any, Final
 
 from odradek.broker.requests.leader_hints import endpoints
 from odradek.broker.requests.registry import Call, api
@@ -23,7 +26,6 @@ from odradek.broker.requests.share_checks import (
     refusals,
     require_member,
 )
-from odradek.broker.share._fetch_frames import encode_success
 from odradek.broker.share.acknowledgements import WireBatch
 from odradek.broker.share.delayed_share_fetch import Results, ShareFetch
 from odradek.broker.share.persister import ShareKey
@@ -40,6 +42,7 @@ from odradek.network.protocol.messages.share_fetch import (
     ShareFetchRequest,
     ShareFetchResponse,
 )
+from odradek.network.protocol.primitives import encode_unsigned_varint
 from odradek.network.server.request import SEND
 
 _new = tuple.__new__  # a third of the time of a named tuple's constructor
@@ -47,6 +50,14 @@ _RECORD_LIMIT_MODE = 1
 _MAX_PAUSE_MS = 1000
 _MAX_REFUSED = 10_000
 """Partitions that a session may keep although they do not exist or may not be read."""
+
+_SIZE_AND_ID: Final = Struct(">ii").pack
+# The header's tagged fields, the throttle time, the error code and the null message precede the lock's duration.
+_START: Final = Struct(">8xi").pack
+# After the index: two error codes, each with a null message, and no leader.
+_PARTITION: Final = Struct(">i6x9s").pack
+_NO_LEADER: Final = b"\xff" * 8 + b"\0"
+_RANGE: Final = Struct(">qqhx").pack
 
 
 @api(ApiKey.SHARE_FETCH, versions=(1, 2))
@@ -141,7 +152,7 @@ def _respond(
         call.respond(_response(call, lock_ms, acknowledged, {**refused, **results}))
         return
     raw = call.raw
-    parts = encode_success(raw.header.correlation_id, lock_ms, topics.items())
+    parts = _encode_success(raw.header.correlation_id, lock_ms, topics.items())
     raw.response_ready_ns = raw.responder.now_ns()
     raw.error_codes = (0,) * (1 + sum(map(len, topics.values())))
     raw.responder.respond(raw, SEND, parts)
@@ -180,3 +191,29 @@ def _partition_data(
         ]
     data.current_leader = leader_hint(call, key, [data.error_code, data.acknowledge_error_code], LeaderIdAndEpoch)
     return data
+
+
+def _encode_success(
+    correlation_id: int, lock_ms: int, topics: Iterable[tuple[bytes, list[tuple[int, Acquired | None]]]]
+) -> list[Any]:
+    """The gather list for topics by id, whose partitions have records or, with None, only acknowledgements."""
+    parts: list[Any] = []
+    pending, size, count = b"", 0, 0
+    for topic_id, partitions in topics:
+        count += 1
+        pending += topic_id + encode_unsigned_varint(len(partitions) + 1)
+        for index, acquired in partitions:
+            pending += _PARTITION(index, _NO_LEADER)
+            if acquired is None:
+                pending += b"\1\1\0"
+                continue
+            records, ranges, _ = acquired
+            pending += encode_unsigned_varint(records.size + 1)
+            parts += pending, records
+            size += len(pending) + records.size
+            pending = encode_unsigned_varint(len(ranges) + 1) + b"".join(starmap(_RANGE, ranges)) + b"\0"
+        pending += b"\0"
+    parts.append(pending + b"\1\0")  # no endpoints
+    start = _START(lock_ms) + encode_unsigned_varint(count + 1)
+    parts[0] = _SIZE_AND_ID(4 + len(start) + size + len(parts[-1]), correlation_id) + start + parts[0]
+    return parts

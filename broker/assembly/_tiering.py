@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
+from odradek.broker._tiering.deleted_topics import DeletedTopics
 from odradek.broker._tiering.follower_rebuilds import MAX_THREADS, METERS, FollowerRebuilds
 from odradek.broker._tiering.jobs import JobPool
 from odradek.broker._tiering.probed_store import ProbedStore
+from odradek.broker._tiering.read_metrics import ReadMetrics
+from odradek.broker._tiering.reader_pool import ReaderPool
+from odradek.broker._tiering.remote_reads import RemoteReads
+from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.shared import Tiering
-from odradek.broker.assembly._remote_reads import start_remote_reads
-from odradek.broker.assembly._remote_tasks import start_remote_tasks
+from odradek.broker._tiering.tasks import RemoteTasks
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.http.health import Health
@@ -16,7 +22,10 @@ from odradek.broker.stopping import Started
 from odradek.log._remote.opening import SETTING, open_store
 from odradek.log._remote.probe import UnsuitableStore
 from odradek.log._remote.store import Store
+from odradek.timer.executor import ThreadExecutor
+from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
+from odradek.timer.timer import SystemTimer
 
 _OPTIONS = (
     "odradek.remote.store.access.key.id",
@@ -27,6 +36,10 @@ _OPTIONS = (
     "odradek.remote.store.secret.access.key",
     "odradek.remote.store.session.token",
 )
+
+_PURGATORY = "RemoteListOffsets"
+_STOP_MS = 1_000
+"""A read that hangs in the store changes nothing, so a stop does not wait for its deadline."""
 
 
 def open_tiering(context: BrokerContext, scheduler: Scheduler, started: Started, store: Store | None = None) -> Tiering:
@@ -79,3 +92,47 @@ def start_tiering(
     """Called when the replica manager and the controller exist, before the first request is served."""
     start_remote_reads(context, tiering, scheduler, started)
     start_remote_tasks(context, tiering, started, health)
+
+
+def start_remote_reads(context: BrokerContext, tiering: Tiering, scheduler: Scheduler, started: Started) -> None:
+    """Call it before the broker takes requests."""
+    clock, manager, workers = context.clock, context.replica_manager, context.workers
+    executor = ThreadExecutor("remote-log-reader", tiering.settings.reader_threads, workers)
+    purgatory: Purgatory[DelayedOperation] = Purgatory(
+        _PURGATORY,
+        SystemTimer(_PURGATORY, clock, workers=workers),
+        broker_id=context.broker_id,
+        metrics=context.metrics,
+        workers=workers,
+    )
+    metrics = ReadMetrics(context.metrics, manager.metrics, clock)
+    pool = ReaderPool(tiering, clock, scheduler, executor, metrics, manager.delayed.check_readers)
+    manager.remote_tier = RemoteReads(tiering, pool, purgatory)
+
+    def stop() -> None:
+        purgatory.shutdown()
+        executor.shutdown(_STOP_MS)
+
+    started.add("remote reads", stop)
+
+
+def start_remote_tasks(context: BrokerContext, tiering: Tiering, started: Started, health: Health) -> None:
+    replicas, cache, logs = context.replica_manager, context.metadata_cache, tiering.remote_logs
+    clock, chance = context.clock, context.chance
+
+    def settings() -> TieringSettings:
+        return tiering.settings
+
+    def describe(topic: str) -> tuple[int, Mapping[str, str]]:
+        return cache.partition_count(topic) or 1, replicas.log_manager.topic_overrides(topic)
+
+    def problem() -> str | None:
+        found = [*tasks.problems(), *filter(None, [deleted.retries.problem])]
+        return f"{found[0]} (and {len(found) - 1} more)" if len(found) > 1 else next(iter(found), None)
+
+    tasks = RemoteTasks(logs, replicas.partitions, describe, settings, clock, chance, context.metrics, context.workers)
+    deleted = DeletedTopics(logs, lambda: context.is_controller, context.zk, tasks.expirers, settings, clock)
+    tasks.expirers.schedule(deleted.run)
+    health.add_warning("tiered storage", problem)
+    started.add("remote tasks", tasks.shutdown)
+    tasks.start()

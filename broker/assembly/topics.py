@@ -5,8 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from odradek.broker.topics._creation_retries import CreationRetries
-from odradek.broker.topics.topic_admin import TopicAdmin, validator
+from odradek.broker.topics.topic_admin import TopicAdmin, _CreationRetries, validator
 from odradek.controller.zk.admin import AdminZkClient
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
@@ -38,7 +37,7 @@ def make_topic_admin(context: BrokerContext, scheduler: Scheduler | None = None)
         workers=context.workers,
     )
     retries = (
-        None if scheduler is None else CreationRetries(partial(_is_name_freed_soon, context), scheduler, context.clock)
+        None if scheduler is None else _CreationRetries(partial(_is_name_freed_soon, context), scheduler, context.clock)
     )
     return TopicAdmin(config, context.zk_admin, context.metadata_cache, purgatory, context.chance, retries=retries)
 

@@ -12,8 +12,7 @@ from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.network.client.connection import Connection, ConnectionFailed, SocketWrapper
 from odradek.network.protocol.errors import ErrorCode, ProtocolError
 from odradek.network.protocol.messages.controlled_shutdown import ControlledShutdownRequest
-from odradek.timer._pause import pause
-from odradek.timer.clock import Clock
+from odradek.timer.clock import Clock, pause
 
 logger = logging.getLogger("broker.cluster.controlled_shutdown")
 

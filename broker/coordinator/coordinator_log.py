@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Protocol, runtime_checkable
+from struct import Struct
+from typing import Final, Protocol, runtime_checkable
 
-from odradek.log.records.batch import RecordBatch
+from odradek.log.records.batch import ATTRIBUTES_OFFSET, LOG_OVERHEAD, NO_LEADER_EPOCH, RecordBatch
+from odradek.log.records.checksum import crc32c
+from odradek.log.records.compression import compress
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.network.protocol.errors import ErrorCode
 
@@ -15,6 +18,10 @@ Write = tuple[bytes | bytearray, Callable[[ErrorCode, int], None]]
 VerifiedAppend = Callable[[bytes | bytearray, int, int, Callable[[ErrorCode, int], None]], None]
 """Appends a transactional batch at once. It takes the batch, the required acks, the timeout and `on_done`."""
 ALL_REPLICAS = -1
+
+_UNCHECKED: Final = Struct(">qiibI").pack  # the header up to and including the CRC
+_CHECKED: Final = Struct(">hiqqqhii").pack
+_UNCHECKED_LENGTH: Final = ATTRIBUTES_OFFSET - LOG_OVERHEAD
 
 
 @runtime_checkable
@@ -66,3 +73,10 @@ class CoordinatorLog(Protocol):
 
     def max_batch_bytes(self, partition: int) -> int:
         """The topic's `max.message.bytes`."""
+
+
+def _plain_batch(records: bytes, count: int, now_ms: int, sequence: int, codec: int = 0) -> bytes:
+    """A batch without a producer, of `count` encoded records that all have the timestamp `now_ms`."""
+    checked = _CHECKED(codec, count - 1, now_ms, now_ms, -1, -1, sequence, count)
+    checked += compress(codec, records) if codec else records
+    return _UNCHECKED(0, _UNCHECKED_LENGTH + len(checked), NO_LEADER_EPOCH, 2, crc32c(checked)) + checked

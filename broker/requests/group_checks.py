@@ -7,8 +7,9 @@ from itertools import filterfalse
 from typing import Any, Final, TypeVar
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot
+from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.registry import Call
-from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType, authorized_operations
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
@@ -106,3 +107,29 @@ def by_topic(partitions: Mapping[TopicPartition, T]) -> Iterable[tuple[str, list
     for partition, value in partitions.items():
         grouped.setdefault(partition.topic, []).append((partition.partition, value))
     return grouped.items()
+
+
+def _is_group_busy(broker: BrokerContext, group_id: str) -> bool:
+    """Whether another thread holds the group's lock, as it does throughout an assignment or a large OffsetFetch.
+
+    The result is a hint: the lock may be taken right afterwards.
+    """
+    owned = broker.group_coordinator.owned
+    group = owned.served(owned.partition_of(group_id), group_id)
+    if group is None:
+        return False
+    if not group.lock.acquire(blocking=False):
+        return True
+    group.lock.release()
+    return False
+
+
+def _group_operations(call: Call[Any], group_id: str) -> int:
+    """The authorized operations of a group, if requested. With `kafka4` they include those on its configs."""
+    if not call.request.include_authorized_operations:
+        return NOT_ASKED
+    bits = authorized_operations(call.broker.authorizer, call.connection, ResourceType.GROUP, group_id)
+    if call.broker.features.has_kafka4:
+        for operation in (Operation.DESCRIBE_CONFIGS, Operation.ALTER_CONFIGS):
+            bits |= may(call, operation, ResourceType.GROUP, group_id, explicit=False) << operation
+    return bits

@@ -15,7 +15,6 @@ from threading import RLock
 from typing import NamedTuple
 
 from odradek.broker.config.share_settings import ShareSettings
-from odradek.broker.share._expiry_timer import ExpiryTimer
 from odradek.broker.share.acknowledgements import Acknowledgement, AcknowledgeType
 from odradek.broker.share.dead_letters import Cause, DeadLetterQueue, DeadLetters
 from odradek.broker.share.log_source import Source, Span
@@ -38,7 +37,7 @@ from odradek.log.errors import OffsetOutOfRangeError
 from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.scheduler import Scheduler
+from odradek.timer.scheduler import ScheduledTask, Scheduler
 
 logger = logging.getLogger("broker.share.share_partition")
 
@@ -48,6 +47,35 @@ _ON_ACQUIRE, _ON_ACCEPT = Event.ACQUIRE, Event.ACCEPT
 
 _MAX_READS = 4
 """Reads of one acquisition that find nothing to deliver. Storing what they skipped wakes the fetch again."""
+
+
+class _ExpiryTimer:
+    """Runs `expire` no later than the earliest deadline, which must then call `set`. Needs the partition's lock."""
+
+    def __init__(self, scheduler: Scheduler, expire: Callable[[], None]) -> None:
+        self.now_ms: Callable[[], int] = scheduler.clock.monotonic_ms
+        """The time by which the scheduler runs its tasks."""
+        self._scheduler = scheduler
+        self._expire = expire
+        self._task: ScheduledTask | None = None
+        self._due_ms = 0
+
+    def cover(self, duration_ms: int) -> int:
+        """The deadline of a lock that begins now."""
+        deadline_ms = self.now_ms() + duration_ms
+        if self._task is None or deadline_ms < self._due_ms:
+            self.set(deadline_ms)
+        return deadline_ms
+
+    def set(self, due_ms: int | None) -> None:
+        """Run at this time instead; None stops the timer."""
+        if self._task is not None:
+            self._task.cancel()
+            self._task = None
+        if due_ms is not None:
+            self._due_ms = due_ms
+            delay_ms = max(1, due_ms - self.now_ms())  # without a delay, `expire` could run within this call
+            self._task = self._scheduler.schedule_once("share-lock", self._expire, delay_ms)
 
 
 class Services(NamedTuple):
@@ -91,7 +119,7 @@ class SharePartition:
         self._lock = RLock()
         self._window = Window(UNINITIALIZED)
         self._sync = StateSync(key, self, self._lock, services.persister, services.scheduler)
-        self._expiry = ExpiryTimer(services.scheduler, self._expire)
+        self._expiry = _ExpiryTimer(services.scheduler, self._expire)
 
     def __str__(self) -> str:
         return f"{self.topic_partition} of group {self.key.group_id!r}"

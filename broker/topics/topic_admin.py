@@ -15,15 +15,17 @@ from odradek.broker.config._tiering import refuse_internal
 from odradek.broker.config.kafka4 import never
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.config.topic_config import validate_topic_overrides
-from odradek.broker.topics._creation_retries import CreationRetries
 from odradek.broker.topics.delayed_topics import DelayedCreatePartitions, DelayedDeleteTopics, HasError
 from odradek.controller.replica_placement import assign_replicas
+from odradek.controller.zk.session import ZkError
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsTopic, CreatePartitionsTopicResult
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicResult
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.chance import Chance
+from odradek.timer.clock import Clock
 from odradek.timer.purgatory import DelayedOperation, Purgatory
+from odradek.timer.scheduler import Scheduler
 
 if TYPE_CHECKING:
     from odradek.broker.cluster.metadata_cache import MetadataCache
@@ -32,10 +34,62 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("broker.topics.topic_admin")
 
+_FIRST_BACKOFF_MS = 10
+_MAX_BACKOFF_MS = 250
+_WAITING_SHARE = 0.8
+"""The part of a request's timeout that may be spent waiting. A client's own timeout is often the same, and it should
+still receive the reason if an unresponsive broker blocks the deletion."""
+
+_Results = dict[str, CreatableTopicResult]
+
+
 _DEFAULT = -1
 
 Charge = Callable[[int], None]
 """Told how many partitions are made or deleted, before they are. May raise THROTTLING_QUOTA_EXCEEDED."""
+
+
+class _CreationRetries:
+    """Repeats, on the scheduler, the creation of topics whose names are still taken by topics that are being deleted.
+
+    A topic leaves the metadata when its deletion starts, but its name is free only when every replica has been deleted.
+    Each connection has at most one request waiting here.
+    """
+
+    def __init__(self, is_freed_soon: Callable[[str], bool], scheduler: Scheduler, clock: Clock) -> None:
+        self._is_freed_soon = is_freed_soon
+        self._scheduler = scheduler
+        self._clock = clock
+
+    def run(
+        self,
+        topics: Sequence[CreatableTopic],
+        create: Callable[[CreatableTopic], CreatableTopicResult],
+        timeout_ms: int,
+        on_done: Callable[[_Results, int], None],
+    ) -> None:
+        """Call `on_done` with the last result of each topic and the rest of the timeout."""
+        started_ms = self._clock.monotonic_ms()
+        results: _Results = {}
+
+        def attempt(pending: Sequence[CreatableTopic], backoff_ms: int) -> None:
+            results.update((topic.name, create(topic)) for topic in pending)
+            waited_ms = int(self._clock.monotonic_ms() - started_ms)
+            has_time = waited_ms + backoff_ms <= timeout_ms * _WAITING_SHARE
+            if has_time and (blocked := [topic for topic in pending if self._is_blocked(results[topic.name])]):
+                retry = partial(attempt, blocked, min(2 * backoff_ms, _MAX_BACKOFF_MS))
+                self._scheduler.schedule_once("topic creation", retry, backoff_ms)
+            else:
+                on_done(results, timeout_ms - waited_ms)
+
+        attempt(topics, _FIRST_BACKOFF_MS)
+
+    def _is_blocked(self, result: CreatableTopicResult) -> bool:
+        try:
+            return result.error_code == ErrorCode.TOPIC_ALREADY_EXISTS and self._is_freed_soon(result.name)
+        except ZkError as error:
+            logger.info("cannot check whether topic %s is being deleted: %s", result.name, error)
+            return False
 
 
 def free(count: int) -> None:
@@ -67,7 +121,7 @@ class TopicAdmin:
         purgatory: Purgatory[DelayedOperation],
         chance: Chance,
         *,
-        retries: CreationRetries | None = None,
+        retries: _CreationRetries | None = None,
     ) -> None:
         """With `retries`, `create` waits for the deletion of an earlier topic of the same name."""
         self._retries = retries

@@ -9,15 +9,14 @@ from __future__ import annotations
 from typing import Final
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, partition_for
-from odradek.broker.requests._busy_groups import is_group_busy
 from odradek.broker.requests._commit_frames import parse_commit
 from odradek.broker.requests._commits import Commits
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.group_checks import _is_group_busy
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.requests.registry import Call
-from odradek.broker.turns._cost import may_wait
-from odradek.broker.turns.calls import note_waiting, share_time
+from odradek.broker.turns.calls import _may_wait, note_waiting, share_time
 from odradek.network.server.request import Request
 
 MAX_COMMIT_BYTES: Final = 1 << 13
@@ -51,8 +50,8 @@ class OffsetCommitGroups:
                 log = log_of(OFFSETS_TOPIC, partition)
                 if (
                     request.size * len(group_id) > _MAX_WEIGHT
-                    or (log is not None and may_wait(log.local.config))
-                    or is_group_busy(broker, group_id)
+                    or (log is not None and _may_wait(log.local.config))
+                    or _is_group_busy(broker, group_id)
                 ):
                     declined.append(request)
                     continue

@@ -14,8 +14,7 @@ from odradek.broker.requests._produce.admission import Admission, Produce, check
 from odradek.broker.requests._produce.appending import append, finish, is_ready
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_outline import has_more_than
-from odradek.broker.turns._cost import may_wait
-from odradek.broker.turns.calls import has_quotas, share_time
+from odradek.broker.turns.calls import _may_wait, has_quotas, share_time
 from odradek.log.config import LogConfig
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._budget import Budget, TooCostlyError
@@ -38,7 +37,7 @@ _TURN_LOOP_BYTES: Final = 16 << 10
 
 def is_quick_to_append(config: LogConfig) -> bool:
     """Whether a topic neither flushes nor compresses when a batch is appended."""
-    return not may_wait(config) and config.compression_type in ("producer", "uncompressed")
+    return not _may_wait(config) and config.compression_type in ("producer", "uncompressed")
 
 
 class ProduceGroups:
@@ -78,7 +77,7 @@ class ProduceGroups:
 
 def _may_sync(log: PartitionLog) -> bool:
     """The first append to a new log may have to write its topic id."""
-    return log.metadata_dirty or may_wait(log.local.config)
+    return log.metadata_dirty or _may_wait(log.local.config)
 
 
 def _parse(request: Request) -> wire.Parsed:

@@ -12,7 +12,7 @@ from typing import Final
 from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.share.sessions import ShareSessions
-from odradek.broker.turns._cost import may_wait
+from odradek.broker.turns.calls import _may_wait
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.handler_pool import run_request
 from odradek.network.server.request import Request
@@ -46,7 +46,7 @@ class ShareGroups:
         """All partitions of the state topic have the same settings, and only those coordinated here are appended to."""
         number = self._broker.share_coordinator.any_partition()
         log = None if number is None else self._broker.replica_manager.partitions.log_of(SHARE_TOPIC, number)
-        return log is None or not may_wait(log.config)
+        return log is None or not _may_wait(log.config)
 
 
 def _is_small(request: Request, sessions: ShareSessions) -> bool:

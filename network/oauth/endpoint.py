@@ -16,7 +16,7 @@ from odradek.network.http_client import Answer, Timeouts, basic_credentials, pos
 from odradek.network.json_text import parse_json
 from odradek.network.oauth.access_token import NoTokenNow, TokenError
 from odradek.network.oauth.keys import shown
-from odradek.timer._pause import pause
+from odradek.timer.clock import pause
 
 if TYPE_CHECKING:
     from odradek.timer.clock import Clock

@@ -17,7 +17,7 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
-from odradek.timer._pause import pause
+from odradek.timer.clock import pause
 
 T = TypeVar("T")
 

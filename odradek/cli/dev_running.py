@@ -16,8 +16,7 @@ from odradek.dev.cluster import HOST
 from odradek.dev.log_tail import LogTail
 from odradek.dev.processes import is_listening
 from odradek.dev.running import RunningCluster, failure_log, log_file, running_clusters, stop_cluster
-from odradek.timer._pause import pause
-from odradek.timer.clock import SystemClock
+from odradek.timer.clock import SystemClock, pause
 
 _FOLLOW_MS = 200
 

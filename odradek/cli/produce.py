@@ -7,13 +7,13 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Iterator
-from functools import partial
+from datetime import UTC, datetime
+from functools import cached_property, partial
 from pathlib import Path
 from typing import BinaryIO
 
 import click
 
-from odradek.cli._timestamps import TimestampCheck
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.option_types import Milliseconds
 from odradek.cli.output import is_for_people, say, warn
@@ -31,9 +31,12 @@ from odradek.cli.produce_input import (
 from odradek.cli.schema_options import encoders, encoding_options
 from odradek.cli.sender import CREATION_TIMEOUT_MS, MAX_BATCH_BYTES, Sender, murmur2, partitions_of
 from odradek.cli.signals import Interrupts
+from odradek.client._configs import TOPIC_RESOURCE, describe_configs
 from odradek.client.errors import CommandError
 from odradek.client.times import timestamp_ms
 from odradek.log.records.compression import codec_named
+from odradek.network.client.cluster_client import ClusterClient
+from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
 
@@ -46,6 +49,11 @@ CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 _SIGNAL_CHECK_MS = 100
 
 Line = tuple[bytes | None, bytes | None]
+
+_UNITS = (("seconds", 10**8, 10**11), ("microseconds", 10**14, 10**17), ("nanoseconds", 10**17, 2**63))
+"""Each range begins in 1973 in its own unit. In milliseconds, it ends before 1974 or begins after the year 5000."""
+_KEYS = ["retention.ms", "cleanup.policy", "message.timestamp.type"]
+_TIMEOUT_MS = 3_000
 
 
 @click.command("produce")
@@ -124,7 +132,7 @@ def command(
     try:
         with cluster(bootstrap_server) as client:
             sender = Sender(client, topic, partition, codec_named(compression), -1 if acks == "all" else int(acks))
-            feed.run(sender, files, TimestampCheck(client, topic))
+            feed.run(sender, files, _TimestampCheck(client, topic))
     except CommandError as error:
         if sender is None:
             raise
@@ -183,11 +191,11 @@ class _Feed:
         """Each with the number of the line before its first."""
         self._interrupts = Interrupts()
         """The first signal ends the input. A second one gives up on what is not acknowledged yet."""
-        self._timestamps: TimestampCheck | None = None
+        self._timestamps: _TimestampCheck | None = None
         """None after its warning."""
         self._has_warned_of_returns = False
 
-    def run(self, sender: Sender, files: tuple[Path, ...], timestamps: TimestampCheck | None = None) -> None:
+    def run(self, sender: Sender, files: tuple[Path, ...], timestamps: _TimestampCheck | None = None) -> None:
         """Send all of the input. Raises CommandError after sending what came before a bad line or a signal."""
         self._timestamps = timestamps
         if self._defaults[2] is not None:
@@ -318,3 +326,35 @@ def lines(source: BinaryIO, separator: bytes | None, null_marker: bytes | None) 
                 number += 1
     except BadLine as error:
         raise CommandError(f"line {number} {error}") from None
+
+
+class _TimestampCheck:
+    """Judges the timestamps that a user gives for one topic. The topic's configs are read when first needed."""
+
+    def __init__(self, client: ClusterClient, topic: str) -> None:
+        self._client = client
+        self._topic = topic
+
+    def doubt(self, timestamp: int, now_ms: int) -> str | None:
+        """The text that completes "the timestamp N ...", or None if the timestamp is plausible."""
+        unit = next((name for name, low, high in _UNITS if low <= timestamp < high), None)
+        is_expired = 0 <= timestamp < now_ms and self._retention_ms is not None
+        is_expired = is_expired and now_ms - timestamp > (self._retention_ms or 0)
+        reasons = [] if unit is None else [f"looks like {unit}, but is read as milliseconds since 1970"]
+        if is_expired:
+            reasons.append(
+                f"is {datetime.fromtimestamp(timestamp // 1000, UTC):%Y-%m-%dT%H:%M:%SZ}, which is past the retention "
+                f"of topic {self._topic} (retention.ms={self._retention_ms}), so the next retention check may delete "
+                "the record"
+            )
+        return "; it ".join(reasons) or None
+
+    @cached_property
+    def _retention_ms(self) -> int | None:
+        """None if records do not expire by their own timestamps, or the configs may not or cannot be read."""
+        configs: dict[str, str] = {}
+        with contextlib.suppress(OSError, ApiError):
+            (result,) = describe_configs(self._client, TOPIC_RESOURCE, [self._topic], _KEYS, _TIMEOUT_MS)
+            configs = {each.name: each.value for each in result.configs if each.value is not None}
+        retention, policy, kind = (configs.get(key, "") for key in _KEYS)
+        return int(retention) if retention.isdecimal() and "delete" in policy and kind != "LogAppendTime" else None

@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import contextlib
 import re
+from collections.abc import Iterable
 
 import click
 
-from odradek.cli._tiers import sizes_at_leaders, sizes_text
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.config_texts import config_value
-from odradek.cli.output import say
+from odradek.cli.output import say, warn
 from odradek.cli.presence import check_targets, no_topics
+from odradek.cli.reassignment_files import by_topic
 from odradek.client._configs import TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client._placements import Ongoing, ongoing
 from odradek.client._refusals import check_code
-from odradek.client._tier_sizes import TierSizes
+from odradek.client._tier_sizes import TierSizes, tier_sizes
 from odradek.client._topics import BROKER_DEFAULT, create_topic
 from odradek.client.cures import describe
 from odradek.client.errors import CommandError
@@ -25,9 +26,12 @@ from odradek.network.client.cluster_metadata import PartitionMetadata, TopicMeta
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
+from odradek.network.protocol.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 from odradek.network.protocol.uuids import ZERO_UUID, to_text
 
 DYNAMIC_TOPIC_CONFIG = 1
+
+_TIMEOUT_MS = 5_000
 
 
 @click.group("topics")
@@ -110,7 +114,7 @@ def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: 
         tiered = [
             name for name, own in configs.items() if own.get("remote.storage.enable", "").strip().lower() == "true"
         ]
-        tiers = sizes_at_leaders(client, [found[name] for name in tiered])
+        tiers = _sizes_at_leaders(client, [found[name] for name in tiered])
         running: dict[TopicPartition, Ongoing] = {}
         if any(len(p.isr) < len(p.replicas) for topic in found.values() for p in topic.partitions.values()):
             with contextlib.suppress(OSError, ApiError):  # it needs a controller and another ACL
@@ -126,7 +130,7 @@ def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: 
             continue
         own = configs.get(name, {})
         lines = [] if filtered else [_headline(topic, own, running)]
-        lines += [_line(name, p) + sizes_text(tiers.get(TopicPartition(name, p.partition))) for p in shown]
+        lines += [_line(name, p) + _sizes_text(tiers.get(TopicPartition(name, p.partition))) for p in shown]
         say("\n".join(lines), **_facts(topic, own, shown, tiers))
     if missing:
         raise CommandError(no_topics(missing))
@@ -255,3 +259,27 @@ def _assignments(text: str | None) -> list[list[int]]:
             exit_code=2,
         )
     return [list(map(int, replicas.split(":"))) for replicas in text.split(",")]
+
+
+def _sizes_at_leaders(client: ClusterClient, topics: Iterable[TopicMetadata]) -> dict[TopicPartition, TierSizes]:
+    """An entry for every partition. A leader that does not respond or refuses gets a warning."""
+    leaders = {TopicPartition(each.name, n): p.leader for each in topics for n, p in each.partitions.items()}
+    found = dict.fromkeys(leaders, TierSizes())
+    for broker in sorted(set(leaders.values()) - {-1}):
+        led = by_topic(each for each, leader in leaders.items() if leader == broker)
+        asked = [DescribableLogDirTopic(topic=name, partitions=numbers) for name, numbers in led.items()]
+        try:
+            response = client.call_broker(broker, DescribeLogDirsRequest(topics=asked, include_tiers=True), _TIMEOUT_MS)
+        except (OSError, ApiError) as error:
+            warn(f"cannot read the sizes on broker {broker}: {error}")
+            continue
+        if response.error_code:
+            warn(f"cannot read the sizes on broker {broker}: {describe(response.error_code, None)}")
+        found.update(tier_sizes(response))
+    return found
+
+
+def _sizes_text(sizes: TierSizes | None) -> str:
+    """The end of a partition's line; empty if it is not tiered."""
+    labelled = zip(("LocalSize", "RemoteSize", "UploadLag"), sizes or (), strict=False)
+    return "".join(f"\t{label}: {'unknown' if size is None else size}" for label, size in labelled)

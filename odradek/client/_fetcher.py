@@ -21,8 +21,7 @@ from odradek.network.client.connection_pool import choose_version
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
 from odradek.network.protocol.uuids import ZERO_UUID
-from odradek.timer._pause import pause
-from odradek.timer.clock import Clock
+from odradek.timer.clock import Clock, pause
 
 T = TypeVar("T")
 

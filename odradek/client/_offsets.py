@@ -14,8 +14,7 @@ from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.client.connection import AuthenticationFailed
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from odradek.timer._pause import pause
-from odradek.timer.clock import Clock
+from odradek.timer.clock import Clock, pause
 
 EARLIEST, LATEST = -2, -1
 _EARLIEST_LOCAL = -4

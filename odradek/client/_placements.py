@@ -23,7 +23,7 @@ from odradek.network.protocol.messages.list_partition_reassignments import (
     ListPartitionReassignmentsTopics,
 )
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
-from odradek.timer._pause import pause
+from odradek.timer.clock import pause
 
 TIMEOUT_MS = 30_000
 SETTLE_MS = 10_000

@@ -25,8 +25,7 @@ from odradek.network.client.connection_pool import choose_version
 from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from odradek.timer._pause import pause
-from odradek.timer.clock import Clock
+from odradek.timer.clock import Clock, pause
 
 if TYPE_CHECKING:
     from odradek.client.transaction import Transaction

@@ -10,8 +10,7 @@ from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.uuids import ZERO_UUID
-from odradek.timer._pause import pause
-from odradek.timer.clock import Clock
+from odradek.timer.clock import Clock, pause
 
 BROKER_DEFAULT = -1
 TOPIC_PATIENCE_MS = 5_000

@@ -22,8 +22,7 @@ from odradek.network.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
-from odradek.timer._pause import pause
-from odradek.timer.clock import Clock
+from odradek.timer.clock import Clock, pause
 
 logger = logging.getLogger("spark_jobs.transaction")
 

@@ -19,7 +19,6 @@ from odradek.container import (
     variables,
     volumes,
 )
-from odradek.container._continuations import join_lines
 from odradek.container.layout import Layout
 from odradek.container.plan import Plan, RefusedError
 from odradek.dev.private_files import write_private
@@ -29,7 +28,7 @@ _STEPS: tuple[Callable[[Plan], None], ...] = (
     variables.drop_service_links,
     variables.refuse_scripts,
     variables.read_files,
-    join_lines,
+    variables._join_lines,
     images.detect,
     variables.run_commands,
     variables.note_unused,

@@ -1,4 +1,4 @@
-"""Variables whose values come from a file (`*_FILE`) or from a command (`*_COMMAND`)."""
+"""Variables whose values come from a file (`*_FILE`) or from a command (`*_COMMAND`), or continue over lines."""
 
 from __future__ import annotations
 
@@ -22,6 +22,9 @@ _OVERRIDING_COMMANDS = {
 _DEFAULT_COMMANDS = {"BROKER_ID_COMMAND": "KAFKA_BROKER_ID", "RACK_COMMAND": "KAFKA_BROKER_RACK"}
 _SUBSTITUTED_COMMANDS = ("HOSTNAME_COMMAND", "PORT_COMMAND")
 _EXPLICIT_ADDRESSES = ("KAFKA_ADVERTISED_HOST_NAME", "KAFKA_LISTENERS", "KAFKA_ADVERTISED_LISTENERS")
+_CONTINUATION = re.compile(r"(\\\\)|\\(?:\r\n|\n|\r)[ \t\f]*")
+_FOLDED = re.compile(r"""("(?:\\.|[^"\\])*+"|'(?:\\.|[^'\\])*+')|\\(?=\s|$)""")
+_MULTI_LINE_KEYS = ("sasl.jaas.config", "ssl.keystore.key", "ssl.keystore.certificate.chain", ".certificates")
 
 
 def drop_service_links(plan: Plan) -> None:
@@ -101,3 +104,15 @@ def _output(plan: Plan, name: str) -> str:
     if missing := re.search(r"([\w./-]+): (command )?not found", done.stderr):
         raise RefusedError(f"{name} needs {missing[1]}, which is not in this image; set the value directly")
     raise RefusedError(f"{name} exited with status {done.returncode}" if done.returncode else f"{name} printed nothing")
+
+
+def _joined(name: str, value: str) -> str:
+    """YAML folds the line break after a backslash into a space. Such a backslash is removed only from a login module,
+    outside its quotes, and from PEM text: in other values it may be part of a password."""
+    value = _CONTINUATION.sub(r"\1", value)
+    return _FOLDED.sub(r"\1", value) if names.key_of(name).endswith(_MULTI_LINE_KEYS) else value
+
+
+def _join_lines(plan: Plan) -> None:
+    """The other images write a variable into server.properties unescaped, so a final backslash continues a line."""
+    plan.variables |= {name: _joined(name, value) for name, value in plan.variables.items() if names.is_key(name)}

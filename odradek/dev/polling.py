@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from odradek.timer._pause import pause
-from odradek.timer.clock import Clock
+from odradek.timer.clock import Clock, pause
 
 
 def wait_until(ready: Callable[[], bool], clock: Clock, timeout_ms: int, interval_ms: int = 50) -> bool:

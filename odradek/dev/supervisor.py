@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from odradek.client.errors import CommandError
+from odradek.controller.feature_levels import TIERED_STORAGE
 from odradek.dev._registry import DevRegistry, RegistryPlan, RegistrySockets
-from odradek.dev._tiering import STORE_FOLDER, has_feature_everywhere, with_tiering
 from odradek.dev.cluster import HOST, READY_TIMEOUT_MS, DevBroker, DevCluster
 from odradek.dev.data_directory import prepare_directory
 from odradek.dev.polling import wait_until
@@ -19,6 +19,9 @@ from odradek.dev.processes import free_ports
 from odradek.dev.restarts import Restarts
 from odradek.dev.topics import InitialTopic, ensure_topic
 from odradek.dev.zookeeper import DevZooKeeper, EmbeddedZooKeeper, ZooKeeperServer
+from odradek.network.protocol.errors import ApiError
+from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
+from odradek.network.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from odradek.timer.clock import Clock
 from odradek.timer.plurals import counted
 
@@ -34,6 +37,10 @@ PLAINTEXT, *_, SECURE = PROTOCOLS
 # How long a broker may take that is started again: as long as it waits for the end of its old session, and a little.
 RESTART_TIMEOUT_MS = 60_000
 _LOOK_MS = 20
+
+_STORE_FOLDER = "remote-store"
+_TIERING_SWITCH, _STORE = "remote.log.storage.system.enable", "odradek.remote.store"
+_FEATURES_TIMEOUT_MS = 5_000
 
 
 @dataclass(frozen=True)
@@ -115,8 +122,8 @@ class Supervisor:
         deadline_ms = self._clock.monotonic_ms() + plan.ready_timeout_ms
         prepare_directory(plan.directory, len(plan.ports))
         # Brokers would refuse to start without it if an earlier run has left tiered topics.
-        is_tiered = plan.tiered_storage or (plan.directory / STORE_FOLDER).is_dir()
-        settings = with_tiering(plan.directory, plan.settings) if is_tiered else plan.settings
+        is_tiered = plan.tiered_storage or (plan.directory / _STORE_FOLDER).is_dir()
+        settings = _with_tiering(plan.directory, plan.settings) if is_tiered else plan.settings
         connect = self._start_zookeeper(goes_on)
         self._security = self._prepare_security()
         if plan.registry is not None:
@@ -150,7 +157,7 @@ class Supervisor:
 
             self._wait(make_users(self.cluster, self._security, self._clock), goes_on, deadline_ms)
         if is_tiered:
-            self._wait(lambda: has_feature_everywhere(self.cluster), goes_on, deadline_ms)
+            self._wait(lambda: _has_feature_everywhere(self.cluster), goes_on, deadline_ms)
         for topic in plan.topics:
             if goes_on():
                 ensure_topic(self.cluster, self._clock, topic, self._tell)
@@ -329,3 +336,30 @@ class Supervisor:
 
         if not wait_until(ready, self._clock, RESTART_TIMEOUT_MS, _LOOK_MS):
             raise CommandError(f"broker {broker_id} is not ready {RESTART_TIMEOUT_MS // 1000} s after it was started")
+
+
+def _with_tiering(directory: Path, settings: Mapping[str, str]) -> dict[str, str]:
+    """`settings` over those of tiered storage. Creates the folder unless they name a store. Raises CommandError."""
+    if settings.get(_TIERING_SWITCH, "true").strip().lower() != "true":
+        raise CommandError(
+            f"tiered storage cannot be combined with {_TIERING_SWITCH}={settings[_TIERING_SWITCH]}", exit_code=2
+        )
+    folder = (directory / _STORE_FOLDER).absolute()
+    if _STORE not in settings:
+        folder.mkdir(exist_ok=True)
+    return {_TIERING_SWITCH: "true", _STORE: folder.as_uri(), "remote.log.manager.task.interval.ms": "1000", **settings}
+
+
+def _has_feature_everywhere(cluster: DevCluster) -> bool:
+    """Whether every broker has applied the feature. If not, it is enabled, so the caller asks again."""
+    request = ApiVersionsRequest(client_software_name="odradek", client_software_version="1")
+    try:
+        with cluster.client(cluster.brokers, _FEATURES_TIMEOUT_MS) as client:
+            responses = [client.call_broker(broker, request) for broker in client.brokers()]
+            if all(any(each.name == TIERED_STORAGE for each in found.finalized_features) for found in responses):
+                return True
+            update = FeatureUpdateKey(feature=TIERED_STORAGE, max_version_level=1)
+            client.call_controller(UpdateFeaturesRequest(feature_updates=[update]))
+    except (OSError, ApiError):
+        return False
+    return False

@@ -23,8 +23,7 @@ from odradek.schemas._subjects import context_of, qualified
 from odradek.schemas.errors import RegistryError as RegistryError
 from odradek.schemas.errors import UnknownSchemaError as UnknownSchemaError
 from odradek.schemas.errors import UnsupportedSchemaError
-from odradek.timer._pause import pause
-from odradek.timer.clock import SystemClock
+from odradek.timer.clock import SystemClock, pause
 
 AVRO, PROTOBUF, JSON = "AVRO", "PROTOBUF", "JSON"
 # The largest answer that is taken, in bytes.

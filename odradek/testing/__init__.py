@@ -20,9 +20,8 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from odradek.cluster import Cluster
 from odradek.testing._env_file import read_env_file
 from odradek.testing._environment import broker_settings, normalized, with_host_paths
-from odradek.testing._handle import BrokerHandle, NeedsDockerError
+from odradek.testing._handle import BrokerHandle, NeedsDockerError, WaitStrategy, check_strategy, wait_until_ready
 from odradek.testing._listeners import PLAINTEXT, ListenerPlan, plan_listeners
-from odradek.testing._waiting import WaitStrategy, check_strategy, wait_until_ready
 
 __all__ = ["KafkaContainer"]
 

@@ -10,9 +10,8 @@ from odradek.log._remote.opening import SETTING, open_store
 from odradek.log._remote.store import Store
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.config_providers import PROVIDERS, resolve
-from odradek.spark_jobs._numbers import count
 from odradek.spark_jobs.connection import BOOTSTRAP
-from odradek.spark_jobs.option_table import OptionError
+from odradek.spark_jobs.option_table import OptionError, count
 
 CLUSTER_ID = "odradek.remote.cluster.id"
 TOPIC_IDS = "odradek.remote.topic.ids"

@@ -1,6 +1,7 @@
 """Jobs, each a module with a ``main``: for ``odradek spark JOB`` and for spark-submit."""
 
-import click
+from odradek.spark_jobs._driver import RUNNING_CLUSTER as RUNNING_CLUSTER
+from odradek.spark_jobs._driver import require_spark as require_spark
 
 JOBS = {
     "archive": "Archive topics to Parquet or Delta Lake, exactly once.",
@@ -14,18 +15,5 @@ JOBS = {
 }
 """Name on the command line to one line of help; the module is the name with underscores."""
 
-# In a click context's ``meta``: a function that names the brokers of the development cluster that runs, and the file
-# that says how to log in there, None for a cluster without security.
-RUNNING_CLUSTER = "odradek.running-cluster"
 DEV_REGISTRY = "odradek.dev-registry"
-"""Also in ``meta``: a function that finds the schema registry of a development cluster, and its login."""
-
-
-def require_spark() -> None:
-    """Raise click.ClickException unless a supported release of PySpark is installed."""
-    try:
-        import odradek.spark_jobs.compat  # noqa: F401
-    except ModuleNotFoundError:
-        raise click.ClickException("PySpark is not installed: in the checkout, run pip install '.[spark]'") from None
-    except ImportError as error:
-        raise click.ClickException(str(error)) from None
+"""In a click context's ``meta``: a function that finds the schema registry of a development cluster, and its login."""

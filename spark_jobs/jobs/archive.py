@@ -15,12 +15,12 @@ from typing import Any
 
 import click
 
+from odradek.spark_jobs._driver.batches import reported_errors, run_batches
+from odradek.spark_jobs._driver.checkpoint import Checkpoint
+from odradek.spark_jobs._driver.session import F, Files, Launch, kafka_options, say, spark_options, topic_options
 from odradek.spark_jobs.jobs.archive_origins import correct_path, file_name, misplaced_topics
-from odradek.spark_jobs.jobs.batches import reported_errors, run_batches
-from odradek.spark_jobs.jobs.checkpoint import Checkpoint
-from odradek.spark_jobs.jobs.delta import COLUMNS, LOG, DeltaArchive
-from odradek.spark_jobs.jobs.session import F, Files, Launch, kafka_options, say, spark_options, topic_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics
+from odradek.spark_jobs.tables.delta import COLUMNS, LOG, DeltaArchive
 from odradek.spark_jobs.tables.jars import with_jars
 
 STATE = "_odradek"

@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterable, Mapping
 from urllib.parse import unquote
 
-from odradek.spark_jobs.jobs.session import Files, say
+from odradek.spark_jobs._driver.session import Files, say
 
 MIXED = "+"
 """Not a legal character of a topic name."""

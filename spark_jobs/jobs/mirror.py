@@ -17,15 +17,14 @@ import click
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import ConnectionFailed
 from odradek.network.protocol.errors import ApiError
-from odradek.spark_jobs.cluster import ClusterMetadata
-from odradek.spark_jobs.connection import BOOTSTRAP, connection_options, open_cluster
-from odradek.spark_jobs.jobs._whole_partitions import SPLITTING, unsplit
-from odradek.spark_jobs.jobs.batches import await_open_transactions
-from odradek.spark_jobs.jobs.checkpoint import Checkpoint
-from odradek.spark_jobs.jobs.isolation import committed_by_default
-from odradek.spark_jobs.jobs.session import (
+from odradek.spark_jobs._driver.batches import await_open_transactions
+from odradek.spark_jobs._driver.checkpoint import Checkpoint
+from odradek.spark_jobs._driver.isolation import committed_by_default
+from odradek.spark_jobs._driver.session import (
+    _SPLITTING,
     Files,
     Launch,
+    _unsplit,
     kafka_options,
     pairs,
     say,
@@ -33,6 +32,8 @@ from odradek.spark_jobs.jobs.session import (
     spark_options,
     topic_options,
 )
+from odradek.spark_jobs.cluster import ClusterMetadata
+from odradek.spark_jobs.connection import BOOTSTRAP, connection_options, open_cluster
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.mirror.groups import bring_group, groups_of
 from odradek.spark_jobs.mirror.tails import record_ends, tail_expression
@@ -109,7 +110,7 @@ class Mirror:
                 raise click.ClickException(
                     "the source and the target are the same cluster; use --prefix to name the copies differently"
                 )
-        options = {**unsplit(committed_by_default(self._source)), "includeHeaders": "true"}
+        options = {**_unsplit(committed_by_default(self._source)), "includeHeaders": "true"}
         options.setdefault("startingOffsets", "earliest")
         await_open_transactions(ReadOptions.parse(options, streaming=True), self._checkpoint.offsets())
         stream = self._spark.readStream.format("odradek").options(**options).load()
@@ -272,7 +273,7 @@ def main(
     """
     source = {**chosen, **kafka}
     for name in source:
-        if name.lower() in SPLITTING:
+        if name.lower() in _SPLITTING:
             raise click.UsageError(f"--option {name} is not supported: it would reorder records within a partition")
     target = {BOOTSTRAP: to, **security_options(to_command_config), **pairs(to_options, "--to-option")}
     spark = open_for_topics(launch, "mirror", source, endless=every is not None)

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from odradek.spark_jobs.jobs.session import Files
+from odradek.spark_jobs._driver.session import Files
 from odradek.spark_jobs.locations import local_path
 
 

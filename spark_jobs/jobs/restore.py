@@ -13,13 +13,13 @@ from typing import Any
 
 import click
 
+from odradek.spark_jobs._driver.batches import reported_errors
+from odradek.spark_jobs._driver.checkpoint import Checkpoint
+from odradek.spark_jobs._driver.session import Launch, kafka_options, say, spark_options
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.connection import connection_options
 from odradek.spark_jobs.jobs.archive import CHECKPOINT, STATE, format_option, open_archive, with_settings
 from odradek.spark_jobs.jobs.archive_origins import MIXED
-from odradek.spark_jobs.jobs.batches import reported_errors
-from odradek.spark_jobs.jobs.checkpoint import Checkpoint
-from odradek.spark_jobs.jobs.session import Launch, kafka_options, say, spark_options
 from odradek.spark_jobs.jobs.sizing import fit_shuffle, local_bytes, open_fitted
 from odradek.spark_jobs.jobs.target_topics import ensure_topics
 from odradek.spark_jobs.options import LATEST, Partition, ReadOptions

@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Any
 
 from odradek.network.protocol.errors import ApiError
+from odradek.spark_jobs._driver.session import Launch, is_connect, say
 from odradek.spark_jobs.connection import open_cluster
 from odradek.spark_jobs.jobs.reassignment_plan import replica_sizes
-from odradek.spark_jobs.jobs.session import Launch, is_connect, say
 from odradek.spark_jobs.options import Partition, ReadOptions
 
 SETTING = "spark.sql.shuffle.partitions"

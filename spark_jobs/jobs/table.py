@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from odradek.network.text_files import read_text
+from odradek.spark_jobs._driver.batches import reported_errors, run_batches, with_defaults
+from odradek.spark_jobs._driver.checkpoint import Checkpoint
+from odradek.spark_jobs._driver.session import Files, Launch, kafka_options, pairs, spark_options, topic_options
 from odradek.spark_jobs.connection import BOOTSTRAP, connection_options
 from odradek.spark_jobs.jobs import DEV_REGISTRY
 from odradek.spark_jobs.jobs._key_options import KeyOptions, key_options
 from odradek.spark_jobs.jobs.archive import STATE, TABLE_STATE
-from odradek.spark_jobs.jobs.batches import reported_errors, run_batches, with_defaults
-from odradek.spark_jobs.jobs.checkpoint import Checkpoint
-from odradek.spark_jobs.jobs.session import Files, Launch, kafka_options, pairs, spark_options, topic_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.jobs.target_topics import BROKER_DEFAULT, ensure_topics
 from odradek.spark_jobs.options import ALL_COLUMNS, ReadOptions

@@ -10,8 +10,8 @@ from odradek.client._topics import BROKER_DEFAULT as BROKER_DEFAULT
 from odradek.client._topics import create_topic
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
+from odradek.spark_jobs._driver.session import say
 from odradek.spark_jobs.connection import open_cluster
-from odradek.spark_jobs.jobs.session import say
 from odradek.timer.plurals import counted
 
 _TIMEOUT_MS = 60_000

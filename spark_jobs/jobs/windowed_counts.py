@@ -10,11 +10,11 @@ from typing import Any
 
 import click
 
+from odradek.spark_jobs._driver.batches import await_open_transactions
+from odradek.spark_jobs._driver.checkpoint import Checkpoint
+from odradek.spark_jobs._driver.isolation import committed_by_default
+from odradek.spark_jobs._driver.session import Files, Launch, kafka_options, say, spark_options
 from odradek.spark_jobs.connection import connection_options
-from odradek.spark_jobs.jobs.batches import await_open_transactions
-from odradek.spark_jobs.jobs.checkpoint import Checkpoint
-from odradek.spark_jobs.jobs.isolation import committed_by_default
-from odradek.spark_jobs.jobs.session import Files, Launch, kafka_options, say, spark_options
 from odradek.spark_jobs.jobs.sizing import open_for_topics
 from odradek.spark_jobs.options import ReadOptions
 

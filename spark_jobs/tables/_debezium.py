@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import functools
+import itertools
 import json
 import pickle
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NamedTuple
 
 import click
 import pyarrow as pa
@@ -15,13 +16,12 @@ from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
 from odradek.schemas._identity import Headers
-from odradek.spark_jobs.jobs.session import say
+from odradek.spark_jobs._driver.session import say
 from odradek.spark_jobs.schemas.apply import ERROR, spark_type
 from odradek.spark_jobs.tables import columns as c
-from odradek.spark_jobs.tables._change_events import CREATE, DELETE, PLACEHOLDER, TRUNCATE, EventReader
+from odradek.spark_jobs.tables._change_events import CREATE, DELETE, PLACEHOLDER, SNAPSHOT, TRUNCATE, EventReader
 from odradek.spark_jobs.tables._connect_columns import MAYBE_DOUBLE, Type, arrow_type
 from odradek.spark_jobs.tables._identities import ID, Keep, Keyed, Reading, State, collected, extended
-from odradek.spark_jobs.tables._unavailable import Version, origins
 from odradek.spark_jobs.tables._upsert import Matching, detached
 from odradek.spark_jobs.tables.decoding import DECODED, Group, undecoded
 from odradek.spark_jobs.tables.formats import Table
@@ -222,3 +222,60 @@ def _order(versions: pa.Table) -> list[int]:
             starts[identity, partition] = min(start, starts.get((identity, partition), start))
     ranks = [(each[0], not each[1], starts.get((each[0], each[2]), ()), each[2], each[3]) for each in rows]
     return sorted(range(len(rows)), key=ranks.__getitem__)
+
+
+class Version(NamedTuple):
+    """A stored row or an event."""
+
+    identity: str
+    op: str
+    position: str | None
+    unavailable: Collection[str]
+
+
+def origins(versions: Sequence[Version]) -> dict[str, list[int | None]]:
+    """For each column that a version lacks, the index of the version with each one's value; None if there is none.
+
+    The versions of one identity must be adjacent and in order.
+    """
+    previous = _previous(versions)
+    found: dict[str, list[int | None]] = {}
+    for name in {name for each in versions for name in each.unavailable}:
+        known: dict[int | None, int | None] = {None: None}
+        known |= {at: at for at, each in enumerate(versions) if name not in each.unavailable}
+        for start in range(len(versions)):
+            chain: list[int] = []
+            at: int | None = start
+            while at is not None and at not in known:
+                known[at] = None  # ends a cycle
+                chain.append(at)
+                at = previous[at]
+            known |= dict.fromkeys(chain, known[at])
+        found[name] = [known[at] for at in range(len(versions))]
+    return found
+
+
+def _previous(versions: Sequence[Version]) -> list[int | None]:
+    """The version that each one changes.
+
+    A change of the primary key is a delete and a create at the same position, so that create continues the deleted
+    row. A connector that restarts may send both again; the deleted row is then gone or newer than the change.
+    """
+    previous: list[int | None] = [None]
+    for at, (first, second) in enumerate(itertools.pairwise(versions)):
+        previous.append(at if first.identity == second.identity and first.op != DELETE else None)
+    deleted: dict[str, dict[str, int]] = {}
+    for each, old in zip(versions, previous, strict=False):
+        if each.op == DELETE and each.position and old is not None and not _is_from(versions[old], each.position):
+            deleted.setdefault(each.position, {}).setdefault(each.identity, old)
+    for at, each in enumerate(versions):
+        if each.op == CREATE:
+            own, rows = previous[at], list(deleted.get(each.position or "", {}).values())
+            is_repeated = own is not None and _is_from(versions[own], each.position)
+            previous[at] = rows[0] if len(rows) == 1 else own if is_repeated else None
+    return previous
+
+
+def _is_from(version: Version, position: str | None) -> bool:
+    """Whether a version is from that position or a later one. A snapshot's may be ahead of later changes."""
+    return bool(version.op != SNAPSHOT and version.position and position and version.position >= position)

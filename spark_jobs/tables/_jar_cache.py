@@ -16,7 +16,7 @@ from pathlib import Path
 
 import click
 
-from odradek.spark_jobs.jobs.session import say
+from odradek.spark_jobs._driver.session import say
 from odradek.spark_jobs.tables._repositories import REPOSITORY_VARIABLE, Repository, reason, repositories
 from odradek.spark_jobs.tables.checksums import SHA256
 

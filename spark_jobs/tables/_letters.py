@@ -22,20 +22,19 @@ from odradek.client.transaction import TransactionError
 from odradek.log.records.compression import Codec
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.spark_jobs import effectively_once as once
+from odradek.spark_jobs._driver.batches import await_open_transactions
+from odradek.spark_jobs._driver.session import say
 from odradek.spark_jobs.cluster import ClusterMetadata
 from odradek.spark_jobs.connection import connection_options
-from odradek.spark_jobs.jobs.batches import await_open_transactions
-from odradek.spark_jobs.jobs.session import say
 from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.position import Position
 from odradek.spark_jobs.producer import ProduceError
 from odradek.spark_jobs.schemas.apply import ERROR
 from odradek.spark_jobs.sink import write_once
-from odradek.spark_jobs.tables._ranges import log_edges, read_ranges, retained
+from odradek.spark_jobs.tables._progress import log_edges, read_ranges, retained
 from odradek.spark_jobs.worker import task
 from odradek.spark_jobs.write_options import WriteOptions
-from odradek.timer._pause import pause
-from odradek.timer.clock import SystemClock
+from odradek.timer.clock import SystemClock, pause
 
 REASON_CHARACTERS = 1000
 """A decoder's message may quote the value, so it is cut to this length."""

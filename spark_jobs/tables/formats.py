@@ -14,16 +14,15 @@ import click
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
-from odradek.spark_jobs.jobs.delta import has_commits, optimize, require_delta
-from odradek.spark_jobs.jobs.session import Files, class_is_there, is_connect
+from odradek.spark_jobs._driver.session import Files, class_is_there, is_connect
 from odradek.spark_jobs.position import Position
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._head import Head, delta_head, iceberg_head, marker
 from odradek.spark_jobs.tables._partitioning import Part, parse_levels, source_field
-from odradek.spark_jobs.tables._sql import assignments, configured, literal
 from odradek.spark_jobs.tables._upsert import BY_KEY, Matching, merge
+from odradek.spark_jobs.tables.delta import has_commits, optimize, require_delta
 from odradek.spark_jobs.tables.jars import ICEBERG, format_jars
-from odradek.spark_jobs.tables.sql import SUBSTITUTION, execute, quoted
+from odradek.spark_jobs.tables.sql import SUBSTITUTION, _assignments, _configured, _literal, execute, quoted
 
 MODE_PROPERTY = "odradek.mode"
 _OWN = "odradek."
@@ -156,11 +155,11 @@ class Table(ABC):
 
     def writing(self) -> AbstractContextManager[None]:
         """A block in which the session writes data files that every reader of the format accepts."""
-        return configured(self._spark, self._WRITE_SETTINGS)
+        return _configured(self._spark, self._WRITE_SETTINGS)
 
     def marked(self, position: Position, state: Mapping[str, Any]) -> AbstractContextManager[None]:
         """A block in which every commit of the session carries these offsets and this state."""
-        return configured(self._spark, {**self._WRITE_SETTINGS, self._MARKER_SETTING: marker(position, state)})
+        return _configured(self._spark, {**self._WRITE_SETTINGS, self._MARKER_SETTING: marker(position, state)})
 
     def add_columns(self, added: list[tuple[tuple[str, ...], Any]]) -> None:
         """Add columns and nested fields, given by path and type, in one commit."""
@@ -197,7 +196,7 @@ def _is_encoded(key: str) -> bool:
 
 
 def _stored(properties: Mapping[str, str]) -> str:
-    return assignments({key: value.encode().hex() if _is_encoded(key) else value for key, value in properties.items()})
+    return _assignments({key: value.encode().hex() if _is_encoded(key) else value for key, value in properties.items()})
 
 
 class DeltaTable(Table):
@@ -245,7 +244,7 @@ class DeltaTable(Table):
 
     def head(self) -> Head:
         def latest(limit: int) -> list[Any]:
-            with configured(self._spark, {SUBSTITUTION: "false"}):
+            with _configured(self._spark, {SUBSTITUTION: "false"}):
                 history = self._spark.sql(f"DESCRIBE HISTORY {self.name} LIMIT {limit}")
             restored = f.try_element_at("operationParameters", f.lit("timestamp")).try_cast("timestamp")
             times = [f.unix_millis("timestamp").alias("millis"), f.unix_millis(restored).alias("restored_millis")]
@@ -277,7 +276,7 @@ class DeltaTable(Table):
     def expire(self) -> None:
         # By default the listing has 10,000 tasks, however small the table is.
         tasks = self._spark.conf.get("spark.sql.shuffle.partitions")
-        with configured(self._spark, {"spark.sql.sources.parallelPartitionDiscovery.parallelism": tasks}):
+        with _configured(self._spark, {"spark.sql.sources.parallelPartitionDiscovery.parallelism": tasks}):
             execute(self._spark, f"VACUUM {self.name}")
 
     def _note_numbers(self) -> list[int]:
@@ -392,5 +391,5 @@ class IcebergTable(Table):
 
     def _call(self, procedure: str) -> Any:
         self._spark.catalog.refreshTable(self.name)  # the streaming query wrote through a catalog of its own
-        (row,) = execute(self._spark, f"CALL {self._catalog}.system.{procedure}(table => {literal(self.name)})")
+        (row,) = execute(self._spark, f"CALL {self._catalog}.system.{procedure}(table => {_literal(self.name)})")
         return row

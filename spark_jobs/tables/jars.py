@@ -12,7 +12,7 @@ import click
 
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.text_files import read_text
-from odradek.spark_jobs.jobs.session import Launch, pairs, remote_url
+from odradek.spark_jobs._driver.session import Launch, pairs, remote_url
 from odradek.spark_jobs.tables._jar_cache import local_jars
 from odradek.spark_jobs.tables._repositories import SPARK_REPOSITORIES, without_logins
 

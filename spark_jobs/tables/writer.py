@@ -9,8 +9,8 @@ from typing import Any
 import click
 from pyspark.sql import functions as f
 
-from odradek.spark_jobs.jobs.checkpoint import Checkpoint
-from odradek.spark_jobs.jobs.session import Files
+from odradek.spark_jobs._driver.checkpoint import Checkpoint
+from odradek.spark_jobs._driver.session import Files
 from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.position import Position
 from odradek.spark_jobs.schemas.apply import ERROR

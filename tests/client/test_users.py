@@ -2,13 +2,13 @@
 
 import pytest
 
+from odradek._compat.console_fetching import fetch
+from odradek._compat.pipeline import Pipeline
 from odradek.broker.console.api.produce import RecordProducer
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import LATEST, offsets
-from odradek.broker.console.records.fetching import fetch
 from odradek.cli.bench_produce import ProduceLoad
 from odradek.cli.consume import Reader
-from odradek.cli.pipeline import Pipeline
 from odradek.client.group_offsets import EARLIEST
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.produce import ProduceResponse

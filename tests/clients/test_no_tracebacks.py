@@ -20,7 +20,8 @@ import pytest
 
 from odradek import Cluster
 from odradek.cli import client
-from odradek.spark_jobs.jobs import JOBS, session
+from odradek.spark_jobs._driver import session
+from odradek.spark_jobs.jobs import JOBS
 from tests.support.cluster import HOST, python_environment
 from tests.support.commands import Done, run
 from tests.unit.cli.test_command_reference import COMMANDS

@@ -22,7 +22,7 @@ import json, sys
 from tests.spark.table_driver import SMALL
 from tests.spark.topics import fill
 from odradek.spark_jobs.jobs import archive, restore
-from odradek.spark_jobs.jobs.session import Launch
+from odradek.spark_jobs._driver.session import Launch
 
 bootstrap, topic, copy, path = sys.argv[1:]
 launch = archive.with_settings(Launch("local[2]", tuple(map("=".join, SMALL.items()))), path, "delta")

@@ -31,6 +31,7 @@ BELOW: dict[str, tuple[str, ...]] = {
     "odradek._registry": _LIBRARIES,
     "odradek.dev": _DAEMON,
     "odradek.cli": (*_DAEMON, "spark_jobs", "odradek._registry", "odradek.dev"),
+    "odradek._compat": (*_DAEMON, "odradek.cli"),
     "odradek.container": (*_DAEMON, "odradek.dev", "odradek.cli"),
     "odradek": (*_DAEMON, "odradek.dev", "odradek.cli"),
     "odradek.testing": (*_DAEMON, "odradek.dev", "odradek.container", "odradek"),
@@ -63,7 +64,7 @@ PRIVATE = {
     "broker/server.py: os._exit",
     "broker/watchdog.py: sys._current_frames",  # documented, despite its name
     "odradek/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
-    "spark_jobs/jobs/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
+    "spark_jobs/_driver/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
     "controller/zk/kazoo_handle.py: client._call",  # kazoo has no public call for a request of one's own
     # Nor does it have hooks in its connection loop.
     "controller/zk/kazoo_connection.py: client._connection",
@@ -155,6 +156,12 @@ class TestProduct:
     @pytest.mark.parametrize("package", ORDERS)
     def test_subpackages_import_in_one_direction(self, package: str) -> None:
         assert against_order(product(), package) == set()
+
+    def test_spark_jobs_build_on_tables_and_both_on_the_driver(self) -> None:
+        parts = ("spark_jobs._driver", "spark_jobs.tables", "spark_jobs.jobs")
+        ranks = {name: rank for name in product() for rank, part in enumerate(parts) if name.startswith(part)}
+        assert set(ranks.values()) == {0, 1, 2}
+        assert [name for name in ranks if any(ranks.get(to, 0) > ranks[name] for to in product()[name].imports)] == []
 
     def test_loggers_are_named_explicitly(self) -> None:
         """Logger names are public: they have no `odradek.` prefix, and stay when a module moves."""

@@ -7,7 +7,7 @@ from functools import lru_cache
 from struct import Struct
 from typing import Final, NamedTuple
 
-from odradek.broker.coordinator._batches import plain_batch
+from odradek.broker.coordinator.coordinator_log import _plain_batch
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.records import keys
 from odradek.broker.groups.records.values import offset_value
@@ -52,7 +52,7 @@ def offsets_batch(
             end = first[end_at:] + b"\0"  # no headers
         parts += start, delta, key, pack(index, middle, offset, epoch)[:width], end
     # The sequence 0 is what Kafka's coordinator writes in batches of offsets.
-    return plain_batch(b"".join(parts), len(offsets), now_ms, 0, codec)
+    return _plain_batch(b"".join(parts), len(offsets), now_ms, 0, codec)
 
 
 class _Layout(NamedTuple):

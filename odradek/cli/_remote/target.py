@@ -27,7 +27,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
-from odradek.timer._pause import pause
+from odradek.timer.clock import pause
 
 TIERED = "remote.storage.enable"
 _BATCH_LIMIT, _NO_BATCHES = "max.message.bytes", "0"

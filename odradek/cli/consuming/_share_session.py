@@ -14,8 +14,7 @@ from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ApiError
-from odradek.timer._pause import pause
-from odradek.timer.clock import Clock
+from odradek.timer.clock import Clock, pause
 
 _MAX_RECORDS = 500  # the default max.poll.records of Kafka's consumers
 _RETRY_MS = 200

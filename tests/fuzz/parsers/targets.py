@@ -9,6 +9,7 @@ from odradek.broker.security import kerberos_rules, principal_mapping
 from odradek.broker.telemetry.otlp import OtlpError
 from odradek.controller.zk.embedded.jute import JuteError
 from odradek.log.errors import CorruptCheckpointError, CorruptSnapshotError, LogError
+from odradek.network.java_regex.pattern import PatternError
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.sasl.jaas import JaasError
 from odradek.network.sasl.mechanism import SaslAuthenticationError, SaslError
@@ -17,7 +18,6 @@ from odradek.network.tls.certificates import CertificateError, distinguished_nam
 from odradek.network.tls.jks import JksError
 from odradek.spark_jobs.decode.decoder import CorruptBatchError
 from odradek.spark_jobs.schemas.framing import FrameError
-from odradek.spark_jobs.topic_pattern import PatternError
 from tests.fuzz.parsers import console, spark, stored, telemetry, texts, tls, wire
 from tests.fuzz.parsers.harness import Target
 from tests.fuzz.parsers.state_targets import STATE_TARGETS

@@ -7,9 +7,9 @@ from odradek.broker.security.kerberos_rules import PrincipalRules
 from odradek.broker.security.principal_mapping import PrincipalMapper
 from odradek.log.files.properties_text import parse_properties
 from odradek.log.java_values import parse_double, trim
+from odradek.network.java_regex.pattern import compile_java
 from odradek.network.sasl import jaas, scram
 from odradek.network.sasl.plain import PlainServer
-from odradek.spark_jobs.topic_pattern import compile_java
 
 _SASL_NOISE = [*",= \0\1\n\x7fé", "=2C", "=3D", "=2", "a" * 300]
 

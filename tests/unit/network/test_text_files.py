@@ -16,7 +16,7 @@ from odradek.network.sasl.jaas import parse_single
 from odradek.network.sasl.java_options import JaasFile
 from odradek.network.text_files import TextError, decode, read_text
 from odradek.schemas.registry import FolderRegistry
-from odradek.spark_jobs.jobs.session import security_options
+from odradek.spark_jobs._driver.session import security_options
 from tests.support.cluster import ROOT
 
 INPUTS = ROOT / "tests/golden/inputs"

@@ -18,7 +18,7 @@ from odradek.schemas.errors import RecordError
 from odradek.schemas.registry import open_registry
 from odradek.spark_jobs.tables._change_events import PLACEHOLDER, EventReader
 from odradek.spark_jobs.tables._connect_columns import arrow_type
-from odradek.spark_jobs.tables._unavailable import Version, origins
+from odradek.spark_jobs.tables._debezium import Version, origins
 from tests.support.schema_registries import folder, framed
 
 CAPTURED = json.loads(Path(__file__).with_name("debezium_events.json").read_text())

@@ -3,8 +3,8 @@
 import click
 import pytest
 
+from odradek.spark_jobs._driver.batches import reported_errors
 from odradek.spark_jobs.cluster import SubscriptionError
-from odradek.spark_jobs.jobs.batches import reported_errors
 
 
 def test_a_topic_that_the_driver_cannot_read_is_named():

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from odradek.spark_jobs.jobs.isolation import committed_by_default
+from odradek.spark_jobs._driver.isolation import committed_by_default
 from odradek.spark_jobs.mirror.tails import record_ends
 from odradek.spark_jobs.options import ReadOptions
 

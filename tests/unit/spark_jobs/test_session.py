@@ -9,9 +9,9 @@ import click
 import pytest
 from click.testing import CliRunner
 
+from odradek.spark_jobs._driver.session import SHORT_LIVED, kafka_options, launch_settings
 from odradek.spark_jobs.connection import BOOTSTRAP
 from odradek.spark_jobs.jobs import RUNNING_CLUSTER
-from odradek.spark_jobs.jobs.session import SHORT_LIVED, kafka_options, launch_settings
 
 
 @click.command()

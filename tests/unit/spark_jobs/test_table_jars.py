@@ -6,8 +6,8 @@ import click
 import pytest
 from click.testing import CliRunner
 
+from odradek.spark_jobs._driver.session import Launch, pairs
 from odradek.spark_jobs.jobs import archive, table
-from odradek.spark_jobs.jobs.session import Launch, pairs
 from odradek.spark_jobs.tables import download, jars
 from odradek.spark_jobs.tables.checksums import SHA256
 

@@ -7,9 +7,10 @@ from itertools import islice
 import msgpack
 import pytest
 
+from odradek._compat import console_fetching as fetching
 from odradek.broker.console.access import Problem
 from odradek.broker.console.api.question import Question
-from odradek.broker.console.records import _budget, _scan, browse, fetching
+from odradek.broker.console.records import _budget, _scan, browse
 from odradek.broker.console.records._budget import MIB, Budget
 from odradek.broker.console.records._originals import Originals
 from odradek.log.records.compression import Codec

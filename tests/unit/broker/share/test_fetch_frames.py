@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from odradek.broker.coordinator._batches import plain_batch
-from odradek.broker.share._fetch_frames import encode_success
+from odradek.broker.api.share_fetch import _encode_success
+from odradek.broker.coordinator.coordinator_log import _plain_batch
 from odradek.broker.share.share_partition import Acquired
 from odradek.log.records.batch import NO_SEQUENCE
 from odradek.log.records.record import BatchBuilder, encode_record
@@ -50,11 +50,11 @@ def test_a_response_without_errors_equals_the_codec(version):
             for topic_id, partitions in topics
         ]
         expected = encode_response(header, ShareFetchResponse(acquisition_lock_timeout_ms=30_000, responses=responses))
-        assert b"".join(encode_success(77, 30_000, topics)) == expected
+        assert b"".join(_encode_success(77, 30_000, topics)) == expected
 
 
 @pytest.mark.parametrize("value", [None, b"value"])
 def test_a_batch_of_share_state_equals_the_general_builder(value):
     builder = BatchBuilder()
     builder.append(1_234, b"key", value)
-    assert plain_batch(encode_record(0, 0, b"key", value), 1, 1_234, NO_SEQUENCE) == builder.build()
+    assert _plain_batch(encode_record(0, 0, b"key", value), 1, 1_234, NO_SEQUENCE) == builder.build()

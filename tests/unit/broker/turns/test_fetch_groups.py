@@ -2,6 +2,7 @@
 
 import pytest
 
+from odradek._compat.fetch_shapes import FetchShape
 from odradek.broker.api.fetch import consumer_params, respond_to_consumer
 from odradek.broker.fetching.fetch_contexts import SessionlessContext
 from odradek.broker.fetching.fetch_session import PartitionKey
@@ -9,7 +10,6 @@ from odradek.broker.replication import partition_reads
 from odradek.broker.replication.results import FetchPartitionData
 from odradek.broker.turns import fetch as fetch_groups
 from odradek.broker.turns.calls import call_of
-from odradek.broker.turns.fetch_shapes import FetchShape
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode

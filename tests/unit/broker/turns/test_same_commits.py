@@ -8,6 +8,7 @@ from threading import get_ident
 
 import pytest
 
+from odradek._compat.commit_shapes import CommitShape
 from odradek.broker.api.offset_commit import uniform_result
 from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
@@ -17,7 +18,6 @@ from odradek.broker.requests._commit_frames import from_message, parse_commit
 from odradek.broker.requests._commits import Commits
 from odradek.broker.security.acls import ALLOW, LITERAL, PREFIXED, Binding, Entry, Pattern
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.broker.turns.commit_shapes import CommitShape
 from odradek.log.records.record import BatchBuilder
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import API

@@ -10,8 +10,8 @@ from typing import Any
 
 import click
 
-from odradek.spark_jobs.jobs.checkpoint import Checkpoint
-from odradek.spark_jobs.jobs.session import Files, class_is_there, is_connect
+from odradek.spark_jobs._driver.checkpoint import Checkpoint
+from odradek.spark_jobs._driver.session import Files, class_is_there, is_connect
 from odradek.spark_jobs.tables.jars import DELTA, DELTA_SETTINGS, format_jars
 from odradek.spark_jobs.tables.sql import execute, quoted
 

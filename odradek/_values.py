@@ -1,11 +1,22 @@
-"""`SchemaRegistry`: what clients need to use the registry of a `Cluster`."""
+"""The values that a `Cluster` returns: its records, and what clients need to use its schema registry."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from odradek.errors import ClusterError
+
+
+class Record(NamedTuple):
+    """A stored record. `timestamp` is in milliseconds since the epoch."""
+
+    value: bytes | None
+    key: bytes | None
+    headers: tuple[tuple[str, bytes | None], ...]
+    partition: int
+    offset: int
+    timestamp: int
 
 
 class SchemaRegistry:

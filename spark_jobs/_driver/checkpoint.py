@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import uuid
 
-from odradek.spark_jobs.jobs.session import Files
+from odradek.spark_jobs._driver.session import Files
 from odradek.spark_jobs.options import Partition
 from odradek.spark_jobs.position import Position
 

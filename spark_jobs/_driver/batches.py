@@ -12,14 +12,13 @@ from typing import Any
 
 import click
 
+from odradek.spark_jobs._driver.checkpoint import Checkpoint
+from odradek.spark_jobs._driver.isolation import committed_by_default
+from odradek.spark_jobs._driver.session import Files, is_connect, say
 from odradek.spark_jobs.cluster import ClusterMetadata, SubscriptionError
-from odradek.spark_jobs.jobs.checkpoint import Checkpoint
-from odradek.spark_jobs.jobs.isolation import committed_by_default
-from odradek.spark_jobs.jobs.session import Files, is_connect, say
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import LATEST, Partition, ReadOptions
-from odradek.timer._pause import pause
-from odradek.timer.clock import SystemClock
+from odradek.timer.clock import SystemClock, pause
 
 Write = Callable[[Any, int], Mapping[str, int]]
 """Writes a micro-batch unless it was written before, and returns counts. Spark Connect pickles it."""

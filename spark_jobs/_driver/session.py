@@ -17,9 +17,9 @@ from odradek.log.files.properties_text import parse_properties
 from odradek.network.client.cluster_client import parse_bootstrap
 from odradek.network.client.librdkafka_keys import parse_client_file, with_java_keys
 from odradek.network.text_files import read_text
+from odradek.spark_jobs._driver import RUNNING_CLUSTER, require_spark
+from odradek.spark_jobs._driver.connect_files import ConnectFiles
 from odradek.spark_jobs.connection import BOOTSTRAP, SECURITY_KEYS
-from odradek.spark_jobs.jobs import RUNNING_CLUSTER, require_spark
-from odradek.spark_jobs.jobs.connect_files import ConnectFiles
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.package import python_with_folder
 
@@ -29,6 +29,10 @@ _COMMAND_CONFIG = "odradek.command-config"
 SHORT_LIVED = {"spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC", "spark.ui.enabled": "false"}
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+_SPLIT_BYTES = "odradek.remote.split.bytes"
+_SPLITTING = ("minpartitions", "maxrecordsperpartition", _SPLIT_BYTES)
+"""The options that these jobs refuse."""
 
 
 class Launch(NamedTuple):
@@ -338,3 +342,9 @@ class Files:
             return str(self._jvm.org.apache.commons.io.IOUtils.toString(stream, "UTF-8"))
         finally:
             stream.close()
+
+
+def _unsplit(options: Mapping[str, str]) -> dict[str, str]:
+    """The source's options, without the splitting that a store brings by default."""
+    has_store = any(name.lower() == "odradek.remote.store" for name in options)
+    return {**options, _SPLIT_BYTES: "0"} if has_store else dict(options)
