@@ -6,7 +6,7 @@ version 13 on. Followers read to the log end and may only ask the leader; consum
 read_committed, to the last stable offset, and from version 11 on may ask any replica. Below the local log start
 offset of a tiered topic, consumers are served from the remote store, and wait up to `remote.fetch.max.wait.ms` for it.
 
-The steps are in `_fetch_groups`, which the event loop calls with many requests and `handle` with one.
+The steps are in `broker.requests._fetch`. The event loop runs them for many requests, and `handle` for one.
 
 Versions: 1 throttle time; 2 record format 1; 3 max_bytes of the whole answer, in the order of the request (KIP-74);
 4 record format 2, isolation level, last stable offset and aborted transactions; 5 log start offsets;
@@ -19,14 +19,14 @@ directory id; 18 the replica's high watermark, which only KRaft's metadata log u
 
 from __future__ import annotations
 
-from odradek.broker.api._fetch_groups import ANY_CLIENT, params_of, serve
-from odradek.broker.api._fetch_groups import CONSUMER_METRICS as CONSUMER_METRICS
-from odradek.broker.api._fetch_responses import Responses
-from odradek.broker.api._fetch_responses import partition_answer as partition_answer
-from odradek.broker.fetching._parsing import of_message
 from odradek.broker.fetching.fetch_contexts import FetchContext
 from odradek.broker.fetching.fetch_session import PartitionKey
 from odradek.broker.replication.results import ClientMetadata, FetchParams, LogReadResult
+from odradek.broker.requests._fetch.admission import ANY_CLIENT, params_of, serve
+from odradek.broker.requests._fetch.admission import CONSUMER_METRICS as CONSUMER_METRICS
+from odradek.broker.requests._fetch.responses import Member, Responses
+from odradek.broker.requests._fetch.responses import partition_answer as partition_answer
+from odradek.broker.requests._fetch.wire import of_message
 from odradek.broker.requests.registry import Call, api
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.api import ApiKey
@@ -68,5 +68,5 @@ def respond_to_consumer(
 ) -> None:
     """Respond to a fetch of one partition."""
     responses = Responses(call.broker, call.version, -1, False)
-    responses.members.append((call.raw, call if call.has_quotas else None, context, [context.cached_of(key)], []))
+    responses.members.append(Member(call.raw, call if call.has_quotas else None, context, [context.cached_of(key)], []))
     responses.respond([(tp, result)])

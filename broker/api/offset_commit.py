@@ -1,7 +1,7 @@
 """OffsetCommit (key 8, versions 0-10): store a group's offsets.
 
 Answered when `__consumer_offsets` has them with the required acknowledgements. Version 0 keeps them in ZooKeeper.
-The rules are in `broker.requests._commits`; a request that reaches this handler is a group of one.
+The steps are in `broker.requests._offset_commit`; a request that reaches this handler is a group of one.
 
 Versions: 1 Kafka keeps the offsets, the member, its generation, and a timestamp a partition; 2 a retention time;
 3 throttle time; 4 a throttled client waits by itself (KIP-219); 5 no retention time any more (KIP-211); 6 leader epochs
@@ -11,8 +11,9 @@ Versions: 1 Kafka keeps the offsets, the member, its generation, and a timestamp
 
 from __future__ import annotations
 
-from odradek.broker.requests._commit_frames import FIRST_VERSION_WITH_TOPIC_IDS, from_message
-from odradek.broker.requests._commits import Commits, response_of, topic_result
+from odradek.broker.requests._offset_commit.responses import response_of, topic_result
+from odradek.broker.requests._offset_commit.storing import Commits
+from odradek.broker.requests._offset_commit.wire import FIRST_VERSION_WITH_TOPIC_IDS, from_message
 from odradek.broker.requests.group_checks import partitions_of
 from odradek.broker.requests.registry import Call, api
 from odradek.network.protocol.api import ApiKey
@@ -36,7 +37,7 @@ def _error_form(call: Call[OffsetCommitRequest], code: ErrorCode, message: str |
 def handle(call: Call[OffsetCommitRequest]) -> None:
     commits = Commits(call.broker)
     parsed = from_message(call.request, call.version)
-    commits.add(call, parsed, call.broker.group_coordinator.owned.partition_of(parsed[0].group_id))
+    commits.add(call, parsed, call.broker.group_coordinator.owned.partition_of(parsed.committer.group_id))
     commits.store()
     commits.respond()
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from struct import Struct
 from typing import Final
 
-from odradek.broker.api._fetch_groups import serve
-from odradek.broker.api._fetch_responses import MAX_COPIES_BYTES as MAX_COPIES_BYTES
-from odradek.broker.fetching._encoding import MAX_COPIED_BYTES as MAX_COPIED_BYTES
-from odradek.broker.fetching._parsing import Asked, Parsed, of_message, parse, session_position
 from odradek.broker.fetching.fetch_session import FINAL_EPOCH
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_OF_MAGIC_2
 from odradek.broker.requests._failures import fail_request
+from odradek.broker.requests._fetch.admission import serve
+from odradek.broker.requests._fetch.responses import MAX_COPIES_BYTES as MAX_COPIES_BYTES
+from odradek.broker.requests._fetch.wire import MAX_COPIED_BYTES as MAX_COPIED_BYTES
+from odradek.broker.requests._fetch.wire import Asked, Parsed, of_message, parse, session_position
 from odradek.broker.requests.context import BrokerContext
 from odradek.network.protocol.api import API, ApiKey
 from odradek.network.server.request import Request

@@ -1,4 +1,4 @@
-"""A turn's OffsetCommit requests, on the event loop. The rules are in `broker.requests._commits`.
+"""A turn's OffsetCommit requests, on the event loop. The steps are in `broker.requests._offset_commit`.
 
 A request is left to the handler pool only for its cost: it is large, it waits for ZooKeeper (version 0) or for its
 group's lock, or its append may wait for the disk.
@@ -9,9 +9,9 @@ from __future__ import annotations
 from typing import Final
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, partition_for
-from odradek.broker.requests._commit_frames import parse_commit
-from odradek.broker.requests._commits import Commits
 from odradek.broker.requests._failures import fail_request
+from odradek.broker.requests._offset_commit.storing import Commits
+from odradek.broker.requests._offset_commit.wire import parse_commit
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import _is_group_busy
 from odradek.broker.requests.quota_call import QuotaCall
@@ -45,7 +45,7 @@ class OffsetCommitGroups:
                 continue
             try:
                 parsed = parse_commit(request)
-                group_id = parsed[0][0]
+                group_id = parsed.committer.group_id
                 partition = partition_for(group_id, partitions)
                 log = log_of(OFFSETS_TOPIC, partition)
                 if (

@@ -1,6 +1,6 @@
 """What a consumer repeats from one OffsetCommit request to the next: everything but the offsets.
 
-The broker does not use this view of `broker.requests._commit_frames`; it remains for programs that import it.
+The broker does not use this view of `broker.requests._offset_commit.wire`; it remains for programs that import it.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from odradek.broker.api.offset_commit import uniform_result
-from odradek.broker.requests._commit_frames import (
+from odradek.broker.requests._offset_commit.wire import (
     FIRST_VERSION_WITH_TOPIC_IDS,
     ParsedCommit,
     from_message,

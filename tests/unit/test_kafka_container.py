@@ -12,8 +12,8 @@ from testcontainers.core.wait_strategies import ExecWaitStrategy
 from odradek import ClusterError, testing
 from odradek.container.layout import Layout
 from odradek.container.plan import Plan
-from odradek.container.planning import _join_lines
 from odradek.container.settings import apply_variables
+from odradek.container.variables import _join_lines
 from odradek.testing import KafkaContainer
 from tests.support.paths import ROOT
 

@@ -77,7 +77,7 @@ class OffsetService:
         groups: dict[str, GroupBase] = {}
         admitted, refused, staged = [], [], []
         for commit in commits:
-            group_id = commit[0][0]
+            group_id = commit[0].group_id
             if group_id not in groups:
                 group = self._owned.served(partition, group_id)
                 if group is None or not isinstance(group, GroupBase):
@@ -92,7 +92,7 @@ class OffsetService:
         try:
             for commit in admitted:
                 committer, offsets, callback = commit
-                group = groups[committer[0]]
+                group = groups[committer.group_id]
                 try:
                     error = group.commit_error(committer)
                     if error and not (

@@ -6,10 +6,18 @@ from random import Random
 import pytest
 
 from odradek.broker.api.fetch import partition_answer
-from odradek.broker.fetching._encoding import FIRST_ENCODED_VERSION, encode_topics, frame_start
-from odradek.broker.fetching._parsing import FIRST_PARSED_VERSION, Asked, of_message, parse, session_position
 from odradek.broker.fetching.fetch_session import CachedPartition, PartitionKey
 from odradek.broker.replication.results import EpochEndOffset, LogReadResult
+from odradek.broker.requests._fetch.wire import (
+    FIRST_ENCODED_VERSION,
+    FIRST_PARSED_VERSION,
+    Asked,
+    encode_topics,
+    frame_start,
+    of_message,
+    parse,
+    session_position,
+)
 from odradek.log.files.file_range import LogFileRange, OpenFile
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.topic_partition import TopicPartition

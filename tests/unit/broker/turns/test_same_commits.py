@@ -14,8 +14,8 @@ from odradek.broker.groups.classic.group import ClassicGroup
 from odradek.broker.groups.offsets.group_offsets import OffsetAndMetadata
 from odradek.broker.groups.records import keys, values, writer
 from odradek.broker.groups.records.offset_batches import offsets_batch
-from odradek.broker.requests._commit_frames import from_message, parse_commit
-from odradek.broker.requests._commits import Commits
+from odradek.broker.requests._offset_commit.storing import Commits
+from odradek.broker.requests._offset_commit.wire import from_message, parse_commit
 from odradek.broker.security.acls import ALLOW, LITERAL, PREFIXED, Binding, Entry, Pattern
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.records.record import BatchBuilder

@@ -12,7 +12,7 @@ from functools import lru_cache
 from itertools import repeat
 from struct import Struct
 from struct import error as StructError
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from odradek.broker.groups.offsets.committer import Committer
 from odradek.network.protocol.errors import ProtocolError
@@ -23,16 +23,11 @@ FIRST_VERSION_WITH_TOPIC_IDS: Final = 10
 
 Topic = tuple[Any, Sequence[int], Sequence[int], Iterable[int], Iterable[str], Iterable[int]]
 """The name (from version 10 the id), and the partitions' indexes, offsets, leader epochs, metadata and timestamps."""
-ParsedCommit = tuple[Committer, int, list[Topic], bytes | None]
-"""The committer, the retention time, the topics, and the response without errors from the correlation id's end on.
-
-The response is None if the codec has to encode it.
-"""
-
 _Rows = Callable[[bytes], Iterator[tuple[Any, ...]]]
 
 _FLEXIBLE: Final = OffsetCommitRequest.FLEXIBLE_VERSION
 _MAX_CACHED_BYTES: Final = 512
+_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
 _ABSENT: Final = repeat(-1)
 _INT16: Final = Struct(">h").unpack_from
 _UINT16: Final = Struct(">H").unpack_from
@@ -42,6 +37,14 @@ _FLEXIBLE_RESULT: Final = Struct(">i3x").pack
 _NO_METADATA: Final = repeat("")
 _EMPTY: Final = {False: (b"\0\0", b"\xff\xff"), True: (b"\1\0", b"\0\0")}
 """The end of a partition whose metadata is empty or null, by whether the version is flexible."""
+
+
+class ParsedCommit(NamedTuple):
+    committer: Committer
+    retention_ms: int
+    topics: list[Topic]
+    response: bytes | None
+    """The response without errors, from the correlation id's end on; None if the codec has to encode it."""
 
 
 class _IrregularError(Exception):
@@ -69,7 +72,8 @@ def from_message(message: OffsetCommitRequest, version: int) -> ParsedCommit:
         message.generation_id_or_member_epoch,
         knows_epochs=version >= 9,
     )
-    return committer, message.retention_time_ms, [_columns(topic, version) for topic in message.topics], None
+    topics = [_columns(topic, version) for topic in message.topics]
+    return ParsedCommit(committer, message.retention_time_ms, topics, None)
 
 
 def _columns(topic: OffsetCommitRequestTopic, version: int) -> Topic:
@@ -120,7 +124,7 @@ def _unpack_flexible(frame: bytes, start: int, version: int) -> ParsedCommit:
         count, end = count - 1, end + 1
     if frame[end] or (len(topics) > 1 and _repeats_a_topic(topics)):
         raise _IrregularError
-    return committer, -1, topics, response + b"\0"
+    return _new(ParsedCommit, (committer, -1, topics, response + b"\0"))
 
 
 def _unpack_classic(frame: bytes, start: int, version: int) -> ParsedCommit:
@@ -149,7 +153,7 @@ def _unpack_classic(frame: bytes, start: int, version: int) -> ParsedCommit:
         count -= 1
     if len(topics) > 1 and _repeats_a_topic(topics):
         raise _IrregularError
-    return committer, retention_ms, topics, response
+    return _new(ParsedCommit, (committer, retention_ms, topics, response))
 
 
 @lru_cache(maxsize=8192)
@@ -159,7 +163,8 @@ def _committer(start: bytes, version: int) -> tuple[Committer, int]:
     message, end = OffsetCommitRequest.decode_from(body, 0, version)
     if end != len(body) or message.topics or message.unknown_tags:
         raise _IrregularError
-    return from_message(message, version)[:2]
+    parsed = from_message(message, version)
+    return parsed.committer, parsed.retention_ms
 
 
 @lru_cache(maxsize=256)

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from odradek.broker.fetching._encoding import FIRST_ENCODED_VERSION, encode_topics, frame_start
 from odradek.broker.fetching.fetch_contexts import FetchContext
 from odradek.broker.fetching.fetch_session import CachedPartition, Outcome, result_of
 from odradek.broker.fetching.old_consumers import FIRST_VERSION_WITH_ZSTD, convert_answer, to_convert, withhold
 from odradek.broker.replication.results import LogReadResult
 from odradek.broker.requests._failures import fail_request
+from odradek.broker.requests._fetch.wire import FIRST_ENCODED_VERSION, encode_topics, frame_start
 from odradek.broker.requests.leader_hints import current_leader, endpoints
 from odradek.broker.requests.registry import Call
 from odradek.log.files.file_range import LogFileRange, MemoryRange
@@ -47,8 +47,17 @@ _REFUSED_PAUSE_MS: Final = 100
 _LEADER_HINT_ERRORS: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
 Results = list[tuple[TopicPartition, LogReadResult]]
-Member = tuple[Request, "Call[Any] | None", FetchContext, Sequence[CachedPartition], Sequence[Outcome]]
-"""A request, its call if a quota may apply, its context, the partitions that are read, and the refused ones."""
+
+
+class Member(NamedTuple):
+    """One of the requests that share a read."""
+
+    request: Request
+    call: Call[Any] | None
+    """None unless a quota may apply."""
+    context: FetchContext
+    readable: Sequence[CachedPartition]
+    refused: Sequence[Outcome]
 
 
 class Responses:
@@ -83,25 +92,24 @@ class Responses:
         is_old = self.version < FIRST_VERSION_WITH_ZSTD and self.replica_id < 0
         for member in self.members:
             try:
-                outcomes = member[2].news(member[3], results)
-                if member[4]:
-                    outcomes = [*member[4], *outcomes]
+                outcomes = member.context.news(member.readable, results)
+                if member.refused:
+                    outcomes = [*member.refused, *outcomes]
                 if not is_old or not self._converts(member, outcomes):
                     self._respond(member, outcomes)
             except Exception as error:
-                fail_request(member[0], self._broker, error)
+                fail_request(member.request, self._broker, error)
         self._flush()
         for _, result in results:
             if result.size:
                 result.release()
 
     def _respond(self, member: Member, outcomes: list[Outcome]) -> None:
-        request, call, context, _, _ = member
-        if call is not None and self._is_withheld(call, member, outcomes):
+        if member.call is not None and self._is_withheld(member.call, member, outcomes):
             return
-        error, session_id, sent = context.settle(outcomes)
-        if error or not self._send_encoded(request, session_id, sent):
-            self._send_message(call or plain_call(request, self._broker), error, session_id, sent)
+        error, session_id, sent = member.context.settle(outcomes)
+        if error or not self._send_encoded(member.request, session_id, sent):
+            self._send_message(member.call or plain_call(member.request, self._broker), error, session_id, sent)
 
     def _is_withheld(self, call: Call[Any], member: Member, outcomes: list[Outcome]) -> bool:
         """Whether a consumer got an empty response because of its quota. Partitions that its session leaves out count
@@ -109,10 +117,12 @@ class Responses:
         if self.exempt:
             call.exempt()
             return False
-        size = sum(result.size for _, result in outcomes) + _PARTITION_BYTES * (len(member[3]) + len(member[4]))
+        size = sum(result.size for _, result in outcomes) + _PARTITION_BYTES * (
+            len(member.readable) + len(member.refused)
+        )
         if not call.withholds(_RESPONSE_BYTES + size):
             return False
-        call.respond(FetchResponse(session_id=member[2].throttled()))
+        call.respond(FetchResponse(session_id=member.context.throttled()))
         return True
 
     def _send_encoded(self, request: Request, session_id: int, sent: Sequence[Outcome]) -> bool:
@@ -191,7 +201,7 @@ class Responses:
 
     def _converts(self, member: Member, outcomes: list[Outcome]) -> bool:
         """Replace what the consumer cannot have by errors. True if the response follows a conversion of records."""
-        request, manager = member[0], self._broker.replica_manager
+        request, manager = member.request, self._broker.replica_manager
         answers: dict[int, PartitionData] = {}
         unconverted = []
         for index, (cached, result) in enumerate(outcomes):
@@ -210,13 +220,13 @@ class Responses:
         if not unconverted:
             _release(answers)
             return False
-        call = member[1] or plain_call(request, self._broker)
+        call = member.call or plain_call(request, self._broker)
 
         def respond(pause_ms: int = 0) -> None:
             for index, answer in answers.items():
                 outcomes[index] = outcomes[index][0], result_of(answer)
             if not call.has_quotas or not self._is_withheld(call, member, outcomes):
-                self._send_message(call, *member[2].settle(outcomes), pause_ms)
+                self._send_message(call, *member.context.settle(outcomes), pause_ms)
             _release(answers)
 
         def give_up(_: Exception | None = None) -> None:

@@ -10,12 +10,13 @@ from collections.abc import Sequence
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
-from odradek.broker.api._fetch_responses import Responses, Results, plain_call
-from odradek.broker.fetching._parsing import Asked, Parsed
-from odradek.broker.fetching.fetch_contexts import FetchContext, FollowerContext
+from odradek.broker.fetching.fetch_contexts import FetchContext
 from odradek.broker.fetching.fetch_session import CachedPartition, Outcome
 from odradek.broker.replication.results import ClientMetadata, FetchEntry, FetchParams, LogReadResult
 from odradek.broker.requests._failures import fail_request
+from odradek.broker.requests._fetch.reading import Read
+from odradek.broker.requests._fetch.responses import Member, plain_call
+from odradek.broker.requests._fetch.wire import Asked, Parsed
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.log.partition.fetch_data import FetchIsolation
@@ -33,6 +34,7 @@ _FOLLOWER_METRICS = ("FetchFollower", "Fetch")
 ANY_CLIENT = ClientMetadata("", "", "", "", "")
 _FETCH: Final = int(ApiKey.FETCH)
 _ENTRY: Final = attrgetter("entry")
+_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
 _LOG_END, _HIGH_WATERMARK, _TXN_COMMITTED = FetchIsolation
 
 
@@ -42,9 +44,9 @@ def serve(
     """Respond to each request, now or after its wait. An exception fails only the requests that it concerns."""
     sessions, resolve, checks = broker.fetch_manager, snapshot.topic_names.get, not broker.authorizer.allows_everything
     selects, max_bytes, shares = broker.replica_manager.selects_replicas, broker.fetch_max_bytes, len(requests) > 1
-    began_ns = requests[0][0].responder.now_ns() if has_quotas else 0
-    reads: list[_Read] = []
-    latest: dict[tuple[Any, ...], _Read] = {}
+    began_ns = _now_ns(requests) if has_quotas else 0
+    reads: list[Read] = []
+    latest: dict[tuple[Any, ...], Read] = {}
     for request, (asked, session_id, epoch) in requests:
         try:
             is_follower, connection = asked.replica_id >= 0, request.connection
@@ -71,22 +73,27 @@ def serve(
                 read = latest.get(key)
                 # Without an authorizer, what one consumer may read every consumer may.
                 if read is not None and not checks and read.entries == [*map(_ENTRY, readable)]:
-                    read.members.append((request, call, context, readable, ()))
+                    read.members.append(_new(Member, (request, call, context, readable, ())))
                     continue
             readable, entries, refused = _admit(
                 broker, snapshot, request, context, is_follower, checks and not is_broker
             )
             if read is None or read.entries != entries:
-                read = _Read(broker, params_of(asked, limit, client or ANY_CLIENT), entries, is_broker)
+                read = Read(broker, params_of(asked, limit, client or ANY_CLIENT), entries, is_broker)
                 reads.append(read)
                 if key is not None:
                     latest[key] = read
-            read.members.append((request, call, context, readable, refused))
+            read.members.append(_new(Member, (request, call, context, readable, refused)))
         except Exception as error:
             fail_request(request, broker, error)
-    share_ns = (requests[0][0].responder.now_ns() - began_ns) // len(requests) if has_quotas else None
+    share_ns = (_now_ns(requests) - began_ns) // len(requests) if has_quotas else None
     for read in reads:
         read.start(share_ns)
+
+
+def _now_ns(requests: Sequence[tuple[Request, Parsed]]) -> int:
+    first, _ = requests[0]
+    return first.responder.now_ns()
 
 
 def _admit(
@@ -130,81 +137,6 @@ def _admit(
         else:
             refused.append((cached, LogReadResult(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)))
     return readable, entries, refused
-
-
-class _Read(Responses):
-    """One read of some partitions, with its wait, and the requests that share it."""
-
-    __slots__ = ("_has_waited", "_is_done", "_params", "entries")
-
-    def __init__(self, broker: BrokerContext, params: FetchParams, entries: list[FetchEntry], exempt: bool) -> None:
-        Responses.__init__(self, broker, params.version, params.replica_id, exempt)
-        self._params = params
-        self._has_waited = self._is_done = False
-        self.entries = entries
-
-    def start(self, share_ns: int | None) -> None:
-        """With quotas, `share_ns` is the time that each request has taken so far."""
-        members, manager = self.members, self._broker.replica_manager
-        first, _, context, readable, _ = members[0]
-        if share_ns is not None:
-            began_ns = first.responder.now_ns() - share_ns
-            for member in members:
-                member[0].dequeued_ns = member[0].dequeued_ns or began_ns
-        try:
-            if type(context) is FollowerContext:
-                context.sweep(manager.partitions.slots, manager.metrics.fetch_requested)
-                if self.entries or context.has_resting:
-                    manager.fetch_messages(self._params, self.entries, self._on_results, context)
-                else:
-                    self._on_results([])
-            else:
-                earlier = [cached.earlier for cached in readable] if self.replica_id < 0 else None
-                manager.fetch_messages(self._params, self.entries, self._on_results, None, earlier)
-        except Exception as error:
-            if not self._is_done:
-                self._fail(error)
-        if not self._is_done:
-            self._has_waited = True
-            self._end_local_time(members)
-
-    def _on_results(self, results: Results) -> None:
-        self._is_done = True
-        try:
-            self._complete(results)
-        except Exception as error:
-            self._fail(error)
-            return
-        self.respond(results)
-        self.members = []  # the purgatory may list the completed fetch for a while
-
-    def _fail(self, error: Exception) -> None:
-        for member in self.members:
-            fail_request(member[0], self._broker, error)
-
-    def _complete(self, results: Results) -> None:
-        members, manager = self.members, self._broker.replica_manager
-        request, call, context, readable, refused = members[0]
-        if type(context) is FollowerContext:
-            # What has woken while the fetch waited comes last, with what the others left of the response's bytes.
-            woken = context.woken_partitions()
-            if woken:
-                members[0] = (request, call, context, [*readable, *woken], refused)
-                more = [cached.entry for cached in woken if cached.entry]
-                size = sum([result.size for _, result in results])
-                results += manager.read_from_log(self._params, more, update_followers=False, read_before=size)
-            context.slots = manager.partitions.slots
-        elif len(members) > 1:
-            # The reads that the others were spared count as in Kafka.
-            manager.metrics.partitions_read(self.entries, (len(members) - 1) * (2 if self._has_waited else 1))
-            if call is not None:
-                self._end_local_time(members)
-
-    @staticmethod
-    def _end_local_time(members: Sequence[tuple[Any, ...]]) -> None:
-        now = members[0][0].responder.now_ns()
-        for member in members:
-            member[0].local_done_ns = member[0].local_done_ns or now
 
 
 def _client_of(request: Request, asked: Asked) -> ClientMetadata:

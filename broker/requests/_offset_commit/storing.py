@@ -5,39 +5,27 @@ Every request keeps its own batch, checks and errors.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from itertools import chain
-from struct import Struct
 from threading import get_ident
 from typing import Any, Final
 
 from odradek.broker.groups.offsets.commits import Commit, Offsets, Results
 from odradek.broker.groups.offsets.group_offsets import OffsetWithTopicId
 from odradek.broker.groups.offsets.zookeeper import commit_to_zookeeper
-from odradek.broker.requests._commit_frames import FIRST_VERSION_WITH_TOPIC_IDS, ParsedCommit
 from odradek.broker.requests._failures import fail_request
+from odradek.broker.requests._offset_commit.responses import Reply, send, topic_result
+from odradek.broker.requests._offset_commit.wire import FIRST_VERSION_WITH_TOPIC_IDS, ParsedCommit
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.group_checks import by_topic, commit_errors, require_group, require_static_members
-from odradek.broker.requests.quota_call import QuotaCall
+from odradek.broker.requests.group_checks import commit_errors, require_group, require_static_members
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation
 from odradek.log.config import MAX_INT64
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.offset_commit import (
-    OffsetCommitResponse,
-    OffsetCommitResponsePartition,
-    OffsetCommitResponseTopic,
-)
 from odradek.network.protocol.uuids import ZERO_UUID
-from odradek.network.server.request import Request
-
-_Reply = tuple[bytes | None, Results, Sequence[OffsetCommitResponseTopic]]
-"""The encoded response if it holds for a commit that succeeds, the refused partitions, and topics with unknown ids."""
 
 _READ: Final = Operation.READ
-_FRAME_START: Final = Struct(">ii").pack
 _new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
 
 
@@ -56,8 +44,8 @@ class Commits:
         self._now_ms = broker.clock.wall_ms()
         self._thread: int | None = get_ident()
         self._by_partition: dict[int, list[Commit]] = {}
-        self._ready: list[tuple[Call[Any], _Reply, Results]] = []
-        self.waiting: dict[Call[Any], tuple[int, _Reply]] = {}
+        self._ready: list[tuple[Call[Any], Reply, Results]] = []
+        self.waiting: dict[Call[Any], tuple[int, Reply]] = {}
         """The requests without a result, each with its partition of the offsets topic."""
 
     def add(self, call: Call[Any], parsed: ParsedCommit, partition: int) -> None:
@@ -66,8 +54,8 @@ class Commits:
         Version 0 is stored here, and waits for ZooKeeper.
         """
         committer, retention_ms, topics, encoded = parsed
-        require_group(call, _READ, committer[0])
-        require_static_members(call, committer[2])
+        require_group(call, _READ, committer.group_id)
+        require_static_members(call, committer.group_instance_id)
         now, version, snapshot = self._now_ms, call.header.api_version, self._snapshot
         # For ever is often the largest number; Kafka's sum overflows then.
         expiry = None if retention_ms == -1 else min(now + retention_ms, MAX_INT64)
@@ -93,7 +81,7 @@ class Commits:
             self._ready.append((call, reply, {}))
         elif version == 0:
             limit = self._broker.config.get_int("offset.metadata.max.bytes")
-            self._ready.append((call, reply, commit_to_zookeeper(self._broker.zk, committer[0], offsets, limit)))
+            self._ready.append((call, reply, commit_to_zookeeper(self._broker.zk, committer.group_id, offsets, limit)))
         else:
             self.waiting[call] = partition, reply
             self._by_partition.setdefault(partition, []).append((committer, offsets, partial(self._on_results, call)))
@@ -116,8 +104,9 @@ class Commits:
     def respond(self) -> None:
         """Send the responses that are ready."""
         self._thread = None
-        ready, self._ready = self._ready, []
-        self._send(ready)
+        ready = self._ready
+        self._ready = []
+        send(self._broker, self._snapshot, ready)
 
     def _on_results(self, call: Call[Any], results: Results) -> None:
         entry = self.waiting.pop(call, None)
@@ -126,43 +115,4 @@ class Commits:
         if self._thread == get_ident():
             self._ready.append((call, entry[1], results))
         else:
-            self._send([(call, entry[1], results)])
-
-    def _send(self, ready: list[tuple[Call[Any], _Reply, Results]]) -> None:
-        by_count: dict[int, tuple[list[Request], list[bytes]]] = {}
-        for call, (encoded, refused, unknown), results in ready:
-            request = call.raw
-            try:
-                if encoded is None or any(results.values()) or (call.has_quotas and _is_throttled(call)):
-                    response = response_of({**refused, **results}, self._snapshot.topic_ids)
-                    response.topics[:0] = unknown
-                    request.dequeued_ns = request.dequeued_ns or request.received_ns
-                    call.respond(response)
-                    continue
-            except Exception as error:
-                fail_request(request, self._broker, error)
-                continue
-            requests, frames = by_count.get(len(results)) or by_count.setdefault(len(results), ([], []))
-            requests.append(request)
-            frames.append(_FRAME_START(len(encoded) + 4, request.header.correlation_id) + encoded)
-        for count, (requests, frames) in by_count.items():
-            requests[0].responder.respond_group(requests, frames, (0,) * count)
-
-
-def _is_throttled(call: Call[Any]) -> bool:
-    """Charge the request to its quota."""
-    return isinstance(call, QuotaCall) and call.charge(has_response=True) > 0
-
-
-def response_of(results: Results, topic_ids: Mapping[str, bytes] | None = None) -> OffsetCommitResponse:
-    """Each topic and each partition once, whatever the request repeats. Version 10 needs `topic_ids`."""
-    ids = topic_ids or {}
-    return OffsetCommitResponse(
-        topics=[topic_result(topic, ids.get(topic, ZERO_UUID), errors) for topic, errors in by_topic(results)]
-    )
-
-
-def topic_result(name: str, topic_id: bytes, errors: Iterable[tuple[int, ErrorCode]]) -> OffsetCommitResponseTopic:
-    """A topic of a response, from the index and the error of each partition."""
-    partitions = [OffsetCommitResponsePartition(partition_index=index, error_code=error) for index, error in errors]
-    return OffsetCommitResponseTopic(name=name, topic_id=topic_id, partitions=partitions)
+            send(self._broker, self._snapshot, [(call, entry[1], results)])

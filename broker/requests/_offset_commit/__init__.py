@@ -1,0 +1,4 @@
+"""The steps of OffsetCommit, which the event loop runs for a turn's requests and the handler pool for a single one.
+
+`wire` parses a request, `storing` checks the offsets and hands them to the coordinator, and `responses` responds.
+"""
