@@ -9,8 +9,8 @@ from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.manifest_format import load, save
 from odradek.log._remote.upload import Upload
 from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.partition._producer_replay import replayed
 from odradek.log.partition.leader_epoch import EpochEntry
-from odradek.log.partition.recovery import _replayed
 from odradek.log.producers.producer_snapshot import decode_snapshot
 from odradek.log.records.compression import Codec
 from odradek.log.records.record import BatchBuilder, ControlType, EndTxnMarker, build_end_txn_marker
@@ -103,7 +103,7 @@ class History:
             for part in range(0, len(some), PART_BATCHES):
                 upload.add(b"".join(data for _, _, data in some[part : part + PART_BATCHES]))
             written = (batch for _, _, data in some for _, batch in batches_in(data))
-            snapshot = _replayed(TopicPartition(place.topic, 0), decode_snapshot(snapshot), written)
+            snapshot = replayed(TopicPartition(place.topic, 0), decode_snapshot(snapshot), written)
             segment = upload.finish(some[-1][1], self.aborted, snapshot, FIRST_TIMESTAMP)
             manifest = manifest.with_segment(segment, self.epochs)
         fields = {"leader_epoch": self.epochs[-1].epoch if self.epochs else 0, "high_watermark": self.end, **fields}
