@@ -112,7 +112,7 @@ def dead_letters_are_not_written(patch: Patch) -> None:
 
 @mutation(Invariant.ISOLATION)
 def share_groups_get_aborted_records(patch: Patch) -> None:
-    patch.setattr(log_source, "_is_aborted", lambda batch, aborted: False)
+    patch.setattr(log_source, "is_hidden", lambda waiting, ids, last, producer, is_control, _: is_control)
 
 
 @mutation(Invariant.REPLAY)
