@@ -27,7 +27,6 @@ from odradek.spark_jobs import effectively_once as once
 from odradek.spark_jobs.effectively_once import Place
 from odradek.spark_jobs.sink import write_batches, write_once
 from odradek.spark_jobs.write_options import WriteOptions
-from tests.support import wire
 from tests.support.cluster import CLOCK, Kind, running_cluster
 from tests.support.zookeeper_servers import zookeeper_server
 
@@ -81,7 +80,7 @@ def main() -> None:
         try:
             zookeeper.wait_until_ready(CLOCK)
             with running_cluster([kind], Path(name) / "c", f"{zookeeper.connect}/delivery") as cluster:
-                wire.create_topic(cluster, TOPIC, partitions=3)
+                cluster.create_topic(TOPIC, partitions=3)
                 options = WriteOptions.parse({"kafka.bootstrap.servers": cluster.bootstrap, "topic": TOPIC})
                 for rows in (1, many):
                     table = batch(rows)

@@ -11,7 +11,6 @@ from tests.applications.connect import Worker
 from tests.applications.packages import jars
 from tests.applications.postgres import USER, Postgres
 from tests.support.cluster import HOST
-from tests.support.replication import create_topic
 
 
 def number(rng, digits, scale=0):
@@ -113,7 +112,7 @@ class ChangingTable:
             config[f"{part}.converter.schemas.enable"] = str(schemas).lower()
             config[f"{part}.converter.replace.null.with.default"] = "false"
         topic = f"{name}.public.items"
-        create_topic(self._job.cluster, topic, [[0]] * 3)
+        self._job.cluster.create_topic(topic, [[0]] * 3, min_isr=2)
         self._worker.create(name, config)
         return topic
 

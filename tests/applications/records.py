@@ -5,7 +5,7 @@ from itertools import accumulate
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from tests.support.replication import QUIET, create_topic
+from tests.support.replication import QUIET
 from tests.support.transactions import read_committed, wait_none_open
 
 PARTITIONS = range(3)
@@ -15,7 +15,7 @@ ACCOUNTS = 12
 def create_topics(cluster, *names):
     """Each broker leads one partition of each topic, and has a replica of the others."""
     for name in names:
-        create_topic(cluster, name, [[0, 1, 2], [1, 2, 0], [2, 0, 1]])
+        cluster.create_topic(name, [[0, 1, 2], [1, 2, 0], [2, 0, 1]], min_isr=2)
 
 
 def account(number):

@@ -14,7 +14,7 @@ from tests.applications.records import PARTITIONS, amounts
 from tests.reference.kraft import running_kraft
 from tests.support import commands
 from tests.support.paths import ROOT
-from tests.support.replication import QUIET, create_topic
+from tests.support.replication import QUIET
 
 PAGE = (ROOT / "docs" / "kafka" / "migration.md").read_text(encoding="utf-8")
 RETENTION_MS = "123456789"
@@ -93,7 +93,7 @@ def test_the_recipe(job, direction):
     old, new = (kraft, job.cluster) if direction == "from-kraft" else (job.cluster, kraft)
     ids = [broker.broker_id for broker in old.brokers]
     assignment = [ids[partition:] + ids[:partition] for partition in PARTITIONS]
-    create_topic(old, "orders", assignment, min_isr=1, config={"retention.ms": RETENTION_MS})
+    old.create_topic("orders", assignment, min_isr=1, configs={"retention.ms": RETENTION_MS})
     groups = {group: consumer_of(job, old, group) for group in ("billing", "audit")}
     for consumer in groups.values():
         commit(job, consumer, dict.fromkeys(PARTITIONS, 0))

@@ -12,13 +12,7 @@ from collections.abc import Mapping, Sequence
 from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.create_topics import (
-    CreatableReplicaAssignment,
-    CreatableTopic,
-    CreateTopicsRequest,
-)
 from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
-from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.offset_delete import (
     OffsetDeleteRequest,
@@ -31,7 +25,6 @@ from tests.campaign.workloads import ONCE, PARTITIONS, committed_legs
 from tests.clients.group_harness import MemberProcess, Members, names
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster
-from tests.support.replication import create_topic
 
 CHURN_SETTINGS = {
     "group.consumer.min.session.timeout.ms": "6000",
@@ -52,7 +45,7 @@ class ChurnLoad:
         self._cluster = cluster
         self._rng = random.Random(seed)
         self._stopping = threading.Event()
-        create_topic(cluster, BANK, [self._rng.sample(range(len(cluster.brokers)), 3) for _ in range(2)])
+        cluster.create_topic(BANK, [self._rng.sample(range(len(cluster.brokers)), 3) for _ in range(2)], min_isr=2)
         self._bank = Version2Bank(cluster, seed)
         self._members = Members(cluster.bootstrap)
         self._running: dict[str, MemberProcess] = {}
@@ -120,8 +113,7 @@ class ChurnLoad:
             coordinator = client.coordinator(LEDGER).id
             self._replica = self._rng.choice([n for n in range(len(self._cluster.brokers)) if n != coordinator])
             self._topic = f"recreated-{self.counts['recreations']}"
-            self._create(client)
-            wire.wait_for_leaders(self._cluster, self._topic, 1)
+            self._cluster.create_topic(self._topic, [[self._replica]])
             producer = Version2Producer(client, LEDGER)
             producer.send_offset(LEDGER, ONCE, 500)
             wanted = OffsetDeleteRequestTopic(name=ONCE, partitions=[OffsetDeleteRequestPartition(partition_index=0)])
@@ -137,23 +129,14 @@ class ChurnLoad:
 
     def recreate(self) -> None:
         """While the coordinator is offline."""
-        with self._cluster.client() as client:
-            request = DeleteTopicsRequest(topics=[DeleteTopicState(name=self._topic)], timeout_ms=30_000)
-            (result,) = client.call_controller(request, 60_000).responses
-            assert not result.error_code, f"{self._topic} is not deleted: {result}"
-            self._create(client)
+        self._cluster.delete_topic(self._topic)
+        self._cluster.create_topic(self._topic, [[self._replica]])
         self.counts["recreations"] += 1
 
     def check_recreation(self) -> None:
         """Once the cluster is healthy again."""
         with self._cluster.client() as client:
             self._expect(client, {self._topic: -1, ONCE: -1}, "after the recreation")
-
-    def _create(self, client: ClusterClient) -> None:
-        assignments = [CreatableReplicaAssignment(partition_index=0, broker_ids=[self._replica])]
-        topic = CreatableTopic(name=self._topic, num_partitions=-1, replication_factor=-1, assignments=assignments)
-        (result,) = client.call_controller(CreateTopicsRequest(topics=[topic], timeout_ms=30_000), 60_000).topics
-        assert not result.error_code, f"{self._topic} is not created: {result}"
 
     def _expect(self, client: ClusterClient, offsets: Mapping[str, int], when: str) -> None:
         for topic, expected in offsets.items():

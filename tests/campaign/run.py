@@ -20,7 +20,6 @@ from tests.campaign.share_load import SHARE_SETTINGS, ShareLoad
 from tests.campaign.workloads import BANKS, ONCE, PARTITIONS, QUEUES, Workloads
 from tests.campaign.zookeeper import ZooKeeper
 from tests.support.cluster import HOST, Cluster, Kind
-from tests.support.replication import create_topic
 
 SETTINGS = {
     "zookeeper.session.timeout.ms": "4000",
@@ -130,7 +129,7 @@ def _under_faults(
     cluster.start()
     rng = random.Random(seed)
     for topic, partitions in (*((queue, PARTITIONS) for queue in QUEUES), *((bank, 2) for bank in BANKS)):
-        create_topic(cluster, topic, [rng.sample(range(len(cluster.brokers)), 3) for _ in range(partitions)])
+        cluster.create_topic(topic, [rng.sample(range(len(cluster.brokers)), 3) for _ in range(partitions)], min_isr=2)
     kinds = [broker.kind for broker in cluster.brokers]
     shares = None if "kafka" in kinds else ShareLoad(cluster, ONCE, PARTITIONS, seed)
     churn = None if "kafka" in kinds else ChurnLoad(cluster, seed)

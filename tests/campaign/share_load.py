@@ -16,7 +16,7 @@ from tests.campaign.share_checker import RecordId, ShareHistory
 from tests.campaign.share_members import LOCK_MS, ConfluentMember, Member, RawMember
 from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster
-from tests.support.replication import create_topic, leader_of, read_messages
+from tests.support.replication import leader_of, read_messages
 from tests.support.share_member import new_group
 
 DEAD_LETTERS, STATE_TOPIC = SHARE_TOPICS = ("dlq.queue", "__share_group_state")
@@ -43,7 +43,9 @@ class ShareLoad:
         self._cluster, self._topic, self._partitions = cluster, topic, range(partitions)
         self._group = group = new_group(cluster.brokers[0], errors_deadletterqueue_topic_name=DEAD_LETTERS)
         replicas = random.Random(seed).sample(range(len(cluster.brokers)), 3)
-        create_topic(cluster, DEAD_LETTERS, [replicas], config={"errors.deadletterqueue.group.enable": "true"})
+        cluster.create_topic(
+            DEAD_LETTERS, [replicas], min_isr=2, configs={"errors.deadletterqueue.group.enable": "true"}
+        )
         self._members: list[Member] = [ConfluentMember(f"confluent-{n}", cluster, group, topic) for n in range(2)]
         self._members += [
             RawMember(f"raw-{partition}-{n}", cluster, group, topic, partition, seed)

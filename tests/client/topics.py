@@ -4,17 +4,10 @@ import contextlib
 
 from odradek.client._fetcher import Fetcher, FetchSettings
 from odradek.client._outgoing import Batch
-from odradek.client._topics import create_topic
 from odradek.client.batches import visible_records
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.security import client_security
-from odradek.network.protocol.errors import ApiError
-from odradek.network.protocol.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
-)
 from odradek.timer.clock import SystemClock
 from tests.support import commands, wire
 from tests.support.polling import eventually
@@ -31,10 +24,7 @@ class Topic:
         self._create(configs)
 
     def _create(self, configs=()):
-        with self.cluster.client() as client:  # a deletion may still be under way
-            eventually(
-                lambda: create_topic(client, self.name, configs=configs, replicas=[[0], [0]]), ignoring=[ApiError]
-            )
+        self.cluster.create_topic(self.name, [[0], [0]], configs=dict(configs))
         self._wait_for({0: 0, 1: 0})
 
     def _wait_for(self, leaders):
@@ -53,9 +43,7 @@ class Topic:
 
     def move(self):
         """Broker 1 takes over the first partition."""
-        moved = ReassignableTopic(name=self.name, partitions=[ReassignablePartition(partition_index=0, replicas=[1])])
-        with self.cluster.client() as client:
-            client.call_controller(AlterPartitionReassignmentsRequest(topics=[moved]))
+        self.cluster.reassign(self.name, 0, [1])
         self.leader = 1
         self._wait_for({0: 1, 1: 0})
 

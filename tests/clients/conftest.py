@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Callable, Iterator
 
 import pytest
 
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.clients.group_harness import Members
 from tests.support.cluster import Cluster, running_cluster
 
@@ -40,13 +38,4 @@ def members(cluster: Cluster) -> Iterator[Members]:
 def create_topic(cluster: Cluster) -> Callable[..., str]:
     """Create a topic with so many partitions and a name of its own."""
 
-    def create(partitions: int = 1, name: str | None = None) -> str:
-        name = name or f"topic-{uuid.uuid4().hex[:10]}"
-        wanted = CreatableTopic(name=name, num_partitions=partitions, replication_factor=1)
-        with cluster.client() as client:
-            (result,) = client.call_controller(CreateTopicsRequest(topics=[wanted], timeout_ms=15_000)).topics
-        assert result.error_code == 0, result.error_message
-        cluster.wait_topic(name, partitions)
-        return name
-
-    return create
+    return lambda partitions=1, name=None: cluster.create_topic(name, partitions=partitions)

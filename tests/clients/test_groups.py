@@ -8,8 +8,6 @@ from collections.abc import Callable
 
 import pytest
 
-from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
-from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.messages.describe_groups import DescribedGroup, DescribeGroupsRequest
 from tests.clients.group_harness import Members, group_name, names, produce
 from tests.clients.offsets import committed_offsets, wait_committed
@@ -176,10 +174,7 @@ def test_new_partitions_are_assigned(
     topic = create_topic(2)
     member = members.add(library, group_name(), topic)
     members.wait_balanced([member], names(topic, 2))
-    grown = CreatePartitionsTopic(name=topic, count=4, assignments=None)
-    with cluster.client() as client:
-        client.call_controller(CreatePartitionsRequest(topics=[grown], timeout_ms=10_000, validate_only=False))
-    cluster.wait_topic(topic, 4)
+    cluster.add_partitions(topic, 4)
     members.wait_balanced([member], names(topic, 4))
     members.wait_values(produce(cluster, topic, 20, 4))
 
@@ -192,9 +187,7 @@ def test_a_deleted_topic_loses_its_offsets(
     members.wait_values(produce(cluster, topic, 10, 2))
     wait_committed(cluster, group, topic, 2, 5)
     member.leave()
-    with cluster.client() as client:
-        request = DeleteTopicsRequest(topics=[DeleteTopicState(name=topic)], topic_names=[topic], timeout_ms=10_000)
-        assert client.call_controller(request).responses[0].error_code == 0
+    cluster.delete_topic(topic)
     eventually(lambda: committed_offsets(cluster, group) == {}, "the offsets are gone")
 
 

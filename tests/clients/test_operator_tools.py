@@ -25,13 +25,6 @@ from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import PartitionMetadata
-from odradek.network.protocol.messages.create_topics import (
-    CreatableReplicaAssignment,
-    CreatableTopic,
-    CreatableTopicConfig,
-    CreateTopicsRequest,
-)
-from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.spark_jobs.jobs import reassignment_plan
 from tests.reference import kafka
 from tests.support.cluster import CLOCK, Broker, Cluster, running_cluster
@@ -75,23 +68,7 @@ def output(cluster: Cluster, *words: object) -> str:
 
 def create(cluster: Cluster, topic: str, replicas: list[list[int]], **configs: str) -> None:
     """A topic with replicas by hand."""
-    wanted = CreatableTopic(
-        name=topic,
-        num_partitions=-1,
-        replication_factor=-1,
-        assignments=[CreatableReplicaAssignment(partition_index=n, broker_ids=ids) for n, ids in enumerate(replicas)],
-        configs=[CreatableTopicConfig(name=key.replace("_", "."), value=value) for key, value in configs.items()],
-    )
-    with cluster.client() as client:
-        (result,) = client.call_controller(CreateTopicsRequest(topics=[wanted], timeout_ms=15_000)).topics
-        assert result.error_code == 0, result.error_message
-        asked = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False)
-
-        def known(broker: Broker) -> bool:
-            (found,) = client.call_broker(broker.broker_id, asked).topics
-            return found.error_code == 0 and all(not p.error_code for p in found.partitions)
-
-        assert wait_until(lambda: all(map(known, cluster.running)), CLOCK, WAIT_MS), topic
+    cluster.create_topic(topic, replicas, configs={key.replace("_", "."): value for key, value in configs.items()})
 
 
 def partitions(cluster: Cluster, topic: str) -> dict[int, PartitionMetadata]:

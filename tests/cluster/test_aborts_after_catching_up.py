@@ -10,7 +10,7 @@ from odradek.network.protocol.messages.write_txn_markers import (
 )
 from tests.reference import kafka
 from tests.support import wire
-from tests.support.replication import create_topic, wait_in_sync
+from tests.support.replication import wait_in_sync
 
 
 def write(leader, topic, producer, sequence):
@@ -45,7 +45,7 @@ def test_the_last_stable_offsets_in_a_followers_index(make_cluster, kind, on_the
         kafka.require()
     cluster = make_cluster([kind] * 2, settings={"transaction.partition.verification.enable": "false"})
     (leader, follower), topic = cluster.brokers, wire.fresh_name()
-    create_topic(cluster, topic, [[0, 1]], min_isr=1)
+    cluster.create_topic(topic, [[0, 1]], min_isr=1)
     follower.stop()
     for producer, sequence in ((1, 0), (1, 1), (2, 0)):
         write(leader, topic, producer, sequence)

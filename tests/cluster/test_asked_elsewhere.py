@@ -29,7 +29,6 @@ from tests.reference import kafka
 from tests.support import wire
 from tests.support.cluster import Broker, Cluster
 from tests.support.coordinators import GROUP, coordinator_of, wait_internal_topic
-from tests.support.replication import create_topic
 
 TOPIC = "t"
 END, COMMITTED = 10, 7
@@ -40,7 +39,7 @@ def cluster(make_cluster: Callable[..., Cluster]) -> Cluster:
     """Each broker leads a partition, of which the other one has a replica."""
     kafka.require()
     cluster = make_cluster(["kafka", "odradek"], settings={"auto.leader.rebalance.enable": "false"})
-    create_topic(cluster, TOPIC, [[0, 1], [1, 0]])
+    cluster.create_topic(TOPIC, [[0, 1], [1, 0]], min_isr=2)
     wait_internal_topic(cluster, GROUP)
     return cluster
 

@@ -24,11 +24,6 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import NoNodeError
 
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
-)
 from odradek.network.protocol.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
@@ -43,9 +38,7 @@ from tests.support.replication import (
     QUIET,
     IdempotentLoad,
     Reader,
-    ask_controller,
     check_replicas,
-    delete_topic,
     log_content,
     read_back,
     wait_in_sync,
@@ -121,10 +114,8 @@ def admin_of(cluster: Cluster) -> AdminClient:
 
 def create(cluster: Cluster, assignments: Mapping[str, list[list[int]]]) -> None:
     """Topics with these replicas, in sync."""
-    new = [NewTopic(name, len(lists), replica_assignment=lists) for name, lists in assignments.items()]
-    ask_controller(cluster, lambda admin: admin.create_topics(new, operation_timeout=30))
-    for name in assignments:
-        wait_in_sync(cluster, name)
+    for name, assignment in assignments.items():
+        cluster.create_topic(name, assignment)
 
 
 def append(broker: Broker, topic: str, *names: str, partition: int = 0) -> int:
@@ -266,21 +257,6 @@ def topic_id(zookeeper: KazooClient, topic: str) -> str:
     return str(json.loads(zookeeper.get(f"/brokers/topics/{topic}")[0])["topic_id"])
 
 
-def reassign(cluster: Cluster, topic: str, replicas: list[int]) -> None:
-    """Move partition 0 and wait until that is done."""
-    partition = ReassignablePartition(partition_index=0, replicas=replicas)
-    request = AlterPartitionReassignmentsRequest(
-        topics=[ReassignableTopic(name=topic, partitions=[partition])], timeout_ms=30_000
-    )
-    with cluster.client() as client:
-        answer = client.call_controller(request)
-    assert answer.error_code == 0
-    assert answer.responses[0].partitions[0].error_code == 0
-    eventually(
-        lambda: set(partition_of(cluster.running[0], topic).replica_nodes) == set(replicas), f"reassignment of {topic}"
-    )
-
-
 def test_topics_change_while_a_broker_is_away(cluster: Cluster) -> None:
     first, second, away = cluster.brokers
     ids = one, two, three = [broker.broker_id for broker in cluster.brokers]
@@ -299,7 +275,7 @@ def test_topics_change_while_a_broker_is_away(cluster: Cluster) -> None:
         everywhere(cluster, grown, one, {one, two}, 1)
         append(first, grown, "in the new partition", partition=1)
         # Deleted: it is gone for clients; the replica that is away keeps the name.
-        delete_topic(cluster, dropped)
+        cluster.delete_topic(dropped)
         admin = admin_of(cluster)
         eventually(lambda: not any(is_known(broker, dropped) for broker in (first, second)), "deletion")
         assert zookeeper.exists(f"/brokers/topics/{dropped}") is not None
@@ -314,9 +290,9 @@ def test_topics_change_while_a_broker_is_away(cluster: Cluster) -> None:
         for broker in (first, second):
             eventually(lambda broker=broker: not (broker.data / f"{dropped}-0").exists(), "its files")  # type: ignore[misc]
         # Another topic with the name of an old one, of which the broker still has a replica.
-        reassign(cluster, again, [one, two])
+        cluster.reassign(again, 0, [one, two])
         old_id = topic_id(zookeeper, again)
-        delete_topic(cluster, again)
+        cluster.delete_topic(again)
         eventually(lambda: zookeeper.exists(f"/brokers/topics/{again}") is None, "deletion")
         eventually(lambda: again not in zookeeper.get_children("/admin/delete_topics"), "end of what asked for it")
         write_assignment(zookeeper, again, {"0": [three, one, two]})
@@ -355,7 +331,7 @@ def test_topics_change_while_a_broker_is_away(cluster: Cluster) -> None:
     same_on(cluster, [again], [first, second])
 
     # A deletion takes the old data along. The names are free again, and what they held before is not there.
-    delete_topic(cluster, again)
+    cluster.delete_topic(again)
     with zookeeper_client(cluster.zookeeper) as zookeeper:
         eventually(lambda: zookeeper.exists(f"/brokers/topics/{again}") is None, "deletion")
         eventually(lambda: zookeeper.get_children("/admin/delete_topics") == [], "end of what asked for it")

@@ -13,7 +13,6 @@ from tests.support.replication import (
     PlainLoad,
     Reader,
     check_replicas,
-    create_topic,
     leader_of,
     read_back,
     seen_partitions,
@@ -33,7 +32,7 @@ SETTINGS = {
 def start(make_cluster: Callable[..., Cluster], settings: dict[str, str]) -> Cluster:
     cluster = make_cluster(["odradek"] * 3, settings=settings)
     for topic in ("once", "plain"):
-        create_topic(cluster, topic, ASSIGNMENT)
+        cluster.create_topic(topic, ASSIGNMENT, min_isr=2)
     return cluster
 
 

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from odradek.network.client.group_offsets import fetch_offsets
-from tests.support.replication import create_topic, read_back
+from tests.support.replication import read_back
 from tests.support.terminals import Output, running_command
 
 # The failover takes longer than a request may, as with the default settings.
@@ -20,7 +20,7 @@ def test_each_line_is_stored_and_printed_once(make_cluster, distance):
     with cluster.client() as client:
         victim = (client.coordinator("readers").id + distance) % 3
     order = [(victim + step) % 3 for step in range(3)]
-    create_topic(cluster, "lines", [order, order[::-1]])
+    cluster.create_topic("lines", [order, order[::-1]], min_isr=2)
     lines = [f"{number}:{number}" for number in range(CHUNK * CHUNKS)]
     address = ["lines", "-b", cluster.bootstrap, *TIMEOUT]
     reading = ["-g", "readers", "--from-beginning", "-n", str(len(lines)), "-f", r"%k:%s\n"]

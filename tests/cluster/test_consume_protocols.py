@@ -31,7 +31,7 @@ class Group:
 
     def __init__(self, cluster, protocol):
         self.cluster, self.name, self.written = cluster, wire.fresh_name("group"), []
-        self.topic = wire.create_topic(cluster, partitions=4)
+        self.topic = cluster.create_topic(partitions=4)
         self.arguments = ["consume", self.topic, "-b", cluster.bootstrap, "-g", self.name, "--group-protocol", protocol]
         self.arguments += ["--request-timeout-ms", "60000"]  # a broker that restarts may be slow
         if protocol == "share":

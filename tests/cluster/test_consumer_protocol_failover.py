@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from odradek.network.client.connection import Connection
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster
 from tests.support.consumer_member import RawMember, describe, settle
 from tests.support.consumer_protocol import SETTINGS
@@ -22,10 +21,7 @@ def test_members_go_on_with_the_next_coordinator(make_cluster: Callable[..., Clu
     }
     cluster = make_cluster(["odradek"] * 3, settings=settings)
     group = "moves"
-    with cluster.client() as client:
-        topics = [CreatableTopic(name="t", num_partitions=6, replication_factor=3)]
-        (created,) = client.call_controller(CreateTopicsRequest(topics=topics, timeout_ms=15_000)).topics
-        assert created.error_code == 0
+    cluster.create_topic("t", partitions=6, replication_factor=3)
 
     def connected(broker: Broker) -> Connection:
         return Connection(HOST, broker.port, "test", CLOCK)

@@ -29,7 +29,7 @@ def test_old_consumers_are_served_with_and_without_it(tmp_path: Path, zookeeper:
             entries = iter_entries(bytes(answer.records or b""))  # type: ignore[arg-type]
             return [record.value for entry in entries for record in iter_records(entry)]
 
-        topic = wire.create_topic(cluster)
+        topic = cluster.create_topic()
         wire.produce(broker, topic, wire.batch(VALUES))
         assert fetch(topic, version=4) == VALUES
         assert children(broker_pid) == []
@@ -57,7 +57,7 @@ def test_old_producers_are_served_with_and_without_it(tmp_path: Path, chroot: st
     with running_cluster(["odradek"], tmp_path, chroot) as cluster:
         (broker,) = cluster.brokers
         assert broker.process is not None
-        topic = wire.create_topic(cluster)
+        topic = cluster.create_topic()
         messages = [encode_message(1, 0, wire.now_ms(), None, value) for value in VALUES]
         large = b"".join(messages)
 

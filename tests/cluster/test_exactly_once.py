@@ -19,7 +19,7 @@ from tests.cluster.eos_worker import FENCED, STUCK
 from tests.support.cluster import ROOT, Cluster, python_environment
 from tests.support.coordinators import GROUP, TRANSACTION, Moves, wait_internal_topic
 from tests.support.polling import eventually
-from tests.support.replication import QUIET, IdempotentLoad, create_topic, leader_of, read_back, wait_in_sync
+from tests.support.replication import QUIET, IdempotentLoad, leader_of, read_back, wait_in_sync
 from tests.support.suspend import suspend
 from tests.support.transactions import read_committed, states, wait_none_open
 
@@ -192,7 +192,7 @@ class Pipeline:
 def cluster(make_cluster: Callable[..., Cluster]) -> Cluster:
     cluster = make_cluster(["odradek"] * 3, settings=SETTINGS)
     for topic in TOPICS:
-        create_topic(cluster, topic, ASSIGNMENT)
+        cluster.create_topic(topic, ASSIGNMENT, min_isr=2)
     for key_type in (GROUP, TRANSACTION):
         wait_internal_topic(cluster, key_type)
     return cluster

@@ -83,7 +83,7 @@ def test_an_existing_cluster_gets_the_feature_by_the_command_alone(tmp_path, zoo
         assert update(cluster, "share.version", 2)[0] == ErrorCode.NONE
         assert update(cluster, "kafka4", 0, upgrade_type=3)[0] == ErrorCode.INVALID_UPDATE_VERSION
 
-        topic = wire.create_topic(cluster)
+        topic = cluster.create_topic()
         wire.produce(first, topic, wire.batch([b"job"]))
         member = ShareMember(first, new_group(first), topic)
         assert member.acquire() == [(0, 0, 1)]

@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
 
 from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
@@ -69,10 +68,7 @@ def topic(shared: tuple[Cluster, Topics]) -> Iterator[Callable[..., str]]:
     def make(**configs: str) -> str:
         name = wire.fresh_name("paused")
         replicas = [broker.broker_id for broker in controller_first(cluster)]
-        admin = AdminClient({"bootstrap.servers": cluster.bootstrap, **QUIET})
-        new = NewTopic(name, 1, replica_assignment=[replicas], config=configs)
-        admin.create_topics([new], operation_timeout=30)[name].result(60)
-        wait_in_sync(cluster, name)
+        cluster.create_topic(name, [replicas], configs=configs)
         made.append(name)
         return name
 

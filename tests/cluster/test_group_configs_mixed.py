@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+from functools import partial
 from pathlib import Path
 
 from odradek.dev.polling import wait_until
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
+from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster, running_cluster
-from tests.support.configs import BROKER, GROUP, alter_config
+from tests.support.configs import BROKER, GROUP, change_configs
 from tests.support.consumer_protocol import SETTINGS
 from tests.support.zookeeper import zookeeper_client
 
@@ -31,19 +33,19 @@ def test_kafka_goes_on_as_if_nothing_were_there(zookeeper: str, tmp_path: Path) 
     chroot = f"{zookeeper}/group-configs"
     own = {broker: {**SETTINGS, "odradek.client.telemetry.enable": "true"} for broker in (1, 2)}
     with running_cluster(["kafka", "odradek", "odradek"], tmp_path, chroot, broker_settings=own) as cluster:
-        kafka = cluster.brokers[0]
-        alter_config(cluster.brokers[1], GROUP, "g", **{HEARTBEAT: "500"})
-        alter_config(cluster.brokers[1], CLIENT_METRICS, "s", metrics="org.a")
+        kafka, ours = cluster.brokers[0], partial(wire.call, cluster.brokers[1])
+        change_configs(ours, GROUP, "g", {HEARTBEAT: "500"})
+        change_configs(ours, CLIENT_METRICS, "s", {"metrics": "org.a"})
         for broker in (1, 2):
             assert value(cluster, broker, CLIENT_METRICS, "s", "metrics") == "org.a"
             assert value(cluster, broker, GROUP, "g", HEARTBEAT) == "500"
         kafka.stop()
         kafka.start()
         cluster.wait_ready()
-        alter_config(cluster.brokers[1], GROUP, "g", **{HEARTBEAT: "600"})
-        alter_config(cluster.brokers[1], CLIENT_METRICS, "s", metrics="org.b")
+        change_configs(ours, GROUP, "g", {HEARTBEAT: "600"})
+        change_configs(ours, CLIENT_METRICS, "s", {"metrics": "org.b"})
         # What follows the group's change is seen.
-        alter_config(cluster.brokers[1], BROKER, "", log_retention_ms="54321")
+        change_configs(ours, BROKER, "", {"log.retention.ms": "54321"})
         assert wait_until(lambda: value(cluster, 0, BROKER, "0", "log.retention.ms") == "54321", CLOCK, PATIENCE_MS), (
             "Kafka applies the configs of brokers"
         )

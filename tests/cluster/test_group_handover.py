@@ -10,7 +10,6 @@ import pytest
 
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode as E
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
 from odradek.network.protocol.messages.describe_groups import DescribeGroupsRequest
 from odradek.network.protocol.messages.heartbeat import HeartbeatRequest
@@ -124,9 +123,7 @@ def change_hands(cluster: Cluster, kind: Any, *groups: str) -> None:
 def test_groups_and_offsets_change_hands(first: Any, make_cluster: Callable[..., Cluster]) -> None:
     other = "kafka" if first == "odradek" else "odradek"
     cluster = make_cluster([first], settings={"offsets.topic.num.partitions": "3"})
-    with cluster.client() as client:
-        topic = CreatableTopic(name="t", num_partitions=1, replication_factor=1)
-        client.call_controller(CreateTopicsRequest(topics=[topic], timeout_ms=15_000))
+    cluster.create_topic("t")
     groups = ["dynamic", "static", "simple", "gone", "joining"]
     wait_loaded(cluster, *groups)
     dynamic = join(cluster, "dynamic")

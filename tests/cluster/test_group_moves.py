@@ -13,7 +13,7 @@ from tests.reference import kafka
 from tests.support.cluster import Cluster
 from tests.support.coordinators import GROUP, INTERNAL, Moves, Way
 from tests.support.polling import eventually
-from tests.support.replication import IdempotentLoad, create_topic, read_back, wait_in_sync
+from tests.support.replication import IdempotentLoad, read_back, wait_in_sync
 
 TOPIC = "work"
 ASSIGNMENT = [[0, 1, 2], [1, 2, 0], [2, 0, 1], [0, 2, 1], [1, 0, 2], [2, 1, 0]]
@@ -39,8 +39,8 @@ def cluster(request: pytest.FixtureRequest, make_cluster: Callable[..., Cluster]
     if "kafka" in request.param:
         kafka.require()
     cluster = make_cluster(request.param, settings=SETTINGS)
-    create_topic(cluster, TOPIC, ASSIGNMENT)
-    create_topic(cluster, INTERNAL[GROUP], [[0, 1, 2]] * 3, config={"cleanup.policy": "compact"})
+    cluster.create_topic(TOPIC, ASSIGNMENT, min_isr=2)
+    cluster.create_topic(INTERNAL[GROUP], [[0, 1, 2]] * 3, min_isr=2, configs={"cleanup.policy": "compact"})
     return cluster
 
 

@@ -10,6 +10,7 @@ import ssl
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -25,7 +26,7 @@ from tests.contract.test_quotas import alter as alter_quota
 from tests.contract.test_sasl import deletion, upsertion
 from tests.support import wire
 from tests.support.cluster import CLOCK, HOST, Broker, Kind
-from tests.support.configs import BROKER, alter_config
+from tests.support.configs import BROKER, change_configs
 from tests.support.guarded import SECURE, Guarded, running_guarded, scram, seen_topics
 
 IN_FORCE_MS = 60_000
@@ -43,7 +44,7 @@ def guarded(
 ) -> Iterator[Guarded]:
     name = f"in-force-{request.param}"
     with running_guarded(KINDS[request.param], tmp_path_factory.mktemp(name), f"{zookeeper}/{name}") as made:
-        wire.create_topic(made.cluster, "shared", replication_factor=3)
+        made.cluster.create_topic("shared", replication_factor=3)
         yield made
 
 
@@ -167,7 +168,7 @@ def test_a_certificate_with_clients_connected(
 
     def replace(broker: Broker) -> None:
         key = f"listener.name.{SECURE.lower()}.ssl.keystore.location"
-        alter_config(broker, BROKER, str(broker.broker_id), **{key: str(path)})
+        change_configs(partial(wire.call, broker), BROKER, str(broker.broker_id), {key: str(path)})
 
     def replace_all() -> None:
         with ThreadPoolExecutor(len(guarded.cluster.brokers)) as pool:

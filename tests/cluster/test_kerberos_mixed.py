@@ -13,7 +13,6 @@ from confluent_kafka import Producer
 from odradek.cli.main import odradek
 from odradek.dev.polling import wait_until
 from odradek.dev.processes import free_ports
-from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster
 from tests.support.kdc import REALM, Kdc, running_kdc
 from tests.support.sasl import KERBEROS_MODULE, LISTENER, quoted, sasl_port, sasl_settings
@@ -67,7 +66,7 @@ def address(broker: Broker) -> str:
 
 
 def test_replicas_of_both_kinds_stay_in_sync(cluster: Cluster) -> None:
-    topic = wire.create_topic(cluster, partitions=6, replication_factor=3)
+    topic = cluster.create_topic(partitions=6, replication_factor=3)
     cluster.wait_topic(topic, 6)
     producer = Producer({"bootstrap.servers": cluster.brokers[0].address, "acks": "all"})
     for partition in range(6):

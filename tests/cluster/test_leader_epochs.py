@@ -29,7 +29,6 @@ from tests.support.replication import (
     HIGH_WATERMARKS,
     QUIET,
     check_replicas,
-    create_topic,
     log_content,
     read_back,
     wait_in_sync,
@@ -132,7 +131,7 @@ def test_high_watermark_one_round_trip_behind(protocol: str, make: Callable[...,
             broker.settings["listeners"] = f"PLAINTEXT://{broker.address},REPLICATION://{HOST}:{port}"
             broker.settings["advertised.listeners"] = f"PLAINTEXT://{broker.address},REPLICATION://{HOST}:{seen}"
         start_first(cluster, bystander)
-        create_topic(cluster, TOPIC, [[1, 2]], min_isr=1)
+        cluster.create_topic(TOPIC, [[1, 2]], min_isr=1)
         values = [b"acknowledged %d" % number for number in range(20)]
         write(cluster, 0, values)
         with zookeeper_client(cluster.zookeeper) as client:
@@ -174,7 +173,7 @@ def test_logs_that_diverged_below_the_high_watermark(protocol: str, make: Callab
     )
     leader, follower = cluster.brokers
     start_first(cluster, leader)
-    create_topic(cluster, TOPIC, [[0, 1], [0, 1]], min_isr=1)
+    cluster.create_topic(TOPIC, [[0, 1], [0, 1]], min_isr=1)
     old = [b"old %d" % number for number in range(10)]
     for partition in (0, 1):
         write(cluster, partition, old)

@@ -19,11 +19,10 @@ from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsR
 from tests.reference import kafka
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster, Kind
-from tests.support.configs import set_broker_config
+from tests.support.configs import BROKER
 from tests.support.replication import (
     IdempotentLoad,
     check_replicas,
-    create_topic,
     read_back,
     seen_partitions,
     wait_in_sync,
@@ -52,7 +51,7 @@ def start(tmp_path: Path, chroot: str, request: pytest.FixtureRequest) -> Callab
         for broker in cluster.brokers:
             broker.settings["log.dirs"] = f"{broker.directory / 'first'},{broker.directory / 'second'}"
         cluster.start()
-        create_topic(cluster, TOPIC, ASSIGNMENT)
+        cluster.create_topic(TOPIC, ASSIGNMENT, min_isr=2)
         return cluster
 
     return started
@@ -77,13 +76,13 @@ def described(broker: Broker) -> dict[tuple[str, int, bool], int]:
     }
 
 
-def throttle_moves(broker: Broker, number: int, old: Path, new: Path) -> None:
+def throttle_moves(cluster: Cluster, broker: Broker, number: int, old: Path, new: Path) -> None:
     """Spend the rate of some seconds on one move, so that those after it stand still in their middle.
 
     What there is of a small log is copied by one read, and the copy takes the log's place at once; this returns when
     that is over or when the copy is behind.
     """
-    set_rate(broker, "1")
+    set_rate(cluster, broker, "1")
     move(broker, number, new)
     was_copied = False
 
@@ -113,9 +112,9 @@ def other(broker: Broker, directory: Path) -> Path:
     return found
 
 
-def set_rate(broker: Broker, rate: str) -> None:
+def set_rate(cluster: Cluster, broker: Broker, rate: str) -> None:
     """Bytes a second of moves on one broker."""
-    set_broker_config(broker, replica_alter_log_dirs_io_max_bytes_per_second=rate)
+    cluster.alter_configs(BROKER, str(broker.broker_id), {"replica.alter.log.dirs.io.max.bytes.per.second": rate})
 
 
 def finish(cluster: Cluster, load: IdempotentLoad) -> None:
@@ -149,7 +148,7 @@ def test_leaders_and_followers_move_under_load(start: Callable[[list[Kind]], Clu
         load.wait_progress()
 
     victim = cluster.brokers[0]
-    set_rate(victim, "1")  # which the moves above have spent
+    set_rate(cluster, victim, "1")  # which the moves above have spent
     places = {number: other(victim, victim.replica(TOPIC, number).parent) for number in NUMBERS}
     for number, target in places.items():
         move(victim, number, target)
@@ -161,7 +160,7 @@ def test_leaders_and_followers_move_under_load(start: Callable[[list[Kind]], Clu
     victim.start()
     cluster.wait_ready()
     wait_in_sync(cluster, TOPIC, WAIT_MS)
-    set_rate(victim, "100000000")
+    set_rate(cluster, victim, "100000000")
     wanted = {(directory.name, number, False) for number, directory in places.items()}
     assert wait_until(lambda: set(described(victim)) == wanted, CLOCK, WAIT_MS, 200), described(victim)
     finish(cluster, load)
@@ -175,7 +174,7 @@ def test_a_directory_fails_in_the_middle_of_a_move(start: Callable[[list[Kind]],
     victim = cluster.brokers[0]
     old = victim.replica(TOPIC, 0).parent
     new = other(victim, old)
-    throttle_moves(victim, 0, old, new)
+    throttle_moves(cluster, victim, 0, old, new)
     for number in NUMBERS[1:]:
         if victim.replica(TOPIC, number).parent == old:
             move(victim, number, new)
@@ -211,7 +210,7 @@ def test_a_directory_fails_in_the_middle_of_a_move(start: Callable[[list[Kind]],
     victim.start()
     cluster.wait_ready()
     wait_in_sync(cluster, TOPIC, WAIT_MS)
-    set_rate(victim, "100000000")
+    set_rate(cluster, victim, "100000000")
     # What had been copied is there again, so the moves go on.
     wanted = {(new.name, number, False) for number in copied}
     assert wait_until(lambda: wanted <= set(described(victim)), CLOCK, WAIT_MS, 200), described(victim)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import AdminClient
 
 from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
@@ -20,7 +20,6 @@ from tests.support.replication import (
     IdempotentLoad,
     Reader,
     check_replicas,
-    create_topic,
     partitions_of,
     read_back,
     seen_partitions,
@@ -87,8 +86,8 @@ def offline_replicas(broker: Broker) -> dict[int, list[int]]:
 
 
 def test_directories_fail_under_load_and_come_back(cluster: Cluster) -> None:
-    create_topic(cluster, TOPIC, ASSIGNMENT)
-    create_topic(cluster, "doomed", [[1, 2, 0]] * 2)
+    cluster.create_topic(TOPIC, ASSIGNMENT, min_isr=2)
+    cluster.create_topic("doomed", [[1, 2, 0]] * 2, min_isr=2)
     load = IdempotentLoad(cluster.bootstrap, TOPIC, len(ASSIGNMENT))
     reader = Reader(cluster.bootstrap, TOPIC, len(ASSIGNMENT))
     load.wait_progress()
@@ -150,9 +149,7 @@ def test_directories_fail_under_load_and_come_back(cluster: Cluster) -> None:
 
     # The other directory takes new topics.
     admin = AdminClient({"bootstrap.servers": others[0].address, **QUIET})
-    new = NewTopic("later", 2, replica_assignment=[[0, 1], [1, 0]])
-    admin.create_topics([new], operation_timeout=30)["later"].result(60)
-    wait_in_sync(cluster, "later")
+    cluster.create_topic("later", [[0, 1], [1, 0]])
     assert {victim.replica("later", number).parent for number in (0, 1)} == {healthy}
     # A topic cannot be deleted as long as one of its replicas cannot.
     admin.delete_topics(["doomed"], operation_timeout=30)["doomed"].result(60)

@@ -6,21 +6,14 @@ from collections.abc import Callable
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-from confluent_kafka.admin import NewTopic
 
 from tests.cluster.test_controller import eventually, everywhere
 from tests.support.cluster import Cluster
 from tests.support.controllers import controller, elect_controller
-from tests.support.replication import ask_controller, delete_topic
 from tests.support.zookeeper import zookeeper_client
 
 pytestmark = pytest.mark.both_zookeepers
 SETTINGS = {"zookeeper.session.timeout.ms": "6000", "auto.leader.rebalance.enable": "false"}
-
-
-def create(cluster: Cluster, topic: str, assignment: list[list[int]]) -> None:
-    new = NewTopic(topic, num_partitions=len(assignment), replica_assignment=assignment)
-    ask_controller(cluster, lambda admin: admin.create_topics([new], operation_timeout=30))
 
 
 def round_trip(cluster: Cluster, topic: str, partitions: int, already: int, count: int) -> None:
@@ -57,12 +50,12 @@ def test_each_kind_controls_the_other(make_cluster: Callable[..., Cluster]) -> N
     with zookeeper_client(cluster.zookeeper) as client:
         # Odradek starts faster on most machines.
         first = elect_controller(cluster, client, [0])
-        create(cluster, "t", [[0], [1], [1], [0]])
+        cluster.create_topic("t", [[0], [1], [1], [0]])
         everywhere(cluster, "t", {0: 0, 1: 1, 2: 1, 3: 0})
         round_trip(cluster, "t", 4, 0, 50)
-        create(cluster, "doomed", [[1], [0]])
+        cluster.create_topic("doomed", [[1], [0]])
         everywhere(cluster, "doomed", {0: 1, 1: 0})
-        delete_topic(cluster, "doomed")
+        cluster.delete_topic("doomed")
         eventually(lambda: client.exists("/brokers/topics/doomed") is None, "deletion by Odradek")
 
         # A clean stop of Odradek: Kafka takes over, Odradek comes back as its subject.
@@ -75,9 +68,9 @@ def test_each_kind_controls_the_other(make_cluster: Callable[..., Cluster]) -> N
         cluster.wait_ready()
         everywhere(cluster, "t", {0: 0, 1: 1, 2: 1, 3: 0})
         round_trip(cluster, "t", 4, 50, 50)
-        create(cluster, "doomed", [[1], [0]])
+        cluster.create_topic("doomed", [[1], [0]])
         everywhere(cluster, "doomed", {0: 1, 1: 0})
-        delete_topic(cluster, "doomed")
+        cluster.delete_topic("doomed")
         eventually(lambda: client.exists("/brokers/topics/doomed") is None, "deletion by Kafka")
 
         # Kafka is killed: Odradek takes over on Kafka's own znodes, and rules it again when it is back.

@@ -32,7 +32,7 @@ def cluster(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     chroot = f"{zookeeper}/{directory.name}"
     allow_the_broker(chroot)
     with running_cluster(["kafka", "odradek"], directory, chroot, SETTINGS) as made:
-        wire.create_topic(made, "shared", replication_factor=2)
+        made.create_topic("shared", replication_factor=2)
         yield made
 
 

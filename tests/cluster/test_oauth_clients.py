@@ -16,7 +16,6 @@ from odradek.dev.polling import wait_until
 from odradek.dev.processes import free_ports
 from odradek.log.files.properties_text import format_properties
 from tests.cluster.test_reauthentication import metric
-from tests.support import wire
 from tests.support.certificates import Authority
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.sasl import LISTENER, jaas, sasl_address, sasl_settings
@@ -78,7 +77,7 @@ def cluster(server: TokenServer, zookeeper: str, tmp_path_factory: pytest.TempPa
 
 
 def test_brokers_replicate_and_renew_their_tokens(cluster: Cluster, server: TokenServer) -> None:
-    topic = wire.create_topic(cluster, partitions=4, replication_factor=2)
+    topic = cluster.create_topic(partitions=4, replication_factor=2)
     cluster.wait_topic(topic, 4)
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all"})
     failures: list[object] = []

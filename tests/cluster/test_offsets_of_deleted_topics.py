@@ -15,7 +15,6 @@ from tests.support.coordinators import GROUP, INTERNAL, TRANSACTION
 from tests.support.offset_requests import ask_coordinator, commit_offset, fetch_offset
 from tests.support.polling import eventually
 from tests.support.raw_transactions import RawProducer
-from tests.support.replication import create_topic, delete_topic
 from tests.support.zookeeper import zookeeper_client
 
 
@@ -30,15 +29,14 @@ def test_offsets_that_were_deleted_during_their_transaction_stay_deleted(make_cl
     (broker,) = cluster.brokers
     expected = {"topic": -1, "group": -1, "offset": -1, "nothing": 500}
     for name in expected:
-        wire.create_topic(cluster, name)
+        cluster.create_topic(name)
         assert fetch_offset(cluster, name, name) == -1
     with cluster.client() as client:
         producer = RawProducer(client)
         for name in expected:
             assert producer.commit_offset(name, 500, 5, name=name) == 0
-        delete_topic(cluster, "topic")
-        wait_deleted(cluster, "topic")
-        wire.create_topic(cluster, "topic")
+        cluster.delete_topic("topic")
+        cluster.create_topic("topic")
         deleted = ask_coordinator(
             cluster, "group", DeleteGroupsRequest(groups_names=["group"]), 2, lambda r: r.results[0]
         )
@@ -59,11 +57,11 @@ def test_offsets_that_were_deleted_during_their_transaction_stay_deleted(make_cl
 def test_topics_that_are_deleted_while_the_coordinator_is_offline(make_cluster, features):
     cluster = make_cluster(["odradek"] * 2, settings={**features, "controlled.shutdown.enable": "false"})
     coordinator = cluster.brokers[0]
-    create_topic(cluster, INTERNAL[GROUP], [[0]] * 6, min_isr=1, config={"cleanup.policy": "compact"})
+    cluster.create_topic(INTERNAL[GROUP], [[0]] * 6, min_isr=1, configs={"cleanup.policy": "compact"})
     # The deletion of "delayed" ends only when the coordinator's broker is back.
     replicas = {"kept": [0], "recreated": [1], "deleted": [1], "delayed": [1, 0]}
     for name, assignment in replicas.items():
-        create_topic(cluster, name, [assignment], min_isr=1)
+        cluster.create_topic(name, [assignment], min_isr=1)
         commit_offset(cluster, "g", name, 500)
     assert coordinator.stop() == 0
     cluster.wait_ready()
@@ -72,7 +70,7 @@ def test_topics_that_are_deleted_while_the_coordinator_is_offline(make_cluster, 
             client.create(f"/admin/delete_topics/{name}")
     for name in ("recreated", "deleted"):
         wait_deleted(cluster, name)
-    wire.create_topic(cluster, "recreated")
+    cluster.create_topic("recreated")
     coordinator.start()
     cluster.wait_ready()
     # Kafka 3.9's format cannot tell the two topics named "recreated" apart.
@@ -80,7 +78,7 @@ def test_topics_that_are_deleted_while_the_coordinator_is_offline(make_cluster, 
     assert {name: fetch_offset(cluster, "g", name) for name in replicas} == expected
     for name in ("deleted", "delayed"):
         wait_deleted(cluster, name)
-        wire.create_topic(cluster, name)
+        cluster.create_topic(name)
     assert coordinator.stop() == 0
     coordinator.start()
     cluster.wait_ready()
@@ -91,8 +89,8 @@ def test_a_coordinator_whose_session_had_expired_during_the_deletion(make_cluste
     """It keeps running, so its metadata still has the topic when it returns. The transaction must end anyway."""
     cluster = make_cluster(["odradek"] * 2, settings={"zookeeper.session.timeout.ms": "4000"})
     for name in INTERNAL[GROUP], INTERNAL[TRANSACTION]:
-        create_topic(cluster, name, [[0]] * 6, min_isr=1, config={"cleanup.policy": "compact"})
-    create_topic(cluster, "t", [[1]], min_isr=1)
+        cluster.create_topic(name, [[0]] * 6, min_isr=1, configs={"cleanup.policy": "compact"})
+    cluster.create_topic("t", [[1]], min_isr=1)
     commit_offset(cluster, "g", "t", 500)
     with cluster.client() as client:
         producer = RawProducer(client, timeout_ms=600_000)

@@ -10,7 +10,7 @@ from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsResponse
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.spark_jobs.jobs.reassignment_plan import read_cluster
-from tests.support import commands, wire
+from tests.support import commands
 from tests.support.polling import eventually
 
 
@@ -29,7 +29,7 @@ def test_plans_start_from_the_target(make_cluster, tmp_path, monkeypatch):
         (tmp_path / "plan").write_text(json.dumps({"partitions": [{"topic": "t", "partition": 0, "replicas": target}]}))
         return run("reassign", "execute", tmp_path / "plan", *options)
 
-    wire.create_topic(cluster, "t", replication_factor=2)
+    cluster.create_topic("t", replication_factor=2)
     move([0, 1], "--wait")
     lines = b"\n".join(os.urandom(25_000).hex().encode() for _ in range(100))
     assert commands.run("produce", "t", "-b", cluster.bootstrap, stdin=lines).code == 0
@@ -70,7 +70,7 @@ def test_plans_start_from_the_target(make_cluster, tmp_path, monkeypatch):
 
 def test_a_user_who_may_not_list_reassignments_still_gets_a_plan(make_cluster, monkeypatch):
     cluster = make_cluster(["odradek"])
-    wire.create_topic(cluster, "t")
+    cluster.create_topic("t")
     denied = ListPartitionReassignmentsResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     monkeypatch.setattr(ClusterClient, "call_controller", lambda *_: denied)
     done = commands.run("reassign", "generate", "--all", "-b", cluster.bootstrap)

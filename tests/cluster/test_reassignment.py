@@ -19,14 +19,13 @@ from odradek.cli.reassignments import ongoing
 from odradek.dev.polling import wait_until
 from odradek.log.topic_partition import TopicPartition
 from tests.support.cluster import CLOCK, Cluster
+from tests.support.configs import BROKER
 from tests.support.configs import TOPIC as TOPIC_CONFIGS
-from tests.support.configs import alter_config, set_broker_config
 from tests.support.controllers import elect_controller
 from tests.support.replication import (
     IdempotentLoad,
     Reader,
     check_replicas,
-    create_topic,
     read_back,
     wait_in_sync,
 )
@@ -54,7 +53,7 @@ class Move:
         brokers = list(range(len(cluster.brokers)))
         halves = brokers[: len(brokers) // 2], brokers[len(brokers) // 2 :]
         self.source, self.target = halves if self.controller in halves[0] else halves[::-1]
-        create_topic(cluster, TOPIC, [turned(self.source, number) for number in range(PARTITIONS)])
+        cluster.create_topic(TOPIC, [turned(self.source, number) for number in range(PARTITIONS)], min_isr=2)
         self._fill()
         self.load = IdempotentLoad(cluster.bootstrap, TOPIC, PARTITIONS)
         self._reader = Reader(cluster.bootstrap, TOPIC, PARTITIONS)
@@ -83,10 +82,14 @@ class Move:
 
     def start_slowly(self) -> None:
         """Nothing can end before the limit is raised: it is at work on every broker before anything moves."""
-        everything = {f"{side}_replication_throttled_replicas": "*" for side in ("leader", "follower")}
-        alter_config(self.cluster.running[0], TOPIC_CONFIGS, TOPIC, **everything)
+        everything = {f"{side}.replication.throttled.replicas": "*" for side in ("leader", "follower")}
+        self.cluster.alter_configs(TOPIC_CONFIGS, TOPIC, everything)
         for broker in self.cluster.running:
-            set_broker_config(broker, leader_replication_throttled_rate="1", follower_replication_throttled_rate="1")
+            self.cluster.alter_configs(
+                BROKER,
+                str(broker.broker_id),
+                {"leader.replication.throttled.rate": "1", "follower.replication.throttled.rate": "1"},
+            )
         self.command("execute", "--throttle", "1")
         self.load.wait_progress()
         assert self.moving() == PARTITIONS

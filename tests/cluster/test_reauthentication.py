@@ -10,7 +10,6 @@ from confluent_kafka import Producer
 
 from odradek.dev.polling import wait_until
 from odradek.dev.processes import free_ports
-from tests.support import wire
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster
 from tests.support.sasl import LISTENER, sasl_settings
 
@@ -48,7 +47,7 @@ def test_fetchers_go_on_under_load(zookeeper: str, tmp_path: Path) -> None:
             broker.settings["odradek.http.port"] = str(ports[2 * number + 1])
     try:
         cluster.start()
-        topic = wire.create_topic(cluster, partitions=6, replication_factor=3)
+        topic = cluster.create_topic(partitions=6, replication_factor=3)
         cluster.wait_topic(topic, 6)
         producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all", "linger.ms": 5})
         failures: list[object] = []

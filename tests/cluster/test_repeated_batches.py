@@ -47,7 +47,7 @@ def test_the_last_five_are_known_after_a_start(
         kafka.require()
     cluster = make_cluster([kind])
     (broker,) = cluster.brokers
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     producer = identity(broker)
 
     def send(sequence: int) -> tuple[ErrorCode, int]:
@@ -64,7 +64,7 @@ def test_the_last_five_are_known_after_a_start(
     leave(broker)
     broker.start()
     cluster.wait_ready()
-    wire.wait_for_leaders(cluster, topic, 1)
+    cluster.wait_topic(topic, 1)
     answers = [send(sequence) for sequence in reversed(range(COUNT))]
     assert [error for error, _ in answers] == known
     assert [at for error, at in answers if error is ErrorCode.NONE] == [

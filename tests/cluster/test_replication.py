@@ -12,7 +12,6 @@ from tests.support.paused import paused, wait_isr
 from tests.support.replication import (
     IdempotentLoad,
     check_replicas,
-    create_topic,
     leader_of,
     read_back,
     wait_in_sync,
@@ -24,7 +23,7 @@ SETTINGS = {"zookeeper.session.timeout.ms": "3000", "replica.lag.time.max.ms": "
 
 
 def start(cluster: Cluster) -> IdempotentLoad:
-    create_topic(cluster, TOPIC, ASSIGNMENT)
+    cluster.create_topic(TOPIC, ASSIGNMENT, min_isr=2)
     load = IdempotentLoad(cluster.bootstrap, TOPIC, len(ASSIGNMENT))
     load.wait_progress()
     return load

@@ -19,8 +19,7 @@ from odradek.network.protocol.messages.alter_partition_reassignments import (
 from tests.reference import kafka
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster, Kind
-from tests.support.configs import TOPIC, alter_config, set_broker_config
-from tests.support.replication import create_topic
+from tests.support.configs import BROKER, TOPIC
 
 RATE = 200_000
 """Bytes a second."""
@@ -69,15 +68,11 @@ def rate_of(follower: Broker, topic: str) -> float:
 def measure(cluster: Cluster) -> dict[str, float]:
     """Both limits at the same time, each with a topic of its own."""
     for side, number in SIDES.items():
-        create_topic(cluster, side, [[0]], min_isr=1)
+        cluster.create_topic(side, [[0]], min_isr=1)
         for _ in range(BATCHES):
             wire.produce(cluster.brokers[0], side, wire.batch([b"x" * RECORD]), acks=1)
-        set_broker_config(cluster.brokers[number], **{f"{side}_replication_throttled_rate": str(RATE)})
-        alter_config(cluster.brokers[0], TOPIC, side, **{f"{side}_replication_throttled_replicas": "*"})
-        # Changes come in their order: who has the later one has that of the topic.
-        set_broker_config(
-            cluster.brokers[number], log_retention_ms="100000000", **{f"{side}_replication_throttled_rate": str(RATE)}
-        )
+        cluster.alter_configs(BROKER, str(number), {f"{side}.replication.throttled.rate": str(RATE)})
+        cluster.alter_configs(TOPIC, side, {f"{side}.replication.throttled.replicas": "*"})
     with ThreadPoolExecutor(len(SIDES)) as pool:
         futures = {}
         for side in SIDES:

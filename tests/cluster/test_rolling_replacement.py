@@ -27,11 +27,10 @@ from tests.support.replication import (
     PlainLoad,
     Reader,
     check_replicas,
-    create_topic,
     read_back,
     wait_in_sync,
 )
-from tests.support.rules_in_force import SALT, SCRAM, Intruders, Rules, permit, set_users
+from tests.support.rules_in_force import SALT, SCRAM, Intruders, Rules, permissions, set_users
 from tests.support.zookeeper import zookeeper_client
 
 ASSIGNMENT = [[0, 1, 2], [1, 2, 0], [2, 0, 1]]
@@ -161,12 +160,12 @@ def test_a_secured_kafka_is_replaced_broker_by_broker_and_back(guarded: Guarded,
     cluster = guarded.cluster
     lives = Lives()
     for topic in ("once", "plain"):
-        create_topic(cluster, topic, ASSIGNMENT)
+        cluster.create_topic(topic, ASSIGNMENT, min_isr=2)
     set_users(cluster, made=USERS)
-    permit(cluster.brokers[0], "alice", (TOPIC_TYPE, "once", WRITE))
-    permit(cluster.brokers[0], "bob", (TOPIC_TYPE, "plain", WRITE))
-    permit(cluster.brokers[0], "carol", (TOPIC_TYPE, "once", READ), (GROUP_TYPE, "team", READ))
-    permit(cluster.brokers[0], "carol", (GROUP_TYPE, "reader-once", READ))
+    cluster.create_acls(*permissions("alice", (TOPIC_TYPE, "once", WRITE)))
+    cluster.create_acls(*permissions("bob", (TOPIC_TYPE, "plain", WRITE)))
+    cluster.create_acls(*permissions("carol", (TOPIC_TYPE, "once", READ), (GROUP_TYPE, "team", READ)))
+    cluster.create_acls(*permissions("carol", (GROUP_TYPE, "reader-once", READ)))
     rules = Rules(guarded, "once")
     rules.change(0)
     rules.check()

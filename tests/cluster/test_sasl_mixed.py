@@ -86,7 +86,7 @@ def set_password(cluster: Cluster, user: str, password: str) -> None:
 
 
 def test_replicas_of_both_kinds_stay_in_sync(cluster: Cluster) -> None:
-    topic = wire.create_topic(cluster, partitions=6, replication_factor=3)
+    topic = cluster.create_topic(partitions=6, replication_factor=3)
     cluster.wait_topic(topic, 6)
     bootstrap = ",".join(map(sasl_address, cluster.brokers))
     settings = {
@@ -176,7 +176,7 @@ def test_brokers_log_in_to_each_other_by_another_mechanism(cluster: Cluster, cha
     broker = cluster.brokers[changed]
     for each in cluster.brokers:  # also where another broker's turn has left it a moment ago
         assert wait_until(lambda each=each: not enters(each, "admin-secret", "admin"), CLOCK, 30_000)  # type: ignore[misc]
-    topic = wire.create_topic(cluster, partitions=6, replication_factor=3)
+    topic = cluster.create_topic(partitions=6, replication_factor=3)
     cluster.wait_topic(topic, 6)
     with cluster.client() as client:
 

@@ -15,8 +15,8 @@ from odradek.dev.polling import wait_until
 from odradek.dev.processes import free_ports, is_listening
 from tests.support.certificates import Authority, of_listener, server_settings
 from tests.support.cluster import CLOCK, HOST, Cluster
-from tests.support.replication import QUIET, IdempotentLoad, create_topic, wait_in_sync
-from tests.support.rules_in_force import SCRAM, permit, set_users
+from tests.support.replication import QUIET, IdempotentLoad, wait_in_sync
+from tests.support.rules_in_force import SCRAM, permissions, set_users
 from tests.support.sasl import jaas
 
 PARTITIONS = 2
@@ -104,7 +104,7 @@ def read(growing: Growing, user: str, topic: str, count: int) -> dict[int, list[
 def test_a_running_cluster_is_secured_by_rolling_restarts(growing: Growing, tmp_path: Path) -> None:
     cluster = growing.cluster
     for topic in (PLAIN, SECURE):
-        create_topic(cluster, topic, [[0, 1], [1, 0]])
+        cluster.create_topic(topic, [[0, 1], [1, 0]], min_isr=2)
     load = IdempotentLoad(cluster.bootstrap, PLAIN, PARTITIONS)
 
     # A second listener, with what brokers log in by.
@@ -140,10 +140,9 @@ def test_a_running_cluster_is_secured_by_rolling_restarts(growing: Growing, tmp_
 
     # Users and ACLs, then the clients move.
     set_users(cluster, made=USERS)
-    for broker in cluster.brokers:  # each obeys what it has made itself at once, and what others made a moment later
-        permit(broker, "alice", (TOPIC_TYPE, SECURE, WRITE))
-        for topic in (PLAIN, SECURE):
-            permit(broker, "bob", (TOPIC_TYPE, topic, READ), (GROUP_TYPE, topic, READ))
+    cluster.create_acls(*permissions("alice", (TOPIC_TYPE, SECURE, WRITE)))
+    for topic in (PLAIN, SECURE):
+        cluster.create_acls(*permissions("bob", (TOPIC_TYPE, topic, READ), (GROUP_TYPE, topic, READ)))
     assert wait_until(lambda: partitions_in_sync(growing), CLOCK, TIMEOUT_MS)
     load.wait_progress(20)
     load.finish()

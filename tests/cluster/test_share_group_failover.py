@@ -7,7 +7,7 @@ from tests.support.cluster import running_cluster
 from tests.support.kafka4 import KAFKA4
 from tests.support.polling import eventually
 from tests.support.share_groups import RawShareMember, alter, describe, offsets
-from tests.support.wire import batch, connected, create_topic, produce
+from tests.support.wire import batch, connected, produce
 
 SETTINGS = {**KAFKA4, "offsets.topic.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "3"}
 
@@ -25,7 +25,7 @@ def coordinator(cluster):
 
 def test_members_offsets_and_lag_survive_the_coordinator(zookeeper, tmp_path):
     with running_cluster(["odradek"] * 3, tmp_path, f"{zookeeper}/share-group-failover", SETTINGS) as cluster:
-        topic = create_topic(cluster, partitions=3, replication_factor=3)
+        topic = cluster.create_topic(partitions=3, replication_factor=3)
         for number in range(3):
             answers = (produce(each, topic, batch([b"x"] * 5), partition=number) for each in cluster.brokers)
             assert any(not answer.error_code for answer in answers)

@@ -15,7 +15,7 @@ from odradek.network.protocol.messages.alter_client_quotas import (
     EntryDataRequest,
     OpData,
 )
-from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
+from odradek.network.protocol.messages.create_acls import AclCreation
 from tests.support import wire
 from tests.support.kafka4 import running_kafka4
 from tests.support.polling import eventually
@@ -57,8 +57,7 @@ def allow(queue, resource_type, *operations):
         )
         for operation in operations
     ]
-    results = wire.call(queue.broker, CreateAclsRequest(creations=creations), 3).results
-    assert {result.error_code for result in results} == {E.NONE}
+    queue.cluster.create_acls(*creations)
 
 
 def holding_member(queue):

@@ -11,7 +11,7 @@ from tests.cluster.test_controller import eventually, everywhere
 from tests.reference import kafka
 from tests.support.cluster import Cluster
 from tests.support.controllers import controller, elect_controller
-from tests.support.replication import IdempotentLoad, check_replicas, create_topic, delete_topic, read_back
+from tests.support.replication import IdempotentLoad, check_replicas, read_back
 from tests.support.zookeeper import zookeeper_client
 
 TOPIC = "doomed"
@@ -34,14 +34,14 @@ def test_deletion_waits_for_a_dead_replica(kinds: list[str], make_cluster: Calla
     with zookeeper_client(cluster.zookeeper) as client:
         # Broker 1 is not the controller, so that the same one controls before and after its death.
         now = elect_controller(cluster, client, [0, 2])
-        create_topic(cluster, TOPIC, ASSIGNMENT)
+        cluster.create_topic(TOPIC, ASSIGNMENT, min_isr=2)
         load = IdempotentLoad(cluster.bootstrap, TOPIC, len(ASSIGNMENT))
         load.wait_progress()
         load.finish()
         dead = cluster.brokers[1]
         dead.kill()
         dead.wait_forgotten()
-        delete_topic(cluster, TOPIC)
+        cluster.delete_topic(TOPIC)
         everywhere(cluster, TOPIC, {})
         for broker in cluster.running:
             eventually(lambda broker=broker: not list(broker.data.glob(f"{TOPIC}-?")), "deletion of files", 60)  # type: ignore[misc]
@@ -55,7 +55,7 @@ def test_deletion_waits_for_a_dead_replica(kinds: list[str], make_cluster: Calla
         assert client.exists(f"/brokers/topics/{TOPIC}") is not None
         assert client.get_children("/admin/delete_topics") == [TOPIC]
         with pytest.raises(KafkaException, match="TOPIC_ALREADY_EXISTS"):
-            create_topic(cluster, TOPIC, ASSIGNMENT)
+            cluster.create_topic(TOPIC, ASSIGNMENT, min_isr=2)
 
         dead.start()
         cluster.wait_ready()
@@ -63,7 +63,7 @@ def test_deletion_waits_for_a_dead_replica(kinds: list[str], make_cluster: Calla
         eventually(lambda: client.get_children("/admin/delete_topics") == [], "end of the deletion")
         eventually(lambda: not list(dead.data.glob(f"{TOPIC}-?")), "deletion of its files", 60)
 
-    create_topic(cluster, TOPIC, ASSIGNMENT)
+    cluster.create_topic(TOPIC, ASSIGNMENT, min_isr=2)
     load = IdempotentLoad(cluster.bootstrap, TOPIC, len(ASSIGNMENT))
     load.wait_progress()
     load.finish()

@@ -20,7 +20,7 @@ from tests.reference import kafka
 from tests.support.cluster import Cluster
 from tests.support.coordinators import GROUP, INTERNAL, TRANSACTION, Moves, Way
 from tests.support.polling import eventually
-from tests.support.replication import QUIET, create_topic, wait_in_sync
+from tests.support.replication import QUIET, wait_in_sync
 from tests.support.transactions import read_committed, states, transactional_producer, values, wait_none_open
 
 PARTITIONS = 3
@@ -49,9 +49,9 @@ def cluster(request: pytest.FixtureRequest, make_cluster: Callable[..., Cluster]
         kafka.require()
     cluster = make_cluster(request.param, settings=SETTINGS)
     for topic in INTERNAL.values():
-        create_topic(cluster, topic, INTERNAL_ASSIGNMENT, config={"cleanup.policy": "compact"})
-    create_topic(cluster, "free", [[2, 0, 1], [2, 0, 1]])
-    create_topic(cluster, "held", [[HOLDER]], min_isr=1)
+        cluster.create_topic(topic, INTERNAL_ASSIGNMENT, min_isr=2, configs={"cleanup.policy": "compact"})
+    cluster.create_topic("free", [[2, 0, 1], [2, 0, 1]], min_isr=2)
+    cluster.create_topic("held", [[HOLDER]], min_isr=1)
     return cluster
 
 

@@ -9,7 +9,6 @@ from tests.support.coordinators import TRANSACTION
 from tests.support.kafka4 import KAFKA4
 from tests.support.polling import eventually
 from tests.support.raw_transactions import RawProducer
-from tests.support.replication import create_topic
 from tests.support.transactions import read_committed, transactional_producer, values, wait_none_open
 
 SETTINGS = {**KAFKA4, "zookeeper.session.timeout.ms": "4000", "transaction.state.log.num.partitions": "1"}
@@ -17,8 +16,8 @@ SETTINGS = {**KAFKA4, "zookeeper.session.timeout.ms": "4000", "transaction.state
 
 def test_the_next_coordinator_answers_a_retried_end_txn(make_cluster):
     cluster = make_cluster(["odradek"] * 3, settings=SETTINGS)
-    create_topic(cluster, "__transaction_state", [[2, 1, 0]], config={"cleanup.policy": "compact"})
-    create_topic(cluster, "t", [[0, 1]])
+    cluster.create_topic("__transaction_state", [[2, 1, 0]], min_isr=2, configs={"cleanup.policy": "compact"})
+    cluster.create_topic("t", [[0, 1]], min_isr=2)
     with cluster.client() as client:
         producer = RawProducer(client)
         assert client.coordinator(producer.name, TRANSACTION).id == 2
@@ -36,7 +35,7 @@ def test_the_next_coordinator_answers_a_retried_end_txn(make_cluster):
 @pytest.mark.without_kafka4
 def test_transactions_that_are_open_when_the_feature_is_enabled_finish(make_cluster):
     cluster = make_cluster(["odradek"] * 2, settings={"transaction.state.log.num.partitions": "1"})
-    create_topic(cluster, "t", [[0, 1], [1, 0]])
+    cluster.create_topic("t", [[0, 1], [1, 0]], min_isr=2)
     committing, fenced = (transactional_producer(cluster.bootstrap, name) for name in ("committing", "fenced"))
 
     def send(producer, value):

@@ -19,7 +19,6 @@ from odradek.dev.processes import free_ports
 from odradek.log.files.properties_text import parse_properties
 from odradek.log.records.record import iter_records
 from tests.support import release_data as data
-from tests.support import wire
 from tests.support.batches import iter_batches
 from tests.support.cluster import KAFKA4, ROOT, Cluster, running_cluster
 from tests.support.coordinators import GROUP, INTERNAL, coordinator_of
@@ -45,7 +44,6 @@ from tests.support.replication import (
     PlainLoad,
     Reader,
     check_replicas,
-    create_topic,
     log_content,
     read_back,
     wait_in_sync,
@@ -220,7 +218,7 @@ def test_a_rolling_upgrade_loses_no_acknowledged_record(tmp_path, release):
         cluster.start()
         assert {Path(os.readlink(f"/proc/{broker.process.pid}/cwd")) for broker in cluster.brokers} == {old.resolve()}
         for topic in ("once", "plain"):
-            create_topic(cluster, topic, [[0, 1, 2], [1, 2, 0], [2, 0, 1]])
+            cluster.create_topic(topic, [[0, 1, 2], [1, 2, 0], [2, 0, 1]], min_isr=2)
         loads = [IdempotentLoad(cluster.bootstrap, "once", 3), PlainLoad(cluster.bootstrap, "plain", 3)]
         reader = Reader(cluster.bootstrap, "once", 3)
 
@@ -273,8 +271,8 @@ def test_offsets_with_and_without_topic_ids_pass_between_the_releases(tmp_path, 
         cluster.wait_ready()
         wait_in_sync(cluster, INTERNAL[GROUP])
 
-    create_topic(cluster, INTERNAL[GROUP], [[1, 0]] * 6, min_isr=1, config={"cleanup.policy": "compact"})
-    topic = wire.create_topic(cluster, replication_factor=2)
+    cluster.create_topic(INTERNAL[GROUP], [[1, 0]] * 6, min_isr=1, configs={"cleanup.policy": "compact"})
+    topic = cluster.create_topic(replication_factor=2)
     restart(cluster.brokers[0], old)
     restart(cluster.brokers[1], ROOT)
     expected = {}

@@ -8,12 +8,11 @@ from typing import Any
 
 import pytest
 from confluent_kafka import Producer
-from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic, ResourceType
 from kazoo.client import KazooClient
 
 from tests.cluster.test_controller import eventually
 from tests.support.cluster import Cluster, Kind, running_cluster
-from tests.support.replication import ask_controller, delete_topic
+from tests.support.configs import BROKER, TOPIC
 from tests.support.zookeeper import zookeeper_client
 from tests.support.zookeeper_servers import ZooKeepers, zookeeper_kinds
 
@@ -44,28 +43,19 @@ def znodes(client: KazooClient, path: str = "/") -> Znodes:
     return found
 
 
-def configure(cluster: Cluster, kind: ResourceType, name: str, key: str, value: str) -> None:
-    entry = ConfigEntry(key, value, incremental_operation=AlterConfigOpType.SET)
-    resource = ConfigResource(kind, name, incremental_configs=[entry])
-    ask_controller(cluster, lambda admin: admin.incremental_alter_configs([resource]))
-
-
 def work(cluster: Cluster) -> None:
     """Topics made, widened, configured and deleted; a producer with an id, a transaction."""
-    new = [NewTopic("kept", 2, 1, config={"retention.ms": "86400000"}), NewTopic("doomed", 1, 1)]
-    ask_controller(cluster, lambda admin: admin.create_topics(new, operation_timeout=30))
-    cluster.wait_topic("kept", 2)
-    cluster.wait_topic("doomed", 1)
-    ask_controller(cluster, lambda admin: admin.create_partitions([NewPartitions("kept", 3)], operation_timeout=30))
-    cluster.wait_topic("kept", 3)
-    configure(cluster, ResourceType.TOPIC, "kept", "max.message.bytes", "200000")
-    configure(cluster, ResourceType.BROKER, "0", "log.cleaner.threads", "2")
+    cluster.create_topic("kept", partitions=2, configs={"retention.ms": "86400000"})
+    cluster.create_topic("doomed")
+    cluster.add_partitions("kept", 3)
+    cluster.alter_configs(TOPIC, "kept", {"max.message.bytes": "200000"})
+    cluster.alter_configs(BROKER, "0", {"log.cleaner.threads": "2"})
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "writer"})
     producer.init_transactions(60)
     producer.begin_transaction()
     producer.produce("kept", b"value")
     producer.commit_transaction(60)
-    delete_topic(cluster, "doomed")
+    cluster.delete_topic("doomed")
 
 
 def settled(client: KazooClient) -> None:

@@ -42,7 +42,7 @@ def test_the_controller_keeps_its_topic_watches_across_restarts_of_zookeeper(tmp
 def test_an_assignment_above_jute_maxbuffer_is_refused_and_leaves_nothing(make_cluster):
     cluster = make_cluster(["odradek"])
     (broker,) = cluster.brokers
-    wire.create_topic(cluster, "small")
+    cluster.create_topic("small")
     for result in (*create(broker, ["huge"], 100_000), grow(broker, "small", 100_000)):
         assert result.error_code == ErrorCode.INVALID_PARTITIONS
         assert "100000 partitions" in result.error_message

@@ -13,7 +13,6 @@ from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.ops import SetData
 from odradek.dev.processes import free_ports
 from odradek.dev.zookeeper import ZooKeeperServer
-from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.sasl import PLAIN_MODULE
 from tests.support.zookeeper import zookeeper_client
@@ -65,7 +64,7 @@ def test_both_kinds_share_znodes_that_nobody_else_may_change(secured: str, tmp_p
     log_in_by(cluster, file)
     try:
         cluster.start()
-        topic = wire.create_topic(cluster, partitions=4, replication_factor=2)
+        topic = cluster.create_topic(partitions=4, replication_factor=2)
         cluster.wait_topic(topic, 4)
         with zookeeper_client(secured) as stranger:
             assert stranger.get(f"/brokers/topics/{topic}")[0]

@@ -18,7 +18,6 @@ from tests.support.replication import (
     PlainLoad,
     Reader,
     check_replicas,
-    create_topic,
     leader_of,
     read_back,
     wait_in_sync,
@@ -58,7 +57,7 @@ class Running:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         for topic in ("once", "plain"):
-            create_topic(cluster, topic, ASSIGNMENT)
+            cluster.create_topic(topic, ASSIGNMENT, min_isr=2)
         self.loads = [
             IdempotentLoad(cluster.bootstrap, "once", PARTITIONS),
             PlainLoad(cluster.bootstrap, "plain", PARTITIONS),
@@ -81,7 +80,7 @@ class Running:
             if load.topic == "once":
                 self._reader.finish(read)
         # ZooKeeper and the controller do their work still.
-        create_topic(self._cluster, "afterwards", ASSIGNMENT)
+        self._cluster.create_topic("afterwards", ASSIGNMENT, min_isr=2)
         self._cluster.stop()
         check_replicas(self._cluster, ends)
 

@@ -14,7 +14,6 @@ from odradek.broker.security.zookeeper_tls import zookeeper_tls
 from odradek.controller.zk.kazoo_session import KazooSession
 from odradek.controller.zk.ops import Create, GetData, SetData
 from odradek.controller.zk.session import ConnectTimeoutError
-from tests.support import wire
 from tests.support.certificates import PASSWORD, Authority
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.zookeeper import zookeeper_client
@@ -127,7 +126,7 @@ def test_both_kinds_share_znodes_of_their_certificate(
     cluster = Cluster(["odradek", "kafka"], tmp_path, server.secure, settings)
     try:
         cluster.start()
-        topic = wire.create_topic(cluster, partitions=4, replication_factor=2)
+        topic = cluster.create_topic(partitions=4, replication_factor=2)
         cluster.wait_topic(topic, 4)
         with zookeeper_client(server.connect) as stranger:
             for path in (f"/brokers/topics/{topic}", "/controller", "/brokers/ids/0"):

@@ -6,7 +6,6 @@ import json
 from typing import Any
 
 from confluent_kafka import Consumer, Producer
-from confluent_kafka.admin import AdminClient, NewTopic
 
 from odradek.timer.clock import SystemClock
 from tests.support.cluster import Cluster
@@ -28,12 +27,8 @@ def is_late(name: str, number: int) -> bool:
 def fill(cluster: Cluster) -> None:
     """All of it."""
     bootstrap: dict[str, Any] = {"bootstrap.servers": cluster.bootstrap}
-    admin = AdminClient(bootstrap)
-    wanted = [NewTopic(name, partitions, 3) for name, partitions in {**TOPICS, "hostile": 1}.items()]
-    for made in admin.create_topics(wanted).values():
-        made.result(60)
     for name, partitions in {**TOPICS, "hostile": 1}.items():
-        cluster.wait_topic(name, partitions)
+        cluster.create_topic(name, partitions=partitions, replication_factor=3)
     _produce(bootstrap)
     for group, client_id in (("billing", "billing-1"), (HARM, HARM)):
         _consume(bootstrap, group, client_id)

@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Literal
 
 from confluent_kafka import Producer, ShareConsumer
-from confluent_kafka.admin import AdminClient, NewTopic
 from playwright.sync_api import Browser, Page
 
 from odradek.dev.processes import free_ports
@@ -109,8 +108,7 @@ def take(browser: Browser, cluster: Cluster, name: str, path: str, size: tuple[i
     with Visit.of(browser, console_of(cluster, broker), size, scheme) as visit:
         page = visit.open(path)
         if "controller" in path:
-            admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-            admin.create_topics([NewTopic("returns", 2, 3)])["returns"].result(60)
+            cluster.create_topic("returns", partitions=2, replication_factor=3)
         settle(page, path)
         page.screenshot(path=IMAGES / f"{name}.png")
 

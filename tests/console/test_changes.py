@@ -217,7 +217,7 @@ class TestProduce:
 
 def test_throughput_covers_the_partitions_of_every_broker(visit: Visit, cluster: Cluster) -> None:
     """The page's clock is stopped and moved by hand, so the rate is exact."""
-    topic = wire.create_topic(cluster, "measured", partitions=3)
+    topic = cluster.create_topic("measured", partitions=3)
     page = visit.page
     page.clock.install(time=0)
     page.clock.pause_at(3600)
@@ -256,7 +256,7 @@ def test_throughput_leaves_out_what_cannot_be_compared(visit: Visit) -> None:
 
 @pytest.mark.parametrize("partitions", [2, 33])
 def test_a_topics_consumers_with_their_lag(visit: Visit, cluster: Cluster, partitions: int) -> None:
-    topic = wire.create_topic(cluster, f"consumed-{partitions}", partitions=partitions)
+    topic = cluster.create_topic(f"consumed-{partitions}", partitions=partitions)
     page = visit.open(f"/topics/{topic}?tab=consumers")
     expect(page.get_by_text("No group consumes this topic")).to_be_visible()
     settings = {"bootstrap.servers": cluster.bootstrap}

@@ -9,7 +9,6 @@ import sys
 from pathlib import Path
 
 import pytest
-from confluent_kafka.admin import AdminClient
 from playwright.sync_api import expect
 
 from odradek.dev.processes import free_ports
@@ -37,7 +36,7 @@ def cluster(zookeeper, tmp_path_factory):
     directory = tmp_path_factory.mktemp("exactness")
     with running_cluster(["odradek"], directory, f"{zookeeper}/console-exactness", settings) as made:
         (broker,) = made.brokers
-        wire.create_topic(made, "far")
+        made.create_topic("far")
         broker.stop()
         (segment,) = directory.rglob("far-0/*.log")
         for each in segment.parent.glob("0*"):
@@ -88,7 +87,7 @@ def turn(page, name):
 
 class TestDigits:
     def test_json_is_indented_and_otherwise_unchanged(self, visit, cluster):
-        topic = wire.create_topic(cluster)
+        topic = cluster.create_topic()
         text = f'{{"id":{BIG},"id":1.10,"2":[1E+400,-0,{{}},[]],"s":"\\u0041 \\"{{,\\\\"}}'
         write(cluster, topic, [text.encode()])
         page = visit.open(f"/records?topic={topic}&record=0-0")
@@ -98,7 +97,7 @@ class TestDigits:
         ]  # fmt: skip
 
     def test_message_pack_and_avro_from_a_schema_file(self, visit, cluster):
-        topic = wire.create_topic(cluster)
+        topic = cluster.create_topic()
         key = b"\x82\x01\xcf" + b"\xff" * 8 + b"\xa11\xd3" + BIG.to_bytes(8)
         write(cluster, topic, [encode_varlong(BIG) + b"\x10" + BIG.to_bytes(8)], keys=[key])
         decimal = {"type": "bytes", "logicalType": "decimal", "precision": 20, "scale": 2}
@@ -150,7 +149,7 @@ class TestDigits:
         expect(page.get_by_text(f"{BIG:,} → {BIG - 2:,}")).to_be_visible()
 
     def test_configs_and_quotas(self, visit, cluster):
-        topic = wire.create_topic(cluster, configs={"retention.bytes": str(BIG)})
+        topic = cluster.create_topic(configs={"retention.bytes": str(BIG)})
         assert rows(visit.open(f"/topics/{topic}?tab=configs&q=retention.bytes"), "Configuration")[0][1] == str(BIG)
         entry = quotas.EntryDataRequest(
             entity=[quotas.EntityData(entity_type="client-id", entity_name="wide")],
@@ -163,7 +162,7 @@ class TestDigits:
 
 class TestPaging:
     def test_each_record_once_in_both_directions(self, visit, cluster):
-        topic, now = wire.create_topic(cluster, partitions=12), wire.now_ms()
+        topic, now = cluster.create_topic(partitions=12), wire.now_ms()
         for partition in range(12):
             times = [now + 12 * offset + partition for offset in range(50 + (partition == 11))]
             write(cluster, topic, [b"v"] * len(times), partition, timestamps=times)
@@ -183,7 +182,7 @@ class TestPaging:
         expect(page.locator(".detail")).to_contain_text(re.compile("Offset 7.*Partition 3"))
 
     def test_a_search_goes_back_to_the_oldest_record_of_all_partitions(self, visit, cluster):
-        topic = wire.create_topic(cluster, partitions=103)
+        topic = cluster.create_topic(partitions=103)
         write(cluster, topic, [b'{"order": {"id": %d}}' % (BIG + number) for number in range(600)], 102)
         page = visit.open(f"/records?topic={topic}&text={BIG + 100}")
         expect(page.get_by_text("1 record found in 600 scanned, back to the oldest")).to_be_visible()
@@ -197,7 +196,7 @@ class TestPaging:
         expect(page.locator(".note")).to_contain_text("Write the JSON field filter as a path")
 
     def test_a_search_shows_its_progress_and_can_be_stopped_and_continued(self, visit, cluster):
-        topic, page, held = wire.create_topic(cluster), visit.page, []
+        topic, page, held = cluster.create_topic(), visit.page, []
         write(cluster, topic, [b"hit", *[b"miss"] * 149, b"hit", *[b"miss"] * 49])
 
         def slowly(route):
@@ -222,14 +221,13 @@ class TestPaging:
 
     @pytest.mark.parametrize("control", ["Live", "Newer"])
     def test_a_recreated_topic_is_shown_from_its_start(self, visit, cluster, control):
-        topic = wire.create_topic(cluster)
+        topic = cluster.create_topic()
         write(cluster, topic, [b"old"] * 101)
         page = visit.open(f"/records?topic={topic}&start=first")
-        admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-        admin.delete_topics([topic])[topic].result(60)
+        cluster.delete_topic(topic)
         button(page, control).click()
         expect(page.locator(".note")).to_have_text(re.compile("There is no such topic.$"))
-        wire.create_topic(cluster, topic)
+        cluster.create_topic(topic)
         write(cluster, topic, [b"new %d" % number for number in range(120)])
         if control == "Newer":
             button(page, "Export").click()
@@ -239,7 +237,7 @@ class TestPaging:
         expect(page.get_by_text("The topic was deleted and created again.")).to_be_visible()
 
     def test_compressed_records_do_not_inflate_the_broker(self, visit, cluster):
-        topic, (broker,) = wire.create_topic(cluster), cluster.brokers
+        topic, (broker,) = cluster.create_topic(), cluster.brokers
         batch = wire.batch([bytes(900_000)] * 10, codec=Codec.ZSTD)
         for _ in range(100):
             assert wire.produce(broker, topic, batch).error_code == 0
@@ -268,7 +266,7 @@ class TestOriginals:
 
     @pytest.fixture
     def source(self, cluster):
-        topic, builder = wire.create_topic(cluster), BatchBuilder(codec=Codec.ZSTD)
+        topic, builder = cluster.create_topic(), BatchBuilder(codec=Codec.ZSTD)
         for number, record in enumerate(self.RECORDS):
             builder.append(wire.now_ms() + number, *record)
         assert wire.produce(cluster.brokers[0], topic, builder.build()).error_code == 0
@@ -283,13 +281,13 @@ class TestOriginals:
 
     def test_an_export_is_produced_back_byte_for_byte(self, visit, cluster, source):
         file = exported(visit.open(f"/records?topic={source}&values=msgpack"))
-        copy = wire.create_topic(cluster, configs={"max.message.bytes": "5000000"})
+        copy = cluster.create_topic(configs={"max.message.bytes": "5000000"})
         command = ["produce", copy, "--input", "json", "-f", str(file), "--bootstrap-server", cluster.bootstrap]
         subprocess.run([sys.executable, "-m", "odradek", *command], check=True, timeout=60)
         assert self.stored(cluster, copy) == self.stored(cluster, source)
 
     def test_a_record_is_sent_again_with_its_bytes_and_headers(self, visit, cluster, source):
-        copy, page = wire.create_topic(cluster), visit.page
+        copy, page = cluster.create_topic(), visit.page
         for offset in range(len(self.RECORDS)):
             visit.open(f"/records?topic={source}&values=msgpack&record=0-{offset}")
             button(page, "Send again").click()

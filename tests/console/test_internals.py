@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import AdminClient
 from playwright.sync_api import Browser, expect
 
 from tests.console.content import HARM
@@ -25,7 +25,7 @@ def load(cluster: Cluster) -> Iterator[None]:
     stop = threading.Event()
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     if "quiet" not in admin.list_topics(timeout=30).topics:
-        admin.create_topics([NewTopic("quiet", 3, 3)])["quiet"].result(60)
+        cluster.create_topic("quiet", partitions=3, replication_factor=3)
     settings: dict[str, Any] = {
         "bootstrap.servers": cluster.bootstrap, "client.id": HARM, "group.id": "quiet", "fetch.wait.max.ms": 900
     }  # fmt: skip
@@ -98,12 +98,11 @@ def test_the_controllers_events_and_transitions_as_they_happen(browser: Browser,
     with Visit.of(browser, console_of(cluster, controller)) as visit:
         page = visit.open("/internals/controller")
         expect(page.locator(".stat", has_text="Controller")).to_contain_text("this broker")
-        admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-        admin.create_topics([NewTopic("seen", 1, 3)])["seen"].result(60)
+        cluster.create_topic("seen", replication_factor=3)
         events, transitions = page.locator(".trail").first, page.locator(".trail").last
         expect(events).to_contain_text("TopicChange")
         expect(transitions.locator(".trail-row", has_text=re.compile("seen-0.*new → online")).first).to_be_visible()
-        admin.delete_topics(["seen"])["seen"].result(60)
+        cluster.delete_topic("seen")
         expect(transitions).to_contain_text("deletion successful")
 
 

@@ -12,7 +12,7 @@ from playwright.sync_api import Browser, Page, expect
 
 from odradek.dev.processes import free_ports
 from odradek.network.protocol.messages import alter_client_quotas as quotas
-from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
+from odradek.network.protocol.messages.create_acls import AclCreation
 from tests.console.content import HARM
 from tests.console.test_views import rows
 from tests.console.visit import Visit
@@ -47,7 +47,7 @@ def guarded(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     try:
         cluster.start()
         for name in ("seen", "hidden"):
-            wire.create_topic(cluster, name)
+            cluster.create_topic(name)
         creations = [
             AclCreation(
                 resource_type=TOPIC,
@@ -59,8 +59,7 @@ def guarded(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iterato
                 permission_type=ALLOW,
             )
         ]
-        results = wire.call(broker, CreateAclsRequest(creations=creations), 3).results
-        assert [result.error_code for result in results] == [0]
+        cluster.create_acls(*creations)
         yield cluster
     finally:
         cluster.kill()
@@ -168,8 +167,7 @@ def add_acls(cluster: Cluster, *acls: tuple[str, int, int, int, str, int]) -> No
     """Each is principal, permission, operation, resource type, resource name, pattern type."""
     fields = ("principal", "permission_type", "operation", "resource_type", "resource_name", "resource_pattern_type")
     creations = [AclCreation(host=ANY_HOST, **dict(zip(fields, acl, strict=True))) for acl in acls]
-    results = wire.call(cluster.brokers[0], CreateAclsRequest(creations=creations), 3).results
-    assert {result.error_code for result in results} == {0}
+    cluster.create_acls(*creations)
 
 
 @pytest.mark.parametrize(

@@ -115,7 +115,7 @@ class TestTransactions:
         return producer
 
     def test_aborted_and_pending_records_are_marked(self, visit: Visit, cluster: Cluster) -> None:
-        topic = wire.create_topic(cluster, "outcomes")
+        topic = cluster.create_topic("outcomes")
         first = self.begun(cluster, "first", topic, "dropped")
         first.abort_transaction(60)
         first.begin_transaction()
@@ -139,7 +139,7 @@ class TestTransactions:
         assert [row[4] for row in shown(page)] == ["kept"]
 
     def test_also_where_the_marker_is_beyond_the_fetch(self, visit: Visit, cluster: Cluster) -> None:
-        topic = wire.create_topic(cluster, "long-transaction")
+        topic = cluster.create_topic("long-transaction")
         producer = self.begun(cluster, "long", topic, "small")
         producer.produce(topic, value="x" * PARTITION_BYTES)
         assert producer.flush(60) == 0

@@ -17,7 +17,6 @@ from odradek.log.records.varint import encode_varlong
 from tests.console.content import HARM
 from tests.console.test_records import SCHEMA, shown
 from tests.console.visit import Visit
-from tests.support import wire
 from tests.support.cluster import Cluster, running_cluster
 from tests.support.registry import running_registry
 from tests.support.schema_registries import framed
@@ -32,7 +31,7 @@ EXACT_JSON = f'{{"id": {BIG}, "rate": 0.12345678901234567890, "id": 1.50}}'
 def write_records(cluster: Cluster, registry: SchemaRegistryClient) -> None:
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
     for topic in ("orders", "mixed", "numbers"):
-        wire.create_topic(cluster, topic)
+        cluster.create_topic(topic)
     keys, values = AvroSerializer(registry, '"string"'), AvroSerializer(registry, SCHEMA)
     for number in range(ORDERS):
         key = keys(f"order-{number}", SerializationContext("orders", MessageField.KEY))

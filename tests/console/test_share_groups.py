@@ -26,7 +26,7 @@ def test_a_share_group_in_every_view(cluster, visit):
     page = visit.open("/internals/waiting")
     expect(page.get_by_role("heading", name="Fetch", exact=True)).to_be_visible()
     expect(page.get_by_role("heading", name="ShareFetch")).to_have_count(0)
-    broker, topic = cluster.brokers[0], wire.create_topic(cluster)
+    broker, topic = cluster.brokers[0], cluster.create_topic()
     wire.produce(broker, topic, wire.batch([b"job"] * 10))
     start = ("--share", "--topic", topic, "--to-earliest", "--execute", "-b", cluster.bootstrap)
     assert run("groups", "reset-offsets", HARM, *start).code == 0

@@ -23,7 +23,7 @@ from tests.console.visit import PHONE, Visit
 from tests.support import wire
 from tests.support.cluster import HOST, Cluster
 from tests.support.registry import Rest, avro, running_registry
-from tests.support.rules_in_force import permit
+from tests.support.rules_in_force import permissions
 from tests.support.sasl import USERS, jaas, sasl_settings
 from tests.support.schema_registries import framed
 
@@ -42,10 +42,10 @@ def uses(name, subject):
 
 def fill(cluster, registry):
     for topic in ("orders", "notes", "mixed", "readonly"):
-        wire.create_topic(cluster, topic)
+        cluster.create_topic(topic)
     rights = [(topic, each) for topic in ("orders", "notes", "mixed") for each in (READ, WRITE)]
     rights += [(topic, DESCRIBE) for topic in ("money", "readonly", "alias", "wrapper")]
-    permit(cluster.brokers[0], "alice", *((TOPIC, *each) for each in rights))
+    cluster.create_acls(*permissions("alice", *((TOPIC, *each) for each in rights)))
     registry.register("money", avro("Money", "cents"))
     for more in ([], ["count"], [NOTE]):
         registry.register("orders-value", avro("Order", ID, PRICE, *more), **uses("Money", "money"))

@@ -9,7 +9,6 @@ from contextlib import ExitStack
 import pytest
 
 from odradek.network.client.connection import Connection
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.describe_groups import DescribeGroupsRequest
 from tests.support.cluster import CLOCK, HOST, WITHOUT_KAFKA4, Cluster, running_cluster
 from tests.support.consumer_member import RawMember, groups_everywhere, wait_assignable
@@ -79,11 +78,8 @@ def consumer_cluster(
     with running_consumer_cluster(request.param, directory, f"{zookeeper}/{directory.name}", settings) as cluster:
         with cluster.client() as client:
             client.coordinator("any")
-            topics = [
-                CreatableTopic(name=topic, num_partitions=partitions, replication_factor=1)
-                for topic, partitions in TOPICS.items()
-            ]
-            client.call_controller(CreateTopicsRequest(topics=topics, timeout_ms=15_000))
+            for topic, partitions in TOPICS.items():
+                cluster.create_topic(topic, partitions=partitions)
 
             def loaded() -> bool:
                 groups = [f"warm-{number}" for number in range(20)]

@@ -25,7 +25,7 @@ def odradek(cluster: Cluster, *arguments: str, code: int = 0) -> Done:
 @pytest.fixture
 def topic(cluster: Cluster) -> str:
     """Two partitions; ten records in the first, none in the second."""
-    name = wire.create_topic(cluster, partitions=2)
+    name = cluster.create_topic(partitions=2)
     lines = "".join(f"{number}\n" for number in range(10)).encode()
     done = run("produce", name, "--partition", "0", "-b", cluster.bootstrap, "--json", stdin=lines)
     assert done.json == [{"topic": name, "records": 10}]
@@ -256,7 +256,7 @@ def test_what_the_cluster_is_and_how_it_is(cluster: Cluster, topic: str) -> None
 
 
 def test_a_load_and_what_it_left(cluster: Cluster) -> None:
-    topic = wire.create_topic(cluster, partitions=2)
+    topic = cluster.create_topic(partitions=2)
     sent = odradek(cluster, "bench", "produce", "--topic", topic, "--num-records", "500", "--json").json
     assert (sent["records"], sent["topic"]) == (500, topic)
     assert 0 < sent["latency_ms"]["p50"] <= sent["latency_ms"]["p99"] <= sent["latency_ms"]["max"]
@@ -281,7 +281,7 @@ LOADS = {
 
 @pytest.mark.parametrize("how", LOADS)
 def test_loads_arrive_whole(cluster: Cluster, how: str) -> None:
-    topic = wire.create_topic(cluster, partitions=3)
+    topic = cluster.create_topic(partitions=3)
     small = ["--num-records", "600", "--record-size", "100", "--producer-props", "batch.size=1160"]
     sent = odradek(cluster, "bench", "produce", "--topic", topic, *small, *LOADS[how], "--json").json
     assert sent["records"] == 600
@@ -294,7 +294,7 @@ def test_loads_arrive_whole(cluster: Cluster, how: str) -> None:
 
 def test_a_batch_waits_for_records(cluster: Cluster) -> None:
     """Of a thousand records a second some fifty are due within 50 ms: they go together, however fast the machine is."""
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     paced = ["--num-records", "200", "--throughput", "1000", "--record-size", "10", "--linger", "50"]
     odradek(cluster, "bench", "produce", "--topic", topic, *paced)
     data = wire.fetch(cluster.brokers[0], topic, 0).records

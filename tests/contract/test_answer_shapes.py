@@ -50,7 +50,7 @@ def _furnish(cluster: Cluster) -> World:
     (broker,) = cluster.brokers
     gone = [f"gone-{name}" for name in ("a", "b", "c", "d", *range(6))]
     for name in ("one", "two", *gone):
-        wire.create_topic(cluster, name, partitions=2 if name == "two" else 1)
+        cluster.create_topic(name, partitions=2 if name == "two" else 1)
     topics = wire.call(broker, MetadataRequest(topics=None), 12).topics
     asked = InitProducerIdRequest(
         transactional_id="tx", transaction_timeout_ms=60_000, producer_id=-1, producer_epoch=-1

@@ -242,7 +242,7 @@ REFUSED = {
 @pytest.mark.parametrize("what", REFUSED)
 def test_a_bad_batch_is_refused_and_nothing_is_appended(cluster: Cluster, broker: Broker, what: str) -> None:
     data, code = REFUSED[what]
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     with wire.connected(broker) as connection:
         answer = connection.call(wire.produce_request(topic, data), 9).responses[0].partition_responses[0]
         assert ErrorCode.of(answer.error_code) is code
@@ -255,7 +255,7 @@ def test_a_bad_batch_is_refused_and_nothing_is_appended(cluster: Cluster, broker
 
 
 def test_a_codec_number_that_does_not_exist(cluster: Cluster, broker: Broker) -> None:
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     with wire.connected(broker) as connection:
         answer = connection.call(wire.produce_request(topic, damaged(ATTRIBUTES, ">h", 7, repair=True)), 9)
     assert answer.responses[0].partition_responses[0].error_code != 0
@@ -264,14 +264,14 @@ def test_a_codec_number_that_does_not_exist(cluster: Cluster, broker: Broker) ->
 
 @pytest.mark.parametrize("codec", [1, 2, 3, 4])
 def test_a_payload_that_does_not_decompress(cluster: Cluster, broker: Broker, codec: int) -> None:
-    topic = wire.create_topic(cluster, configs={"compression.type": "uncompressed"})
+    topic = cluster.create_topic(configs={"compression.type": "uncompressed"})
     answer = wire.produce(broker, topic, damaged(ATTRIBUTES, ">h", codec, repair=True))
     assert answer.error_code != 0
     assert wire.list_offset(broker, topic, -1).offset == 0
 
 
 def test_acks_0_with_a_bad_batch_closes_the_connection(cluster: Cluster, broker: Broker, raw: RawClient) -> None:
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     request = wire.produce_request(topic, damaged(CRC, ">I", 1, repair=False), acks=0)
     raw.send(encode_request(RequestHeader(PRODUCE, 9, 1, "t"), request))
     assert raw.is_closed()
@@ -279,14 +279,14 @@ def test_acks_0_with_a_bad_batch_closes_the_connection(cluster: Cluster, broker:
 
 @pytest.mark.parametrize("acks", [2, -2, 32767])
 def test_acks_that_do_not_exist(cluster: Cluster, broker: Broker, acks: int) -> None:
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     answer = wire.produce(broker, topic, wire.batch([b"v"]), acks=acks)
     assert ErrorCode.of(answer.error_code) is ErrorCode.INVALID_REQUIRED_ACKS
     assert wire.list_offset(broker, topic, -1).offset == 0
 
 
 def test_a_batch_above_max_message_bytes(cluster: Cluster, broker: Broker) -> None:
-    topic = wire.create_topic(cluster, configs={"max.message.bytes": "1000"})
+    topic = cluster.create_topic(configs={"max.message.bytes": "1000"})
     assert wire.produce(broker, topic, wire.batch([b"x" * 900])).error_code == 0
     answer = wire.produce(broker, topic, wire.batch([b"x" * 1000]))
     assert ErrorCode.of(answer.error_code) is ErrorCode.MESSAGE_TOO_LARGE
@@ -344,7 +344,7 @@ def test_names_that_no_path_can_hold(broker: Broker) -> None:
 @pytest.mark.parametrize("group", ["g\x1d", "g\U0001f600"])
 def test_a_group_whose_name_no_path_can_hold(broker: Broker, cluster: Cluster, group: str) -> None:
     """In version 0, whose offsets live in ZooKeeper."""
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     part = OffsetCommitRequestPartition(partition_index=0, committed_offset=5, committed_metadata="")
     topics = [OffsetCommitRequestTopic(name=topic, partitions=[part])]
     committed = wire.call(broker, OffsetCommitRequest(group_id=group, topics=topics), 0)
@@ -357,7 +357,7 @@ def test_a_group_whose_name_no_path_can_hold(broker: Broker, cluster: Cluster, g
 @pytest.mark.parametrize("version", [0, 2, 3, wire.FETCH_VERSION])
 @pytest.mark.parametrize("size", [-1, -(2**31)])
 def test_a_fetch_of_less_than_nothing(broker: Broker, cluster: Cluster, version: int, size: int) -> None:
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     wire.produce(broker, topic, wire.batch([b"x"]))
     for offset, expected in ((0, ErrorCode.UNKNOWN_SERVER_ERROR), (1, ErrorCode.NONE)):
         request = wire.fetch_request(topic, offset)

@@ -101,7 +101,7 @@ def written(cluster: Cluster) -> dict[str, dict[int, int]]:
 
 @pytest.mark.parametrize("codec", CODECS)
 def test_all_records_come_back(cluster: Cluster, written: dict[str, dict[int, int]], codec: str) -> None:
-    topic = wire.create_topic(cluster, wire.fresh_name(codec), partitions=PARTITIONS)
+    topic = cluster.create_topic(wire.fresh_name(codec), partitions=PARTITIONS)
     total = volume(cluster.brokers[0].kind, RECORDS)
     counts = {}
     for partition, acks in enumerate(ACKS):
@@ -150,7 +150,7 @@ def test_admin_client(cluster: Cluster) -> None:
 
 
 def test_watermarks_and_offsets_for_times(cluster: Cluster) -> None:
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap})
     base = wire.now_ms() - 50_000
     for number in range(50):

@@ -37,7 +37,7 @@ def consume(cluster: Cluster, topic: str, *arguments: str) -> list[dict[str, Any
 
 
 def test_list(cluster: Cluster) -> None:
-    topic = wire.create_topic(cluster, partitions=3)
+    topic = cluster.create_topic(partitions=3)
     shown = json.loads(kcat(cluster, "-L", "-J"))
     assert [(b["id"], b["name"]) for b in shown["brokers"]] == [(0, cluster.brokers[0].address)]
     assert shown["controllerid"] == 0
@@ -49,7 +49,7 @@ def test_list(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("codec", CODECS)
 def test_keys_headers_and_null_values(cluster: Cluster, codec: str) -> None:
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     lines = b"k1:v1\nk2:\n:v3\nkey four:value: with: separators\n" + b"long:" + b"x" * 20_000 + b"\n"
     kcat(
         cluster,
@@ -88,7 +88,7 @@ def test_a_topic_is_made_by_producing_to_it(cluster: Cluster) -> None:
 
 
 def test_offsets_and_times(cluster: Cluster) -> None:
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     kcat(cluster, "-P", "-t", topic, "-p", "0", stdin=b"".join(b"%d\n" % n for n in range(100)))
     start = kcat(cluster, "-C", "-t", topic, "-p", "0", "-o", "97", "-e", "-q")
     assert start.split() == [b"97", b"98", b"99"]
@@ -99,7 +99,7 @@ def test_offsets_and_times(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("codec", CODECS)
 def test_many_lines_of_mixed_sizes(cluster: Cluster, codec: str) -> None:
-    topic = wire.create_topic(cluster, partitions=len(ACKS))
+    topic = cluster.create_topic(partitions=len(ACKS))
     chance = random.Random(codec)
     source = "".join(chance.choices("abcdefghij ", k=1_000_000))
     wanted = []

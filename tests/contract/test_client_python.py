@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from tests.support import wire
 from tests.support.cluster import Cluster
 from tests.support.workload import ACKS, CODECS, Checker, item, volume
 
@@ -145,7 +144,7 @@ def written(cluster: Cluster) -> dict[str, str]:
 
 
 def test_kafka_python(cluster: Cluster, written: dict[str, Any]) -> None:
-    topic = wire.create_topic(cluster, partitions=len(COMBINATIONS))
+    topic = cluster.create_topic(partitions=len(COMBINATIONS))
     counts = counts_of(cluster)
     produce_with_kafka_python(cluster, topic, counts)
     check_with_kafka_python(cluster, topic, counts)
@@ -153,7 +152,7 @@ def test_kafka_python(cluster: Cluster, written: dict[str, Any]) -> None:
 
 
 def test_aiokafka(cluster: Cluster, written: dict[str, str]) -> None:
-    topic = wire.create_topic(cluster, partitions=len(COMBINATIONS))
+    topic = cluster.create_topic(partitions=len(COMBINATIONS))
     counts = counts_of(cluster)
     asyncio.run(produce_with_aiokafka(cluster, topic, counts))
     asyncio.run(check_with_aiokafka(cluster, topic, counts))

@@ -228,7 +228,7 @@ def test_a_push_is_shown_and_refused_as_kafka_refuses_it(world: World) -> None:
 
 @pytest.mark.system
 def test_librdkafka_and_the_java_client_push_unasked(world: World) -> None:
-    topic = wire.create_topic(world.cluster)
+    topic = world.cluster.create_topic()
     changes = (("metrics", SET, "*"), ("interval.ms", SET, "500"), ("match", SET, "client_id=(java|confluent)"))
     assert alter(world, "all", *changes) == (E.NONE, None)
     wait_listed(world, "all")

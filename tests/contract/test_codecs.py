@@ -38,7 +38,7 @@ def consume(cluster, topic, count):
 )
 def test_librdkafka_reads_what_the_broker_compresses(cluster, codec, level):
     levels = {} if level is None else {f"compression.{codec.config_name}.level": str(level)}
-    topic = wire.create_topic(cluster, configs={"compression.type": codec.config_name, **levels})
+    topic = cluster.create_topic(configs={"compression.type": codec.config_name, **levels})
     small, large = [binary(random.Random(seed), 400) for seed in range(300)], record_values(level)
     produce(cluster, topic, [small, *([value] for value in large)], Codec.NONE)
     assert independent_values(wire.fetch(cluster.brokers[0], topic, 0).records, codec) == small + large
@@ -47,7 +47,7 @@ def test_librdkafka_reads_what_the_broker_compresses(cluster, codec, level):
 
 @pytest.mark.parametrize("codec", CODECS)
 def test_the_broker_and_the_commands_read_what_librdkafka_compresses(cluster, codec):
-    topic, values = wire.create_topic(cluster), record_values("librdkafka")
+    topic, values = cluster.create_topic(), record_values("librdkafka")
     produce(cluster, topic, [[value] for value in values], codec)
     done = run("consume", topic, "-b", cluster.bootstrap, "--from-beginning", "--max", str(len(values)), "--json")
     shown = [json.loads(line)["value"] for line in done.out.splitlines()]
@@ -58,7 +58,7 @@ def test_the_broker_and_the_commands_read_what_librdkafka_compresses(cluster, co
 
 @pytest.mark.parametrize("codec", CODECS)
 def test_librdkafka_reads_what_the_produce_command_compresses(cluster, codec):
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     values = [value.translate(bytes.maketrans(b"\r\n", b"rn")) for value in record_values("command")]
     for value in values:
         done = run("produce", topic, "-b", cluster.bootstrap, "--compression", codec.config_name, stdin=value)

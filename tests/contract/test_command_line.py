@@ -36,7 +36,7 @@ def test_the_life_of_a_topic(cluster: Cluster) -> None:
     assert odradek(cluster, "topics", "create", name, "--partitions", "3", "--config", "retention.ms=1234") == (
         f"Created topic {name}.\n"
     )
-    wire.wait_for_leaders(cluster, name, 3)
+    cluster.wait_topic(name, 3)
     assert name in odradek(cluster, "topics", "list").splitlines()
     head, *lines = odradek(cluster, "topics", "describe", name).splitlines()
     assert head.startswith(f"Topic: {name}\tTopicId: ")
@@ -45,7 +45,7 @@ def test_the_life_of_a_topic(cluster: Cluster) -> None:
     assert odradek(cluster, "topics", "alter", name, "--partitions", "4", "--delete-config", "retention.ms") == (
         f"Altered topic {name}.\n"
     )
-    wire.wait_for_leaders(cluster, name, 4)
+    cluster.wait_topic(name, 4)
     assert "PartitionCount: 4" in odradek(cluster, "topics", "describe", name)
     assert odradek(cluster, "topics", "delete", name) == f"Deleted topic {name}.\n"
     for _ in range(200):
@@ -56,7 +56,7 @@ def test_the_life_of_a_topic(cluster: Cluster) -> None:
 
 
 def test_mistakes_end_with_one_line_and_a_code(cluster: Cluster) -> None:
-    name = wire.create_topic(cluster)
+    name = cluster.create_topic()
     taken = odradek(cluster, "topics", "create", name, code=1)
     assert taken.startswith(f"odradek: Topic '{name}' already exists. (TOPIC_ALREADY_EXISTS); ")
     assert odradek(cluster, "topics", "create", name, "--if-not-exists") == ""
@@ -89,7 +89,7 @@ def test_nobody_answers() -> None:
 
 
 def test_lines_go_in_and_come_out(cluster: Cluster) -> None:
-    name = wire.create_topic(cluster)
+    name = cluster.create_topic()
     lines = b"first\n\nk:v\n" + b"x" * 300_000 + b"\nno newline at the end"
     for codec in ("none", "gzip", "snappy", "lz4", "zstd"):
         shown = odradek(cluster, "produce", name, "--compression", codec, stdin=lines)
@@ -110,8 +110,8 @@ def test_producing_makes_a_missing_topic(cluster: Cluster) -> None:
 
 @pytest.mark.system
 def test_keys_choose_the_partition_as_the_java_client_does(cluster: Cluster) -> None:
-    ours = wire.create_topic(cluster, partitions=5)
-    theirs = wire.create_topic(cluster, partitions=5)
+    ours = cluster.create_topic(partitions=5)
+    theirs = cluster.create_topic(partitions=5)
     lines = "".join(f"key-{n}:value-{n}\n" for n in range(40))
     odradek(cluster, "produce", ours, "--key-separator", ":", stdin=lines.encode())
     done = kafka.run_tool(
@@ -139,7 +139,7 @@ def test_keys_choose_the_partition_as_the_java_client_does(cluster: Cluster) -> 
 
 
 def test_null_keys_and_values(cluster: Cluster) -> None:
-    name = wire.create_topic(cluster)
+    name = cluster.create_topic()
     odradek(cluster, "produce", name, "--key-separator", ":", "--null-marker", "NULL", stdin=b"a:NULL\nNULL:b\n:\n")
     found = wire.records_of(wire.fetch(cluster.brokers[0], name, 0))
     assert [(r.key, r.value) for r in found] == [(b"a", None), (None, b"b"), (b"", b"")]

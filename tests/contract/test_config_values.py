@@ -93,7 +93,7 @@ def topic(cluster: Cluster) -> str:
     answer = create(cluster, name, RAW, validate_only=False)
     assert answer.error_code == 0, answer.error_message
     assert {entry.name: entry.value for entry in answer.configs if entry.name in RAW} == SHOWN
-    wire.wait_for_leaders(cluster, name, 1)
+    cluster.wait_topic(name, 1)
     return name
 
 
@@ -158,7 +158,7 @@ def test_node_id_follows_broker_id(cluster: Cluster) -> None:
 
 
 def test_lists_grow_and_shrink_as_they_are_stored(cluster: Cluster) -> None:
-    name = wire.create_topic(cluster)
+    name = cluster.create_topic()
     key = "cleanup.policy"
     steps = [
         ((key, APPEND, "compact"), OK, "delete,compact"),
@@ -247,7 +247,7 @@ def test_configs_that_no_topic_has(cluster: Cluster, topic: str, values: dict[st
 )
 def test_values_that_a_topic_takes(cluster: Cluster, name: str, value: str) -> None:
     """A log obeys them, too: the topic gets a leader."""
-    made = wire.create_topic(cluster, configs={name: value})
+    made = cluster.create_topic(configs={name: value})
     wire.produce(cluster.brokers[0], made, wire.batch([b"x"]))
 
 

@@ -14,9 +14,6 @@ from odradek.cli.consume import EARLIEST, Reader
 from odradek.log.records.record import BatchBuilder
 from odradek.network.client.group_offsets import commit_offsets, fetch_offsets
 from odradek.network.http_client import basic_credentials
-from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
-from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from tests.support import commands, wire
 from tests.support.polling import eventually
 from tests.support.schema_registries import mock_registry
@@ -54,20 +51,10 @@ def committed(cluster, group):
         return {number: each.offset for (_, number), each in fetch_offsets(client, group).items()}
 
 
-def delete(cluster, topic):
-    with cluster.client() as client:
-        request = DeleteTopicsRequest(topic_names=[topic], timeout_ms=30_000)
-        assert client.call_controller(request, max_version=5).responses[0].error_code == 0
-        eventually(lambda: topic not in client.metadata().topics, "the deletion")
-        wanted = CreatableTopic(name=topic, num_partitions=1, replication_factor=1)
-        again = CreateTopicsRequest(topics=[wanted], validate_only=True)
-        eventually(lambda: client.call_controller(again).topics[0].error_code == 0, "the end of the deletion")
-
-
 @pytest.fixture(scope="module")
 def minutes(cluster):
     """Record N is N and a half minutes old, for N from 59 to 0. Partition 2 has only old ones, partition 3 none."""
-    topic, now = wire.create_topic(cluster, partitions=4), wire.now_ms()
+    topic, now = cluster.create_topic(partitions=4), wire.now_ms()
     for partition, ages in enumerate([range(39, 0, -2), range(38, -1, -2), range(59, 39, -1)]):
         write(cluster, topic, ages, partition, timestamps=[now - age * MINUTE_MS - MINUTE_MS // 2 for age in ages])
     return topic, now
@@ -75,7 +62,7 @@ def minutes(cluster):
 
 @pytest.fixture(scope="module")
 def odd(cluster):
-    topic, builder = wire.create_topic(cluster, configs={"retention.ms": "-1"}), BatchBuilder()
+    topic, builder = cluster.create_topic(configs={"retention.ms": "-1"}), BatchBuilder()
     builder.append(1_769_860_800_250, b"k\xff", b"\x1b]0;title\x07 100%", [("a\x1b", b"1"), ("b", None)])
     builder.append(1_769_860_800_251, None, None)
     assert wire.produce(cluster.brokers[0], topic, builder.build()).error_code == 0
@@ -116,7 +103,7 @@ class TestRanges:
         assert len(printed(cluster, minutes[0], "--from-beginning", "--timeout-ms", "1")) == 60
 
     def test_markers_and_aborted_records_do_not_count(self, cluster):
-        topic = wire.create_topic(cluster)
+        topic = cluster.create_topic()
         producer = transactional_producer(cluster.bootstrap, wire.fresh_name("id"))
         for values, end in [(range(3), producer.commit_transaction), (range(100, 600), producer.abort_transaction)]:
             producer.begin_transaction()
@@ -134,7 +121,7 @@ class TestRanges:
         producer.abort_transaction()
 
     def test_many_partitions_with_more_than_one_response(self, cluster):
-        topic = wire.create_topic(cluster, partitions=40)
+        topic = cluster.create_topic(partitions=40)
         for partition in range(40):
             write(cluster, topic, [f"{partition} {number} {'x' * 1000}" for number in range(300)], partition)
         seen = {}
@@ -147,7 +134,7 @@ class TestTopics:
     def test_names_and_patterns(self, cluster):
         prefix = wire.fresh_name()
         for name in ("a", "b", "bb"):
-            write(cluster, wire.create_topic(cluster, f"{prefix}.{name}"), [name])
+            write(cluster, cluster.create_topic(f"{prefix}.{name}"), [name])
         assert sorted(printed(cluster, f"{prefix}.a", f"{prefix}.bb", f"{prefix}.a", "-e")) == ["a", "bb"]
         assert sorted(printed(cluster, "-r", f"{prefix}.[ab]", "-e", "--print-offset")) == [
             f"{prefix}.a-0:0\ta",
@@ -156,26 +143,24 @@ class TestTopics:
         assert consume(cluster, "-r", f"{prefix}.c", "-e").err.startswith("odradek: no topic matches")
 
     def test_new_topics_and_partitions_are_read_from_their_start(self, cluster):
-        topic = wire.create_topic(cluster)
+        topic = cluster.create_topic()
         write(cluster, topic, ["old", "last"])
-        with running(cluster, "-r", f"{topic}.*", "--last", "1") as process, cluster.client() as client:
+        with running(cluster, "-r", f"{topic}.*", "--last", "1") as process:
             output = Output(process.stdout)
             assert output.wait_for(1) == ["last"]
-            write(cluster, wire.create_topic(cluster, f"{topic}.new"), ["topic 1", "topic 2"])
-            more = CreatePartitionsTopic(name=topic, count=2, assignments=None)
-            client.call_controller(CreatePartitionsRequest(topics=[more], timeout_ms=30_000))
-            wire.wait_for_leaders(cluster, topic, 2)
+            write(cluster, cluster.create_topic(f"{topic}.new"), ["topic 1", "topic 2"])
+            cluster.add_partitions(topic, 2)
             write(cluster, topic, ["partition 1", "partition 2"], 1)
             assert sorted(output.wait_for(5)) == ["last", "partition 1", "partition 2", "topic 1", "topic 2"]
 
     def test_a_topic_that_is_created_again_is_read_from_its_start(self, cluster):
-        topic = wire.create_topic(cluster)
+        topic = cluster.create_topic()
         write(cluster, topic, ["old"])
         with running(cluster, "-r", topic, "--from-beginning") as process:
             output = Output(process.stdout)
             output.wait_for(1)
-            delete(cluster, topic)
-            wire.create_topic(cluster, topic)
+            cluster.delete_topic(topic)
+            cluster.create_topic(topic)
             write(cluster, topic, ["first", "second"])
             eventually(lambda: output.lines()[-2:] == ["first", "second"], output.lines)
 
@@ -218,7 +203,7 @@ class TestOutput:
     @pytest.mark.parametrize("form", [[], ["--json"]])
     def test_head_ends_it_quietly(self, cluster, count, form):
         """Also when there is nothing more to write."""
-        topic = wire.create_topic(cluster)
+        topic = cluster.create_topic()
         write(cluster, topic, range(count))
         with running(cluster, topic, "--from-beginning", "--max", "60000", *form) as process:
             assert b"0" in process.stdout.readline()
@@ -263,14 +248,14 @@ class TestGroups:
         assert printed(cluster, minutes[0], "-g", group, "-e") == []
 
     def test_a_new_group_keeps_its_place_at_the_end(self, cluster):
-        topic, group = wire.create_topic(cluster), wire.fresh_name("group")
+        topic, group = cluster.create_topic(), wire.fresh_name("group")
         write(cluster, topic, ["before"])
         assert printed(cluster, topic, "-g", group, "--timeout-ms", "100") == []
         write(cluster, topic, ["after"])
         assert printed(cluster, topic, "-g", group, "-e") == ["after"]
 
     def test_an_offset_beyond_the_end_is_reset_with_a_warning(self, cluster):
-        topic, group = wire.create_topic(cluster), wire.fresh_name("group")
+        topic, group = cluster.create_topic(), wire.fresh_name("group")
         write(cluster, topic, ["one"])
         with cluster.client() as client:
             commit_offsets(client, group, {(topic, 0): (9, "")})
@@ -290,7 +275,7 @@ class TestGroups:
 
     @pytest.mark.parametrize(("strategy", "is_leader"), [("range", True), ("roundrobin", True), ("range", False)])
     def test_partitions_are_shared_with_librdkafka_and_taken_back(self, cluster, strategy, is_leader):
-        topic, group = wire.create_topic(cluster, partitions=4), wire.fresh_name("group")
+        topic, group = cluster.create_topic(partitions=4), wire.fresh_name("group")
         other = Consumer(
             {"bootstrap.servers": cluster.bootstrap, "group.id": group, "partition.assignment.strategy": strategy}
             | {"heartbeat.interval.ms": 200, "auto.offset.reset": "earliest"}
@@ -338,7 +323,7 @@ def test_a_closed_pipe_is_not_taken_for_an_unreachable_broker(cluster, minutes):
 
 def test_undecodable_records_are_skipped_or_printed_raw(cluster, tmp_path):
     (tmp_path / "1.avsc").write_text('"int"')
-    topic, group = wire.create_topic(cluster), wire.fresh_name()
+    topic, group = cluster.create_topic(), wire.fresh_name()
     records = [b"\0\0\0\0\1\2", b"plain", b"\0\0\0\0\x09\2", b"\0\0\0\0\1\4", b"last"]
     wire.produce(cluster.brokers[0], topic, wire.batch(records))
     decoding = (topic, "-e", "--schema-registry", str(tmp_path))
@@ -356,7 +341,7 @@ def test_undecodable_records_are_skipped_or_printed_raw(cluster, tmp_path):
 
 
 def test_a_failing_registry_skips_nothing(cluster):
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     wire.produce(cluster.brokers[0], topic, wire.batch([b"\0\0\0\0\1\2"]))
     with mock_registry(basic_credentials("me", "secret")) as (_, url):
         done = consume(cluster, topic, "-e", "--schema-registry", url, "--on-decode-error", "skip")
@@ -364,15 +349,15 @@ def test_a_failing_registry_skips_nothing(cluster):
 
 
 def test_bench_consume_continues_in_a_recreated_topic(cluster):
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     write(cluster, topic, range(5))
     with cluster.client() as client:
         load = ConsumeLoad(client, client.clock, topic, fetch_bytes=1000, from_latest=False, in_flight=1)
 
         def recreate(_):
             if load.records == 5 and not recreated:
-                delete(cluster, topic)
-                recreated.append(wire.create_topic(cluster, topic, partitions=2))
+                cluster.delete_topic(topic)
+                recreated.append(cluster.create_topic(topic, partitions=2))
                 write(cluster, topic, range(3), partition=1)
 
         recreated = []

@@ -16,10 +16,7 @@ from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
-from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
-from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.messages.describe_groups import DescribeGroupsRequest
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
@@ -49,20 +46,10 @@ def make_topic(consumer_cluster: Cluster, connection: Connection) -> Callable[..
     """Creates a topic; returns its name and id."""
 
     def make(partitions: int, name: str | None = None) -> Topic:
-        name = name or f"topic-{uuid.uuid4().hex[:10]}"
-        wanted = CreatableTopic(name=name, num_partitions=partitions, replication_factor=1)
-        with consumer_cluster.client() as client:
-            (result,) = client.call_controller(CreateTopicsRequest(topics=[wanted], timeout_ms=15_000)).topics
-        assert result.error_code == 0, result.error_message
-
-        def known() -> bytes | None:
-            request = MetadataRequest(topics=[MetadataRequestTopic(name=name)])
-            (topic,) = connection.call(request, 12, 20_000).topics
-            return topic.topic_id if not topic.error_code and len(topic.partitions) == partitions else None
-
-        topic = name, eventually(known, f"{name} in the metadata")
+        name = consumer_cluster.create_topic(name, partitions=partitions)
+        (topic,) = connection.call(MetadataRequest(topics=[MetadataRequestTopic(name=name)]), 12, 20_000).topics
         wait_assignable(connection, groups_everywhere(OFFSETS_PARTITIONS), [name], partitions)
-        return topic
+        return name, topic.topic_id
 
     return make
 
@@ -366,10 +353,7 @@ def test_a_static_member_that_left_for_a_while_has_its_session_only(new_member: 
 def test_added_partitions(consumer_cluster: Cluster, first_epoch: int, new_member: NewMember, topic: Topic) -> None:
     member = new_member(topic[0])
     member.join()
-    with consumer_cluster.client() as client:
-        wanted = CreatePartitionsTopic(name=topic[0], count=6, assignments=None)
-        (result,) = client.call_controller(CreatePartitionsRequest(topics=[wanted], timeout_ms=15_000)).results
-    assert result.error_code == 0, result.error_message
+    consumer_cluster.add_partitions(topic[0], 6)
     eventually(lambda: member.beat() and len(member.owned) == 6, "the new partitions")
     assert member.epoch > first_epoch
 
@@ -381,9 +365,7 @@ def test_a_deleted_topic(
     member = new_member(topic[0], other[0])
     member.join()
     assert len(member.owned) == 6
-    with consumer_cluster.client() as client:
-        gone = DeleteTopicState(name=other[0])
-        client.call_controller(DeleteTopicsRequest(topics=[gone], timeout_ms=15_000))
+    consumer_cluster.delete_topic(other[0])
     eventually(lambda: member.beat() and member.owned == owned(topic, 0, 1, 2, 3), "the end of the topic")
 
 

@@ -11,7 +11,6 @@ import pytest
 
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode as E
-from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse
 from odradek.network.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
@@ -122,12 +121,11 @@ def test_anybody_commits_while_nobody_is_there(connection: Connection, group: st
 
 
 def test_an_empty_group_outlives_the_topic_of_its_offsets(consumer_cluster, connection, group, member):
-    topic = wire.create_topic(consumer_cluster, wire.fresh_name())
+    topic = consumer_cluster.create_topic(wire.fresh_name())
     assert commit(connection, group, 3, member.member_id, member.epoch, topic=topic) == E.NONE
     member.leave()
     epoch = describe(connection, group).group_epoch
-    with consumer_cluster.client() as client:
-        client.call_controller(DeleteTopicsRequest(topics=[DeleteTopicState(name=topic)], timeout_ms=15_000))
+    consumer_cluster.delete_topic(topic)
     everything = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=None)])
     eventually(lambda: not connection.call(everything, 9).groups[0].topics, "the removal of its offsets")
     found = describe(connection, group)

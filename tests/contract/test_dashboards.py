@@ -23,7 +23,6 @@ from tests.support.dashboard_load import (
     SETTINGS,
     TOPIC,
     USER,
-    create_topic,
     load,
     named,
     scrape,
@@ -174,7 +173,7 @@ def test_group_lag_covers_the_partitions_of_both_leaders(odradek):
 def test_lag_follows_records_commits_and_members(odradek):
     cluster, ports = odradek
     topic, group = "one", 'a "quoted"\\ group\n'
-    create_topic(cluster, topic, [[0], [1], [0], [1]])
+    cluster.create_topic(topic, [[0], [1], [0], [1]])
 
     def commit(offset):
         with cluster.client() as client:

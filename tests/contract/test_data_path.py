@@ -35,7 +35,7 @@ def broker(cluster: Cluster) -> Broker:
 
 @pytest.fixture
 def topic(cluster: Cluster) -> str:
-    return wire.create_topic(cluster)
+    return cluster.create_topic()
 
 
 @pytest.mark.parametrize("codec", list(Codec))
@@ -100,7 +100,7 @@ def test_unknown_partitions_do_not_spoil_the_others(broker: Broker, topic: str) 
 
 
 def test_log_append_time(cluster: Cluster, broker: Broker) -> None:
-    topic = wire.create_topic(cluster, configs={"message.timestamp.type": "LogAppendTime"})
+    topic = cluster.create_topic(configs={"message.timestamp.type": "LogAppendTime"})
     before = wire.now_ms()
     answer = wire.produce(broker, topic, wire.batch([b"v"], timestamps=[1000]))
     assert before - 1000 <= answer.log_append_time_ms <= wire.now_ms() + 1000
@@ -109,7 +109,7 @@ def test_log_append_time(cluster: Cluster, broker: Broker) -> None:
 
 
 def test_timestamps_too_far_in_the_future(cluster: Cluster, broker: Broker) -> None:
-    topic = wire.create_topic(cluster, configs={"message.timestamp.after.max.ms": "1000"})
+    topic = cluster.create_topic(configs={"message.timestamp.after.max.ms": "1000"})
     late = wire.now_ms() + 3_600_000
     answer = wire.produce(broker, topic, wire.batch([b"a", b"b"], timestamps=[wire.now_ms(), late]))
     assert ErrorCode.of(answer.error_code) is ErrorCode.INVALID_TIMESTAMP
@@ -117,7 +117,7 @@ def test_timestamps_too_far_in_the_future(cluster: Cluster, broker: Broker) -> N
 
 
 def test_a_compacted_topic_wants_keys(cluster: Cluster, broker: Broker) -> None:
-    topic = wire.create_topic(cluster, configs={"cleanup.policy": "compact"})
+    topic = cluster.create_topic(configs={"cleanup.policy": "compact"})
     answer = wire.produce(broker, topic, wire.batch([b"a", b"b"], keys=[b"k", None]))
     assert ErrorCode.of(answer.error_code) is ErrorCode.INVALID_RECORD
     assert [error.batch_index for error in answer.record_errors] == [1]
@@ -128,7 +128,7 @@ def test_a_compacted_topic_wants_keys(cluster: Cluster, broker: Broker) -> None:
     ("stored", "sent"), [("zstd", Codec.NONE), ("gzip", Codec.LZ4), ("uncompressed", Codec.SNAPPY)]
 )
 def test_the_topic_codec_wins(cluster: Cluster, broker: Broker, stored: str, sent: Codec) -> None:
-    topic = wire.create_topic(cluster, configs={"compression.type": stored})
+    topic = cluster.create_topic(configs={"compression.type": stored})
     assert wire.produce(broker, topic, wire.batch([b"a" * 1000, b"b" * 1000], codec=sent)).error_code == 0
     answer = wire.fetch(broker, topic, 0)
     assert [r.value for r in wire.records_of(answer)] == [b"a" * 1000, b"b" * 1000]
@@ -201,7 +201,7 @@ def test_the_first_batch_comes_whole_whatever_the_limits(broker: Broker, topic: 
 
 
 def test_max_bytes_is_shared_in_request_order(cluster: Cluster, broker: Broker) -> None:
-    topic = wire.create_topic(cluster, partitions=3)
+    topic = cluster.create_topic(partitions=3)
     for partition in range(3):
         wire.produce(broker, topic, wire.batch([b"x" * 5000]), partition=partition)
     order = [2, 0, 1]
@@ -232,7 +232,7 @@ def test_leader_epochs_are_checked(broker: Broker, topic: str) -> None:
 
 
 def test_a_session_reports_only_what_changed(cluster: Cluster, broker: Broker) -> None:
-    topic = wire.create_topic(cluster, partitions=2)
+    topic = cluster.create_topic(partitions=2)
     wanted = [FetchPartition(partition=p, fetch_offset=0, partition_max_bytes=1_000_000) for p in (0, 1)]
     full = FetchRequest(
         max_wait_ms=0, min_bytes=1, session_epoch=0, topics=[FetchTopic(topic=topic, partitions=wanted)]
@@ -419,7 +419,7 @@ def test_an_unknown_producer_starts_where_it_wants_in_an_empty_partition(broker:
 
 
 def test_many_connections_each_keep_their_order(cluster: Cluster, broker: Broker) -> None:
-    topic = wire.create_topic(cluster, partitions=4)
+    topic = cluster.create_topic(partitions=4)
     errors: list[BaseException] = []
 
     def work(partition: int) -> None:

@@ -88,7 +88,7 @@ def test_the_features_epoch_follows_the_znode(cluster: Cluster, broker: Broker) 
 
 
 def test_null_is_all_topics_and_empty_is_none(cluster: Cluster, broker: Broker) -> None:
-    name = wire.create_topic(cluster)
+    name = cluster.create_topic()
     for version in range(1, 13):
         every = wire.call(broker, MetadataRequest(topics=None), version)
         assert name in {topic.name for topic in every.topics}, version
@@ -112,7 +112,7 @@ def test_a_missing_topic_is_made_only_when_the_request_says_so(cluster: Cluster,
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
         ErrorCode.NONE,
     )
-    wire.wait_for_leaders(cluster, name, 1)
+    cluster.wait_topic(name, 1)
     (topic,) = wire.call(broker, MetadataRequest(topics=asked, allow_auto_topic_creation=False), 12).topics
     assert [(p.partition_index, p.leader_id, p.isr_nodes) for p in topic.partitions] == [(0, 0, [0])]
 
@@ -131,7 +131,7 @@ def test_authorized_operations_are_reported_for_missing_and_invalid_topics(broke
 
 
 def test_topics_are_found_by_id(cluster: Cluster, broker: Broker) -> None:
-    name = wire.create_topic(cluster)
+    name = cluster.create_topic()
     (named,) = wire.call(broker, MetadataRequest(topics=[MetadataRequestTopic(name=name)]), 12).topics
     assert named.topic_id != ZERO_UUID
     (found,) = wire.call(broker, MetadataRequest(topics=[MetadataRequestTopic(topic_id=named.topic_id)]), 12).topics
@@ -166,7 +166,7 @@ def configs(
 
 
 def test_topic_configs_say_where_they_come_from(cluster: Cluster, broker: Broker) -> None:
-    name = wire.create_topic(cluster, configs={"retention.ms": "123456", "cleanup.policy": "compact"})
+    name = cluster.create_topic(configs={"retention.ms": "123456", "cleanup.policy": "compact"})
     result = configs(broker, TOPIC, name)
     found = {entry.name: entry for entry in result.configs}
     assert result.error_code == 0
@@ -186,7 +186,7 @@ def test_topic_configs_say_where_they_come_from(cluster: Cluster, broker: Broker
 
 
 def test_chosen_configs_and_synonyms(cluster: Cluster, broker: Broker) -> None:
-    name = wire.create_topic(cluster, configs={"segment.bytes": "100000"})
+    name = cluster.create_topic(configs={"segment.bytes": "100000"})
     result = configs(broker, TOPIC, name, ["segment.bytes", "no.such.key"], include_synonyms=True)
     (entry,) = result.configs
     assert [(s.name, s.value, s.source) for s in entry.synonyms] == [

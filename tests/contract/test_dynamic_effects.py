@@ -128,7 +128,7 @@ def test_connections_of_one_address_are_limited(broker: Broker, admin: Connectio
 
 @pytest.mark.parametrize("resource", ["0", ""], ids=["own", "all"])
 def test_large_batches_are_refused(cluster: Cluster, broker: Broker, admin: Connection, resource: str) -> None:
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
 
     def outcome() -> int:
         return int(wire.produce(broker, topic, wire.batch([b"x" * 2_000])).error_code)
@@ -140,7 +140,7 @@ def test_large_batches_are_refused(cluster: Cluster, broker: Broker, admin: Conn
 
 
 def test_batches_are_compressed_and_stamped(cluster: Cluster, broker: Broker, admin: Connection) -> None:
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
 
     def last_attributes() -> int:
         offset = wire.produce(broker, topic, wire.batch([b"x"])).base_offset
@@ -153,7 +153,7 @@ def test_batches_are_compressed_and_stamped(cluster: Cluster, broker: Broker, ad
 
 
 def test_segments_roll_and_old_ones_go(cluster: Cluster, broker: Broker, admin: Connection) -> None:
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
 
     def first_offset_after_writing() -> int:
         wire.produce(broker, topic, wire.batch([b"x" * 100]))
@@ -165,7 +165,7 @@ def test_segments_roll_and_old_ones_go(cluster: Cluster, broker: Broker, admin: 
 
 
 def test_producers_are_forgotten(cluster: Cluster, broker: Broker, admin: Connection) -> None:
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     made = producer_id(broker, None)
     sent = wire.batch([b"x"], producer_id=made.producer_id, producer_epoch=made.producer_epoch, base_sequence=0)
     assert wire.produce(broker, topic, sent).error_code == 0
@@ -181,7 +181,7 @@ def test_producers_are_forgotten(cluster: Cluster, broker: Broker, admin: Connec
 
 
 def test_partitions_of_transactions_are_verified(cluster: Cluster, broker: Broker, admin: Connection) -> None:
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     with cluster.client() as client:
         client.coordinator("unverified", 1)
     made = producer_id(broker, "unverified")
@@ -205,7 +205,7 @@ def test_partitions_of_transactions_are_verified(cluster: Cluster, broker: Broke
 
 def test_the_cleaner_works_on(cluster: Cluster, broker: Broker, admin: Connection) -> None:
     """It has looked once, before anything was there, and would look again in an hour."""
-    topic = wire.create_topic(cluster, configs={"cleanup.policy": "compact", "segment.bytes": "300"})
+    topic = cluster.create_topic(configs={"cleanup.policy": "compact", "segment.bytes": "300"})
     for _ in range(10):
         assert wire.produce(broker, topic, wire.batch([b"v" * 100], keys=[b"k"])).error_code == 0
 
@@ -227,7 +227,7 @@ class Log:
 
     def __init__(self, cluster: Cluster, **configs: str) -> None:
         self.broker = cluster.brokers[0]
-        self.name = wire.create_topic(cluster, configs={key.replace("_", "."): each for key, each in configs.items()})
+        self.name = cluster.create_topic(configs={key.replace("_", "."): each for key, each in configs.items()})
         self.directory = self.broker.replica(self.name, 0)
         self._day_ms = wire.now_ms() - 6 * OLD_MS
 

@@ -12,11 +12,6 @@ import pytest
 
 from odradek.dev.polling import wait_until
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.create_topics import (
-    CreatableReplicaAssignment,
-    CreatableTopic,
-    CreateTopicsRequest,
-)
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponsePartition
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster, running_cluster
@@ -49,14 +44,7 @@ def alter(broker: Broker, name: str, value: str | None, resource: str, kind: int
 
 def created(cluster: Cluster, replicas: list[int], partitions: int = 1) -> str:
     """A topic whose partitions are all led by the first of them."""
-    name = wire.fresh_name()
-    assignments = [CreatableReplicaAssignment(partition_index=each, broker_ids=replicas) for each in range(partitions)]
-    topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, assignments=assignments)
-    with cluster.client() as client:
-        (result,) = client.call_controller(CreateTopicsRequest(topics=[topic], timeout_ms=WAIT_MS)).topics
-    assert result.error_code == 0, result.error_message
-    cluster.wait_topic(name, partitions)
-    return name
+    return cluster.create_topic(assignment=[replicas] * partitions)
 
 
 def told(broker: Broker, topic: str) -> MetadataResponsePartition:

@@ -83,7 +83,7 @@ def clusters(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iterat
                 (COMPACTED, {"cleanup.policy": "compact"}),
                 (LIMITED, {"max.message.bytes": "1000"}),
             ):
-                wire.create_topic(cluster, name, configs=configs)
+                cluster.create_topic(name, configs=configs)
             for key_type in (0, 1):
                 _wait_for_coordinators(cluster, key_type)
             made[kind] = cluster

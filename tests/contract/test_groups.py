@@ -13,7 +13,6 @@ import pytest
 
 from odradek.network.client.connection import Connection
 from odradek.network.protocol.errors import ErrorCode as E
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
 from odradek.network.protocol.messages.describe_groups import DescribeGroupsRequest
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
@@ -90,12 +89,9 @@ def client(new_client: Callable[..., Client]) -> Client:
 @pytest.fixture(scope="module")
 def ready(cluster: Cluster) -> Cluster:
     """The offsets topic exists and is loaded, and topics `one` (2 partitions) and `subscribed` are there."""
-    topics = [
-        CreatableTopic(name="one", num_partitions=2, replication_factor=1),
-        CreatableTopic(name="subscribed", num_partitions=1, replication_factor=1),
-    ]
+    cluster.create_topic("one", partitions=2)
+    cluster.create_topic("subscribed")
     with cluster.client() as client:
-        client.call_controller(CreateTopicsRequest(topics=topics, timeout_ms=15_000))
         client.coordinator("any")
         end = time.monotonic() + 60
         while any(
@@ -445,7 +441,7 @@ def test_commits_that_are_refused(client: Client, group: str) -> None:
 
 def test_a_generation_of_a_group_that_is_not_there(cluster_without_kafka4: Cluster) -> None:
     """With the feature, the error is Kafka 4's: see test_consumer_protocol_offsets.py."""
-    topic = wire.create_topic(cluster_without_kafka4)
+    topic = cluster_without_kafka4.create_topic()
     request = commit("none-such", {(topic, 0): 1}, generation_id_or_member_epoch=1)
     with cluster_without_kafka4.client() as client:
         client.coordinator("none-such")

@@ -12,8 +12,6 @@ from odradek.network.protocol.messages.alter_partition_reassignments import (
     ReassignablePartition,
     ReassignableTopic,
 )
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
-from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.describe_cluster import DescribeClusterRequest
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
@@ -51,7 +49,7 @@ def call(kafka4):
 
 @pytest.fixture
 def topic(kafka4):
-    return wire.create_topic(kafka4)
+    return kafka4.create_topic()
 
 
 @pytest.fixture
@@ -150,11 +148,8 @@ def test_the_id_of_a_deleted_topic_does_not_commit_for_its_successor(kafka4, cal
     old = id_of(call, topic)
     for offset in (1, 2):
         assert commit_errors(call(commit_request(group, [old], offset), 10)) == {(old, 0): 0}
-    assert call(DeleteTopicsRequest(topic_names=[topic], timeout_ms=wire.TIMEOUT_MS), 5).responses[0].error_code == 0
-    again = CreateTopicsRequest(
-        topics=[CreatableTopic(name=topic, num_partitions=1, replication_factor=1)], timeout_ms=wire.TIMEOUT_MS
-    )
-    eventually(lambda: call(again, 5).topics[0].error_code == 0, "the topic is created again")
+    kafka4.delete_topic(topic)
+    kafka4.create_topic(topic)
     eventually(lambda: id_of(call, topic) not in (old, ZERO_UUID), "its new id")
     assert commit_errors(call(commit_request(group, [old], 3), 10)) == {(old, 0): ErrorCode.UNKNOWN_TOPIC_ID}
     new = id_of(call, topic)
@@ -192,8 +187,8 @@ class TestDescribeTopicPartitions:
     def names(cls, kafka4):
         """Topics of 3 and of 2 partitions, and between them a name that is no topic's."""
         prefix = wire.fresh_name("paged")
-        wire.create_topic(kafka4, f"{prefix}-c", partitions=2)
-        return wire.create_topic(kafka4, f"{prefix}-a", partitions=3), f"{prefix}-b", f"{prefix}-c"
+        kafka4.create_topic(f"{prefix}-c", partitions=2)
+        return kafka4.create_topic(f"{prefix}-a", partitions=3), f"{prefix}-b", f"{prefix}-c"
 
     def test_pages(self, call, names):
         def page(limit, cursor=None):

@@ -31,7 +31,7 @@ def output(cluster, tool, *arguments):
 
 def test_topics_are_described_in_pages(kafka4):
     prefix = wire.fresh_name("pages")
-    topics = [wire.create_topic(kafka4, f"{prefix}-{letter}", partitions=3) for letter in "ab"]
+    topics = [kafka4.create_topic(f"{prefix}-{letter}", partitions=3) for letter in "ab"]
     text = output(
         kafka4, "TopicCommand", "--describe", "--topic", f"{prefix}.*", "--partition-size-limit-per-response", "2"
     )
@@ -47,7 +47,7 @@ def test_endpoints_with_fenced_brokers(kafka4):
 
 
 def test_a_reassignment_that_must_keep_the_replication_factor(kafka4, tmp_path):
-    topic, plan = wire.create_topic(kafka4), tmp_path / "plan.json"
+    topic, plan = kafka4.create_topic(), tmp_path / "plan.json"
     move = {"topic": topic, "partition": 0, "replicas": [kafka4.brokers[0].broker_id]}
     plan.write_text(json.dumps({"version": 1, "partitions": [move]}))
     options = ("--execute", "--disallow-replication-factor-change", "--reassignment-json-file", str(plan))
@@ -56,7 +56,7 @@ def test_a_reassignment_that_must_keep_the_replication_factor(kafka4, tmp_path):
 
 
 def test_no_offset_awaits_an_upload(kafka4):
-    topic = wire.create_topic(kafka4)
+    topic = kafka4.create_topic()
     wire.produce(kafka4.brokers[0], topic, wire.batch([b"one"]))
     done = run(kafka4, "GetOffsetShell", "--topic", topic, "--time", "-6")
     assert (done.returncode, done.stdout, "Skip getting offsets" in done.stderr) == (0, "", False)
@@ -70,7 +70,7 @@ def test_client_metrics(kafka4):
 
 
 def test_log_dirs(kafka4):
-    topic = wire.create_topic(kafka4)
+    topic = kafka4.create_topic()
     text = output(kafka4, "LogDirsCommand", "--describe", "--topic-list", topic)
     (directory,) = json.loads(text.splitlines()[-1])["brokers"][0]["logDirs"]
     assert [each["partition"] for each in directory["partitions"]] == [f"{topic}-0"]

@@ -29,7 +29,7 @@ from odradek.network.sasl.kerberos import Initiator, KerberosLogin
 from odradek.network.sasl.mechanism import ClientMechanism
 from tests.reference import kafka
 from tests.support.cluster import CLOCK, HOST, Broker, Cluster
-from tests.support.configs import set_broker_config
+from tests.support.configs import BROKER
 from tests.support.kdc import REALM, Kdc, running_kdc
 from tests.support.prerequisites import require
 from tests.support.sasl import LISTENER, jaas, running_sasl_cluster, sasl_port
@@ -161,18 +161,22 @@ def test_the_rules_say_who_a_principal_is(broker: Broker, users: dict[str, Path]
     assert raw.who() == f"User:{name}"
 
 
-def test_rules_that_are_changed_are_those_of_listeners_that_are_added(broker: Broker, users: dict[str, Path]) -> None:
+def test_rules_that_are_changed_are_those_of_listeners_that_are_added(
+    cluster: Cluster, broker: Broker, users: dict[str, Path]
+) -> None:
     (port,) = free_ports(1)
     own = {name: broker.settings[name] for name in ("listeners", "advertised.listeners")}
     protocols = ("PLAINTEXT:PLAINTEXT", f"{LISTENER}:SASL_PLAINTEXT")
 
     def listen(*more: str) -> None:
-        names = {name.replace(".", "_"): ",".join((text, *more)) for name, text in own.items()}
+        names = {name: ",".join((text, *more)) for name, text in own.items()}
         added = ["ADDED:SASL_PLAINTEXT"] if more else []
-        set_broker_config(broker, **names, listener_security_protocol_map=",".join((*protocols, *added)))
+        cluster.alter_configs(
+            BROKER, str(broker.broker_id), {**names, "listener.security.protocol.map": ",".join((*protocols, *added))}
+        )
 
-    rules = "sasl_kerberos_principal_to_local_rules"
-    set_broker_config(broker, **{rules: "RULE:[1:new-$1]"})
+    rules = "sasl.kerberos.principal.to.local.rules"
+    cluster.alter_configs(BROKER, str(broker.broker_id), {rules: "RULE:[1:new-$1]"})
     listen(f"ADDED://{HOST}:{port}")
     try:
         assert wait_until(lambda: is_listening(HOST, port), CLOCK, 30_000)
@@ -180,7 +184,7 @@ def test_rules_that_are_changed_are_those_of_listeners_that_are_added(broker: Br
             assert Raw(broker, where).handshake().log_in(GssapiClient(initiator(users))).who() == f"User:{name}"
     finally:
         listen()
-        set_broker_config(broker, **{rules: RULES})
+        cluster.alter_configs(BROKER, str(broker.broker_id), {rules: RULES})
 
 
 def test_our_brokers_ask_for_tickets_of_the_service_that_holds(broker: Broker, users: dict[str, Path]) -> None:

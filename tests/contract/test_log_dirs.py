@@ -16,7 +16,7 @@ from odradek.network.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDirsRequest,
     AlterReplicaLogDirTopic,
 )
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
@@ -52,16 +52,8 @@ def dirs(cluster: Cluster) -> list[str]:
 
 
 def fresh(cluster: Cluster, partitions: int = 1, **configs: str) -> str:
-    name = f"moved-{uuid.uuid4().hex[:12]}"
-    topic = CreatableTopic(
-        name=name,
-        num_partitions=partitions,
-        replication_factor=1,
-        configs=[CreatableTopicConfig(name=key.replace("_", "."), value=value) for key, value in configs.items()],
-    )
-    with cluster.client() as client:
-        assert client.call_controller(CreateTopicsRequest(topics=[topic], timeout_ms=15_000)).topics[0].error_code == 0
-    return name
+    named = {key.replace("_", "."): value for key, value in configs.items()}
+    return cluster.create_topic(f"moved-{uuid.uuid4().hex[:12]}", partitions=partitions, configs=named)
 
 
 def move(cluster: Cluster, topic: str, partition: int, directory: str) -> ErrorCode:

@@ -50,7 +50,7 @@ def cluster(zookeeper: str, tmp_path_factory: pytest.TempPathFactory, logs: Path
     )
     try:
         made.start()
-        wire.create_topic(made, "t")
+        made.create_topic("t")
         yield made
     finally:
         made.stop()

@@ -145,7 +145,7 @@ COMPACTED, OLD, PACKED = "compacted", "old", "packed"
 def load(cluster: Cluster) -> None:
     """Seven batches of ten records, produced, read, and committed; and one to a topic that there can't be."""
     broker = cluster.brokers[0]
-    wire.create_topic(cluster, TOPIC)
+    cluster.create_topic(TOPIC)
     for _ in range(PRODUCED):
         wire.produce(broker, TOPIC, wire.batch([b"x" * 100] * BATCH))
     for _ in range(FETCHED):
@@ -175,7 +175,7 @@ def load(cluster: Cluster) -> None:
 def refused_records(cluster: Cluster) -> None:
     """One batch for each counter of refused records."""
     broker = cluster.brokers[0]
-    wire.create_topic(cluster, COMPACTED, configs={"cleanup.policy": "compact"})
+    cluster.create_topic(COMPACTED, configs={"cleanup.policy": "compact"})
     wire.produce(broker, COMPACTED, wire.batch([b"a", b"b", b"c"], keys=[None, b"k", None]))
     damaged = wire.batch([b"v"])
     damaged[-1] ^= 1
@@ -194,8 +194,8 @@ def refused_records(cluster: Cluster) -> None:
 def converted_records(cluster: Cluster) -> None:
     """Messages of an old format, a batch that the topic packs anew, and an old consumer."""
     broker = cluster.brokers[0]
-    wire.create_topic(cluster, OLD)
-    wire.create_topic(cluster, PACKED, configs={"compression.type": "gzip"})
+    cluster.create_topic(OLD)
+    cluster.create_topic(PACKED, configs={"compression.type": "gzip"})
     messages = [encode_message(1, 0, wire.now_ms(), b"k", b"v") for _ in range(3)]
     wire.produce(broker, OLD, b"".join(messages), version=2)
     wire.produce(broker, PACKED, wire.batch([b"v"] * 4))
@@ -214,7 +214,7 @@ def one_transaction(cluster: Cluster) -> None:
 def wrong_requests(cluster: Cluster) -> None:
     """What the table of the error messages asks, once each."""
     for name, configs in ((EXISTING, {}), (EMPTY, {}), (LIMITED, {"max.message.bytes": "1000"})):
-        wire.create_topic(cluster, name, configs=configs)
+        cluster.create_topic(name, configs=configs)
     for case in WRONG:
         version = min(case.last, versions_without_kafka4(case.api)[-1])
         wire.call(cluster.brokers[0], case.make(version), version)

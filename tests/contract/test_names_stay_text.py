@@ -5,7 +5,7 @@ import pytest
 from odradek.network.client.cluster_client import TRANSACTION_COORDINATOR
 from odradek.network.client.group_offsets import commit_offsets
 from odradek.network.protocol.messages.init_producer_id import InitProducerIdRequest
-from tests.support import commands, wire
+from tests.support import commands
 
 NAME = "a\x1b]0;title\x07\nforged\x9b2J"
 SHOWN = r"a\x1b]0;title\x07\nforged\x9b2J"
@@ -13,7 +13,7 @@ SHOWN = r"a\x1b]0;title\x07\nforged\x9b2J"
 
 @pytest.fixture(scope="module")
 def run(cluster):
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     with cluster.client() as client:
         assert not any(commit_offsets(client, NAME, {(topic, 0): (0, "")}).values())
         request = InitProducerIdRequest(transactional_id=NAME, transaction_timeout_ms=60_000)

@@ -42,7 +42,7 @@ def running(cluster, topic, *arguments, **streams):
 
 @pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGTERM])
 def test_typed_lines_are_stored_at_once_and_a_signal_reports_them(cluster, ending):
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     with terminal() as (keyboard, device), running(cluster, topic, stdin=device) as process:
         keyboard.write(b"one\ntwo\n")
         eventually(lambda: values(cluster, topic) == [b"one", b"two"], "the typed lines")
@@ -54,7 +54,7 @@ def test_typed_lines_are_stored_at_once_and_a_signal_reports_them(cluster, endin
 
 
 def test_a_signal_sends_the_lines_that_linger(cluster):
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     with running(cluster, topic, "--linger-ms", "600000", stdin=subprocess.PIPE) as process:
         # The write returns when all but a pipe's capacity has been read, so at least the short lines.
         process.stdin.write(b"one\ntwo\n" + bytes(4 << 20))
@@ -67,7 +67,7 @@ def test_a_signal_sends_the_lines_that_linger(cluster):
 
 
 def test_everything_before_a_bad_line_is_stored(cluster):
-    topic = wire.create_topic(cluster, partitions=3)
+    topic = cluster.create_topic(partitions=3)
     keyed = b"".join(b"%s:%s\n" % (number, number) for number in numbers(50_000))
     done = produce(cluster, topic, "--key-separator", ":", stdin=keyed + b" \t\nno separator\nlater:line\n")
     assert (done.code, done.err) == (
@@ -77,13 +77,13 @@ def test_everything_before_a_bad_line_is_stored(cluster):
 
 
 def test_batches_are_split_to_fit_the_topic(cluster):
-    topic = wire.create_topic(cluster, configs={"max.message.bytes": "100000"})
+    topic = cluster.create_topic(configs={"max.message.bytes": "100000"})
     assert produce(cluster, topic, stdin=b"\n".join(numbers(20_000))).code == 0
     assert values(cluster, topic) == numbers(20_000)
 
 
 def test_a_record_that_is_too_large_ends_the_input_at_its_line(cluster):
-    topic = wire.create_topic(cluster, partitions=3, configs={"max.message.bytes": "2000"})
+    topic = cluster.create_topic(partitions=3, configs={"max.message.bytes": "2000"})
     lines = [b"%s:%s" % (number, number) for number in numbers(20)]
     lines[10] += bytes(3000)
     done = produce(cluster, topic, "--key-separator", ":", "--json", stdin=b"\n".join(lines))
@@ -94,7 +94,7 @@ def test_a_record_that_is_too_large_ends_the_input_at_its_line(cluster):
 
 
 def test_a_retry_after_a_lost_response_stores_nothing_twice(cluster, monkeypatch):
-    topic = wire.create_topic(cluster, configs={"max.message.bytes": "5000"})
+    topic = cluster.create_topic(configs={"max.message.bytes": "5000"})
     attempts = lose_responses(monkeypatch, ProduceResponse, lambda number: number % 2)
     assert produce(cluster, topic, stdin=b"\n".join(numbers(1000))).code == 0
     assert len(attempts) >= 6
@@ -102,7 +102,7 @@ def test_a_retry_after_a_lost_response_stores_nothing_twice(cluster, monkeypatch
 
 
 def test_a_batch_without_a_response_is_reported_as_uncertain(cluster, monkeypatch):
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     lose_responses(monkeypatch, ProduceResponse, lambda number: True)
     done = produce(cluster, topic, "--request-timeout-ms", "3000", stdin=b"a\nb\n")
     assert done.code == 1
@@ -110,14 +110,14 @@ def test_a_batch_without_a_response_is_reported_as_uncertain(cluster, monkeypatc
 
 
 def test_runs_without_keys_do_not_all_begin_at_one_partition(cluster):
-    topic = wire.create_topic(cluster, partitions=8)
+    topic = cluster.create_topic(partitions=8)
     for _ in range(12):  # all in one partition once in 8**11 runs
         produce(cluster, topic, stdin=b"x\n")
     assert sum(map(bool, stored(cluster, topic, 8))) > 1
 
 
 def test_json_output_of_consume_is_input_of_produce(cluster):
-    source, copy, now = wire.create_topic(cluster), wire.create_topic(cluster), wire.now_ms()
+    source, copy, now = cluster.create_topic(), cluster.create_topic(), wire.now_ms()
     records = [
         {"key": None, "value": None, "headers": [], "timestamp": now + 5},
         {"key": "", "value": "é\n\x1b\x9b\u2028", "headers": [{"key": "h", "value": None}], "timestamp": now},
@@ -135,7 +135,7 @@ def test_json_output_of_consume_is_input_of_produce(cluster):
 
 
 def test_files_with_a_key_headers_and_a_timestamp(cluster, tmp_path):
-    topic = wire.create_topic(cluster, configs={"retention.ms": "-1"})
+    topic = cluster.create_topic(configs={"retention.ms": "-1"})
     first, second = tmp_path / "first file.txt", tmp_path / "second.txt"
     first.write_bytes(b"\xef\xbb\xbfone\r\ntwo")
     second.write_bytes(b"\xef\xbb\xbfthree\n")
@@ -150,7 +150,7 @@ def test_files_with_a_key_headers_and_a_timestamp(cluster, tmp_path):
 
 
 def test_a_file_has_a_progress_bar_on_a_terminal(cluster, tmp_path):
-    topic, path = wire.create_topic(cluster), tmp_path / "[bold]lines.txt"
+    topic, path = cluster.create_topic(), tmp_path / "[bold]lines.txt"
     path.write_bytes(b"\n".join(numbers(1000)))
     with terminal() as (screen, device), running(cluster, topic, "-f", str(path), stderr=device) as process:
         shown = b""
@@ -170,7 +170,7 @@ def test_a_file_has_a_progress_bar_on_a_terminal(cluster, tmp_path):
     ],
 )  # fmt: skip
 def test_a_bad_json_line_is_named(cluster, line):
-    done = produce(cluster, wire.create_topic(cluster), "--input", "json", stdin=f'{{"value": "v"}}\n{line}\n'.encode())
+    done = produce(cluster, cluster.create_topic(), "--input", "json", stdin=f'{{"value": "v"}}\n{line}\n'.encode())
     assert done.code == 1
     assert done.err.startswith("odradek: line 2 ")
     assert done.err.endswith("; 1 record was stored; stopped at line 2\n")
@@ -205,7 +205,7 @@ def test_a_bad_option_is_refused_in_one_line(cluster, arguments):
     ],
 )
 def test_one_warning_about_doubtful_timestamps(cluster, stamp, configs, expected, is_json):
-    topic = wire.create_topic(cluster, configs={"message.timestamp.after.max.ms": str(2**63 - 1), **configs})
+    topic = cluster.create_topic(configs={"message.timestamp.after.max.ms": str(2**63 - 1), **configs})
     timestamp = stamp(int(time.time() * 1000))
     line = json.dumps({"value": "v", "timestamp": timestamp}) if is_json else "v"
     options = ("--input", "json") if is_json else ("--timestamp", str(timestamp))
@@ -216,14 +216,14 @@ def test_one_warning_about_doubtful_timestamps(cluster, stamp, configs, expected
 
 
 def test_cr_line_ends_get_a_warning(cluster):
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     done = produce(cluster, topic, stdin=b"a\rb\rc\r")
     assert (done.code, done.err.count("warning: line 1 contains CR characters")) == (0, 1)
     assert values(cluster, topic) == [b"a\rb\rc"]
 
 
 def test_json_values_are_stored_as_they_are_written(cluster):
-    topic = wire.create_topic(cluster)
+    topic = cluster.create_topic()
     texts = [
         '{"id": 1234567890123456789012, "value": {"é\\n": [1.10, 1e400, -0, "}"]}}', "0.10000000000000000001", "[]",
         "false", "{}", '{"base64": "AA==", "more": 1}',

@@ -162,7 +162,7 @@ def check_rates(rates: dict[Kind, float]) -> None:
 def test_producers_get_what_their_quota_says(secured: World) -> None:
     def run(cluster: Cluster) -> float:
         (broker,) = cluster.brokers
-        topic = wire.create_topic(cluster)
+        topic = cluster.create_topic()
         assert alter(broker, [("client-id", "producer")], producer_byte_rate=QUOTA)[0] == 0
         request = wire.produce_request(topic, wire.batch([b"x" * BATCH]))
         connection = connect(broker, "producer")
@@ -183,7 +183,7 @@ def test_producers_get_what_their_quota_says(secured: World) -> None:
 def test_consumers_get_what_their_quota_says_and_nothing_while_they_wait(secured: World) -> None:
     def run(cluster: Cluster) -> float:
         (broker,) = cluster.brokers
-        topic = wire.create_topic(cluster)
+        topic = cluster.create_topic()
         wire.produce(broker, topic, wire.batch([b"x" * BATCH]))
         assert alter(broker, [("client-id", "consumer")], consumer_byte_rate=QUOTA)[0] == 0
         connection = connect(broker, "consumer")

@@ -3,7 +3,6 @@
 import pytest
 
 from odradek.network.protocol.errors import ErrorCode as E
-from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.fetch import FetchRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.support import wire
@@ -18,7 +17,7 @@ OTHER_TOPIC = {E.UNKNOWN_TOPIC_ID, E.INCONSISTENT_TOPIC_ID}
 
 @pytest.fixture
 def topic(kafka4):
-    return wire.create_topic(kafka4)
+    return kafka4.create_topic()
 
 
 @pytest.fixture
@@ -35,11 +34,10 @@ def id_of(cluster, topic):
 def recreate(cluster, topic):
     """Returns the new id. The new topic has one record."""
     old = id_of(cluster, topic)
-    request = DeleteTopicsRequest(topic_names=[topic], timeout_ms=wire.TIMEOUT_MS)
-    assert wire.call(cluster.brokers[0], request, 5).responses[0].error_code == 0
-    eventually(lambda: wire.create_topic(cluster, topic), "the end of the deletion", ignoring=[AssertionError])
-    eventually(lambda: id_of(cluster, topic) not in (old, bytes(16)), "the new id")
-    eventually(lambda: wire.produce(cluster.brokers[0], topic, wire.batch([b"new"])).error_code == 0)
+    cluster.delete_topic(topic)
+    cluster.create_topic(topic)
+    assert id_of(cluster, topic) not in (old, bytes(16))
+    assert wire.produce(cluster.brokers[0], topic, wire.batch([b"new"])).error_code == 0
     return id_of(cluster, topic)
 
 

@@ -87,7 +87,7 @@ def confluent(broker: Broker, mechanism: str, secret: str, **more: Any) -> dict[
 
 @MECHANISMS
 def test_confluent_kafka(cluster: Cluster, broker: Broker, mechanism: str) -> None:
-    topic = wire.create_topic(cluster, partitions=1)
+    topic = cluster.create_topic(partitions=1)
     settings = confluent(broker, mechanism, PASSWORDS[mechanism])
     producer = Producer(settings)
     producer.produce(topic, b"secured")
@@ -143,7 +143,7 @@ def test_kafka_python(broker: Broker, mechanism: str) -> None:
 def test_aiokafka(cluster: Cluster, broker: Broker, mechanism: str) -> None:
     from aiokafka import AIOKafkaProducer
 
-    topic = wire.create_topic(cluster, partitions=1)
+    topic = cluster.create_topic(partitions=1)
 
     async def send() -> int:
         producer = AIOKafkaProducer(
@@ -191,7 +191,7 @@ def test_the_java_client(broker: Broker, tmp_path: Path, mechanism: str) -> None
 
 def test_the_spark_source_and_sink(cluster: Cluster, broker: Broker) -> None:
     """What runs on drivers and executors, without Spark around it."""
-    topic = wire.create_topic(cluster, partitions=1)
+    topic = cluster.create_topic(partitions=1)
     options = {
         "kafka.bootstrap.servers": sasl_address(broker),
         "kafka.security.protocol": "SASL_PLAINTEXT",

@@ -14,10 +14,9 @@ from confluent_kafka import Consumer, KafkaError, Producer
 from odradek.dev.polling import wait_until
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.create_acls import AclCreation
 from odradek.network.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
 from odradek.network.protocol.messages.expire_delegation_token import ExpireDelegationTokenRequest
-from tests.contract.test_acls import LITERAL, PREFIXED, READ, WRITE, create, creation
+from tests.contract.test_acls import LITERAL, PREFIXED, READ, WRITE, creation
 from tests.contract.test_command_line import odradek
 from tests.contract.test_quotas import alter as alter_quota
 from tests.contract.test_sasl import alter, upsertion
@@ -58,7 +57,7 @@ def guarded(
         changes = [upsertion(user, password, SCRAM) for user, password in USERS.items()]
         assert set(alter(made.broker, *changes).values()) == {(ErrorCode.NONE, "")}
         for topic in (*map(topic_of, PRINCIPALS), "open-to-all", "closed"):
-            wire.create_topic(made.cluster, topic)
+            made.cluster.create_topic(topic)
         wanted = [
             creation(topic_of(way), principal, operation=operation)
             for way, principal in PRINCIPALS.items()
@@ -71,14 +70,10 @@ def guarded(
             creation("*", "User:*", pattern=PREFIXED, operation=READ),
             creation("for-\"a,b' ü", "User:alice", pattern=LITERAL, operation=READ),
         ]
-        allow(made, *wanted)
+        made.cluster.create_acls(*wanted)
         # The last user is there when all are: changes apply in their order.
         assert wait_until(lambda: enters(made, *list(USERS.items())[-1]), CLOCK, 10_000)
         yield made
-
-
-def allow(guarded: Guarded, *wanted: AclCreation) -> None:
-    assert {code for code, _ in create(guarded.cluster, *wanted)} == {"NONE"}
 
 
 def enters(guarded: Guarded, user: str, password: str) -> bool:
@@ -150,7 +145,7 @@ def test_nobody_with_a_token_that_has_ended(guarded: Guarded) -> None:
 def test_a_denial_of_one_goes_before_a_permission_of_all(guarded: Guarded) -> None:
     denial = creation("open-to-all", f"User:{OAUTH}", operation=READ, permission=DENY)
     describe = creation("open-to-all", f"User:{OAUTH}", operation=8, permission=DENY)
-    allow(guarded, denial, describe)
+    guarded.cluster.create_acls(denial, describe)
     with enter(guarded, "oauth") as denied, enter(guarded, "scram") as other:
         assert wait_until(lambda: seen_topics(denied) == {topic_of("oauth")}, CLOCK, 5_000)
         assert seen_topics(other) == {topic_of("scram"), "open-to-all"}
@@ -267,7 +262,7 @@ def test_kafka_acls_and_odradek_acls_for_who_may_and_who_may_not(
 def test_confluent_kafka_is_told_what_it_may_not(guarded: Guarded) -> None:
     """Over SASL_SSL: a topic and a group that are allowed, then each that is not."""
     group = creation("team-", "User:alice", kind=GROUP, pattern=PREFIXED, operation=READ)
-    allow(guarded, group)
+    guarded.cluster.create_acls(group)
     settings: dict[str, Any] = {
         "bootstrap.servers": guarded.address(),
         "security.protocol": "SASL_SSL",

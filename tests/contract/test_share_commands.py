@@ -25,7 +25,7 @@ RECORDS = 10
 
 def create_known_topic(cluster, partitions=1, **options):
     """A new topic that each group coordinator knows. Kafka's learn of it later than its Metadata responses do."""
-    topic, broker = wire.create_topic(cluster, partitions=partitions, **options), cluster.brokers[0]
+    topic, broker = cluster.create_topic(partitions=partitions, **options), cluster.brokers[0]
     if broker.kind == "kafka":
         groups = groups_everywhere(int(broker.settings["offsets.topic.num.partitions"]))
         with wire.connected(broker) as connection:
@@ -114,9 +114,7 @@ def test_reset_offsets(queue):
     assert queue.progress() == [(3, 5)]
     queue.groups("reset-offsets", queue.group, "--topic", queue.topic, "--shift-by", "1", "--execute")
     assert queue.progress() == [(4, 6)]
-    unread = queue.run(
-        "groups", "reset-offsets", queue.group, "--topic", wire.create_topic(queue.cluster), "--to-current"
-    )
+    unread = queue.run("groups", "reset-offsets", queue.group, "--topic", queue.cluster.create_topic(), "--to-current")
     assert (unread.code, "has no start offset" in unread.err) == (1, True)
 
 
@@ -174,7 +172,7 @@ def test_configs_of_a_group_that_does_not_exist_yet(kafka4):
     def shown(*entity):
         return {(row["entity"], row["key"], row["value"]) for row in configs("describe", *entity, "--json").json}
 
-    group, topic = wire.fresh_name("queue"), wire.create_topic(kafka4)
+    group, topic = wire.fresh_name("queue"), kafka4.create_topic()
     assert configs("set", "--topic", topic, "errors.deadletterqueue.group.enable=true").code == 0
     wanted = ("share.record.lock.duration.ms=20s", f"errors.deadletterqueue.topic.name={topic}")
     assert configs("set", "--group", group, *wanted).code == 0

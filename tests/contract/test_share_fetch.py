@@ -238,9 +238,7 @@ def test_isolation_levels(kafka4, new_queue):
 
 @pytest.mark.parametrize("copies", [False, True])
 def test_rejected_and_exhausted_records_become_dead_letters(kafka4, new_queue, copies):
-    letters = wire.create_topic(
-        kafka4, wire.fresh_name("dlq.x"), configs={"errors.deadletterqueue.group.enable": "true"}
-    )
+    letters = kafka4.create_topic(wire.fresh_name("dlq.x"), configs={"errors.deadletterqueue.group.enable": "true"})
     queue = new_queue(
         errors_deadletterqueue_topic_name=letters,
         errors_deadletterqueue_copy_record_enable=str(copies).lower(),

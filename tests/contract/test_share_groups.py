@@ -30,7 +30,7 @@ from tests.support.batches import iter_batches
 from tests.support.cluster import CLOCK
 from tests.support.polling import eventually
 from tests.support.share_groups import RawShareMember, alter, delete_offsets, describe, offsets, wait_for_coordinators
-from tests.support.wire import TIMEOUT_MS, batch, connected, create_topic, fresh_name, produce
+from tests.support.wire import TIMEOUT_MS, batch, connected, fresh_name, produce
 
 TOPIC, BROKER, GROUP = 2, 4, 32
 NOT_STARTED = (-1, -1)
@@ -47,7 +47,7 @@ def wire(kafka4):
 @pytest.fixture(scope="module")
 def topic(kafka4, wire):
     """Two partitions; the first has ten records."""
-    name = create_topic(kafka4, partitions=2)
+    name = kafka4.create_topic(partitions=2)
     eventually(lambda: not produce(kafka4.brokers[0], name, batch([b"x"] * 10)).error_code)
     consumer_member.wait_assignable(wire, consumer_member.groups_everywhere(3), [name], 2)
     return name
@@ -154,7 +154,7 @@ def test_invalid_joins(wire, group, fields):
 
 
 def test_new_partitions_start_at_0_and_a_recreated_topic_starts_anew(kafka4, wire, group):
-    name = create_topic(kafka4)
+    name = kafka4.create_topic()
     member = RawShareMember(wire, group, name).wait_for(1)
     more = CreatePartitionsTopic(name=name, count=2, assignments=None)
     assert not ask(wire, CreatePartitionsRequest(topics=[more], timeout_ms=TIMEOUT_MS), 3).results[0].error_code
@@ -163,7 +163,7 @@ def test_new_partitions_start_at_0_and_a_recreated_topic_starts_anew(kafka4, wir
     ask(wire, DeleteTopicsRequest(topic_names=[name], timeout_ms=TIMEOUT_MS), 5)
     member.wait_for(0)
     assert offsets(wire, group) == {}
-    eventually(lambda: create_topic(kafka4, name, partitions=2), "the end of the deletion", ignoring=[AssertionError])
+    eventually(lambda: kafka4.create_topic(name, partitions=2), "the end of the deletion", ignoring=[AssertionError])
     assert member.wait_for(2).owned.isdisjoint(old)
     assert offsets(wire, group) == {(name, 0): NOT_STARTED, (name, 1): NOT_STARTED}
 
@@ -360,7 +360,7 @@ def test_invalid_group_configs(wire, group, name, value, message):
 def test_topic_and_broker_configs(kafka4, wire, topic):
     key = "errors.deadletterqueue.group.enable"
     assert shown(wire, TOPIC, topic)[key] == ("false", 5)
-    name = create_topic(kafka4, configs={key: "true"})
+    name = kafka4.create_topic(configs={key: "true"})
     eventually(lambda: shown(wire, TOPIC, name)[key] == ("true", 1))
     assert set_configs(wire, TOPIC, name, {key: "maybe"})[0] == E.INVALID_CONFIG
     broker = shown(wire, BROKER, str(kafka4.brokers[0].broker_id))

@@ -11,7 +11,7 @@ from odradek.dev.processes import free_ports
 from odradek.log.topic_partition import TopicPartition
 from tests.support import wire
 from tests.support.cluster import running_cluster
-from tests.support.dashboard_load import create_topic, named, scrape
+from tests.support.dashboard_load import named, scrape
 from tests.support.kafka4 import KAFKA4, SETTINGS
 from tests.support.metrics_page import share_section
 from tests.support.polling import eventually
@@ -37,7 +37,7 @@ def brokers(zookeeper, tmp_path_factory):
 def test_lag_covers_the_partitions_of_all_leaders_and_share_coordinators(brokers):
     cluster, ports = brokers
     group, numbers = 'a "quoted"\\ group', range(6)
-    create_topic(cluster, "jobs", [[number % 2] for number in numbers])
+    cluster.create_topic("jobs", [[number % 2] for number in numbers])
     for number in numbers:
         wire.produce(cluster.brokers[number % 2], "jobs", wire.batch([b"job"] * 10), partition=number)
     with cluster.client() as client:
@@ -57,9 +57,9 @@ def test_lag_covers_the_partitions_of_all_leaders_and_share_coordinators(brokers
 def test_every_documented_series_is_exported(brokers, number):
     cluster, ports = brokers
     broker, topic = cluster.brokers[number], wire.fresh_name()
-    create_topic(cluster, topic, [[number]])
+    cluster.create_topic(topic, [[number]])
     wire.produce(broker, topic, wire.batch([b"job"] * 3))
-    usable = wire.create_topic(cluster, f"dlq.{topic}", configs={"errors.deadletterqueue.group.enable": "true"})
+    usable = cluster.create_topic(f"dlq.{topic}", configs={"errors.deadletterqueue.group.enable": "true"})
     members = []
     with cluster.client() as client:
         for dead_letters in (usable, "missing"):
@@ -68,7 +68,7 @@ def test_every_documented_series_is_exported(brokers, number):
             members[-1].acquire()
             assert members[-1].acknowledge((0, 0, REJECT)) == 0
         # Whichever broker has the members' state, this one gets some to write and to prune.
-        spread = wire.create_topic(cluster, partitions=24)
+        spread = cluster.create_topic(partitions=24)
         for offset in (0, 1):
             set_start_offsets(client, topic, {TopicPartition(spread, each): offset for each in range(24)})
     documented = set(re.findall(r"`((?:kafka|odradek)_\w+)`", share_section()))

@@ -33,7 +33,7 @@ def test_topics(cluster: Cluster) -> None:
     assert made == f"Created topic {name}.\n"
     again = tool(cluster, TOPICS, "--create", "--topic", name, code=1)
     assert f"Error while executing topic command : Topic '{name}' already exists." in again
-    wire.wait_for_leaders(cluster, name, 2)
+    cluster.wait_topic(name, 2)
     with cluster.client() as client:
         topic_id = to_text(client.topic(name).topic_id)
     described = tool(cluster, TOPICS, "--describe", "--topic", name)
@@ -45,7 +45,7 @@ def test_topics(cluster: Cluster) -> None:
     elr = "Elr: \tLastKnownElr:" if cluster.brokers[0].kind == "odradek" else "Elr: N/A\tLastKnownElr: N/A"
     assert lines == [f"\tTopic: {name}\tPartition: {n}\tLeader: 0\tReplicas: 0\tIsr: 0\t{elr}" for n in (0, 1)]
     assert tool(cluster, TOPICS, "--alter", "--topic", name, "--partitions", "3") == ""
-    wire.wait_for_leaders(cluster, name, 3)
+    cluster.wait_topic(name, 3)
     listed = tool(cluster, TOPICS, "--list").splitlines()
     assert name in listed
     assert listed == sorted(listed)
@@ -53,7 +53,7 @@ def test_topics(cluster: Cluster) -> None:
 
 
 def test_records_and_offsets(cluster: Cluster, tmp_path: Path) -> None:
-    name = wire.create_topic(cluster, partitions=1)
+    name = cluster.create_topic(partitions=1)
     tool(cluster, "kafka.tools.ConsoleProducer", "--topic", name, stdin="one\ntwo\nthree\n")
     consumer = ["--topic", name, "--partition", "0", "--offset", "1", "--max-messages", "2", "--timeout-ms", "20000"]
     shown = tool(cluster, "org.apache.kafka.tools.consumer.ConsoleConsumer", *consumer)
@@ -73,7 +73,7 @@ def test_records_and_offsets(cluster: Cluster, tmp_path: Path) -> None:
 
 
 def test_configs(cluster: Cluster) -> None:
-    name = wire.create_topic(cluster)
+    name = cluster.create_topic()
     entity = ["--entity-type", "topics", "--entity-name", name]
     changed = tool(
         cluster, CONFIGS, "--alter", *entity, "--add-config", "retention.bytes=104857600,segment.bytes=1048576"
@@ -96,7 +96,7 @@ def test_configs(cluster: Cluster) -> None:
 def test_what_the_brokers_say_of_themselves(cluster_without_kafka4: Cluster) -> None:
     cluster = cluster_without_kafka4
     (broker,) = cluster.brokers
-    name = wire.create_topic(cluster)
+    name = cluster.create_topic()
     wire.produce(broker, name, wire.batch([b"v"]))
     versions = tool(cluster, "kafka.admin.BrokerApiVersionsCommand").splitlines()
     assert versions[0] == f"{broker.address} (id: 0 rack: null) -> ("
@@ -124,7 +124,7 @@ def test_what_the_brokers_say_of_themselves(cluster_without_kafka4: Cluster) -> 
 
 
 def test_the_performance_tool(cluster: Cluster) -> None:
-    name = wire.create_topic(cluster)
+    name = cluster.create_topic()
     done = kafka.run_tool(
         "org.apache.kafka.tools.ProducerPerformance",
         "--topic",

@@ -15,7 +15,6 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.spark_jobs.group_offsets import COMMIT_TIMEOUT_MS, PAUSE_MS, GroupCommits, committed_offsets
 from odradek.spark_jobs.options import Partition
 from odradek.timer.clock import ManualClock
-from tests.support import wire
 from tests.support.acl_matrix import MINE
 from tests.support.cluster import CLOCK, HOST, Cluster, Kind
 from tests.support.secured import ADDRESSES, World
@@ -35,7 +34,7 @@ def group() -> str:
 @pytest.fixture
 def topic(cluster: Cluster) -> str:
     name = f"groups-{uuid.uuid4().hex[:8]}"
-    wire.create_topic(cluster, name, partitions=2)
+    cluster.create_topic(name, partitions=2)
     return name
 
 

@@ -17,7 +17,6 @@ from odradek.spark_jobs import effectively_once as once
 from odradek.spark_jobs.effectively_once import Place, Prepared, ReplayError
 from odradek.spark_jobs.sink import Written, write_once
 from odradek.spark_jobs.write_options import WriteOptions
-from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.until_end import until_end
 
@@ -31,7 +30,7 @@ class Query:
         self.cluster = cluster
         self.client = client
         self.topic = f"once-{uuid.uuid4().hex[:8]}"
-        wire.create_topic(cluster, self.topic, partitions=PARTITIONS)
+        cluster.create_topic(self.topic, partitions=PARTITIONS)
         given = {
             "kafka.bootstrap.servers": cluster.bootstrap,
             "topic": self.topic,
@@ -202,7 +201,7 @@ def test_what_a_batch_that_failed_has_prepared_is_aborted_at_once(query: Query) 
 
 def test_a_batch_that_is_split_for_the_topic_stays_in_the_transaction(cluster: Cluster, query: Query) -> None:
     query.topic += "-small"
-    wire.create_topic(cluster, query.topic, partitions=PARTITIONS, configs={"max.message.bytes": "2000"})
+    cluster.create_topic(query.topic, partitions=PARTITIONS, configs={"max.message.bytes": "2000"})
     query.options = replace(query.options, topic=query.topic)
     values = [f"{n:04} " + "x" * 95 for n in range(100)]
     query.commit(query.task(0, *values))

@@ -22,7 +22,7 @@ from odradek.network.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderTopic,
 )
 from tests.support import wire
-from tests.support.configs import TOPIC, alter_config
+from tests.support.configs import TOPIC
 from tests.support.polling import eventually
 from tests.support.tiered_reads import (
     EARLIEST,
@@ -171,7 +171,7 @@ def test_read_committed_hides_a_transaction_whose_marker_is_segments_later(clust
     topic.ends[0] += 1
     wire.wait_for_end(topic.broker, topic.name, 38)
     topic.append(17 if marker == "remote" else 0)
-    alter_config(topic.broker, TOPIC, topic.name, local_retention_bytes="10000")
+    topic.cluster.alter_configs(TOPIC, topic.name, {"local.retention.bytes": "10000"})
     topic.wait_remote(38 if marker == "remote" else 3)
     assert (topic.offset(LATEST_TIERED).offset >= 37) == (marker == "remote")
 
@@ -246,7 +246,7 @@ def test_delete_records_moves_the_start_of_both_tiers(cluster, start, local_star
 
 def test_retention_by_size_counts_both_tiers(cluster):
     topic = with_local_tail(cluster)
-    alter_config(topic.broker, TOPIC, topic.name, retention_bytes="30000")
+    topic.cluster.alter_configs(TOPIC, topic.name, {"retention.bytes": "30000"})
     eventually(lambda: topic.offset(EARLIEST).offset)
     assert [topic.offset(each).offset for each in (EARLIEST, EARLIEST_LOCAL)] == [10, 20]
     assert topic.fetch(9).error_code == E.OFFSET_OUT_OF_RANGE
@@ -259,7 +259,7 @@ def test_retention_by_time_deletes_remote_segments(cluster):
     topic.append(5).began_ms += 7_200_000
     topic.append(12).wait_remote(20)
     assert topic.offset(EARLIEST).offset == 0
-    alter_config(topic.broker, TOPIC, topic.name, retention_ms="3600000")
+    topic.cluster.alter_configs(TOPIC, topic.name, {"retention.ms": "3600000"})
     assert eventually(lambda: topic.offset(EARLIEST).offset) == 10
     assert topic.read(10) == list(range(10, 34))
 

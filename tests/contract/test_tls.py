@@ -287,12 +287,7 @@ def test_kafka_python(secured: Secured, tmp_path: Path) -> None:
         "ssl_certfile": str(both),
         "ssl_keyfile": str(both),
     }
-    with secured.cluster.client() as client:
-        from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
-
-        topics = [CreatableTopic(name="python", num_partitions=1, replication_factor=1)]
-        client.call_controller(CreateTopicsRequest(topics=topics, timeout_ms=15_000))
-    secured.cluster.wait_topic("python", 1)
+    secured.cluster.create_topic("python")
     producer = KafkaProducer(**options)
     for number in range(50):
         producer.send("python", str(number).encode())

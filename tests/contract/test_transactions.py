@@ -8,8 +8,6 @@ from typing import Any
 
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
-from confluent_kafka.cimpl import NewTopic
 
 from odradek.network.protocol.messages.describe_producers import DescribeProducersRequest, TopicRequest
 from odradek.network.protocol.messages.describe_transactions import DescribeTransactionsRequest
@@ -25,11 +23,7 @@ def fresh(what: str) -> str:
 
 @pytest.fixture
 def topic(cluster: Cluster) -> str:
-    name = fresh("txn")
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-    for future in admin.create_topics([NewTopic(name, 2, 1)]).values():
-        future.result(30)
-    return name
+    return cluster.create_topic(fresh("txn"), partitions=2)
 
 
 def producer(cluster: Cluster, transactional_id: str, **options: Any) -> Producer:

@@ -36,7 +36,7 @@ def client(kafka4):
 
 @pytest.fixture
 def topic(kafka4):
-    return wire.create_topic(kafka4)
+    return kafka4.create_topic()
 
 
 @pytest.fixture

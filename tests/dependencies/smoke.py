@@ -20,7 +20,6 @@ from odradek.spark_jobs.compiled import COMPILED
 from tests.cluster.test_zookeeper_login import directory, jaas, log_in_by, secured  # noqa: F401
 from tests.spark.conftest import cluster, spark  # noqa: F401
 from tests.spark.topics import reader
-from tests.support import wire
 from tests.support.cluster import CLOCK, Cluster
 from tests.support.codec_cases import record_values
 from tests.support.commands import run
@@ -103,7 +102,7 @@ def test_the_demo_client_uses_a_cluster(cluster, capsys):
 
 
 def test_spark_writes_without_a_save_mode_and_reads_back(spark, cluster):
-    topic, values = wire.create_topic(cluster), record_values("spark")
+    topic, values = cluster.create_topic(), record_values("spark")
     options = {"kafka.bootstrap.servers": cluster.bootstrap, "kafka.compression.type": "lz4", "topic": topic}
     frame = spark.createDataFrame([(value,) for value in values], "value binary").coalesce(1)
     frame.write.format("odradek").options(**options).save()

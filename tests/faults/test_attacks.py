@@ -50,7 +50,7 @@ def guarded(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     # Who attacks does not wait until the system sends a SYN once more, as with Kafka's backlog of 50.
     more = {"socket.listen.backlog.size": "1000"}
     with running_guarded(["odradek"], tmp_path_factory.mktemp("attacks"), f"{zookeeper}/attacks", **more) as made:
-        wire.create_topic(made.cluster, TOPIC)
+        made.cluster.create_topic(TOPIC)
         yield made
 
 
@@ -270,7 +270,7 @@ def test_an_authorizer_that_raises_lets_nobody_in_and_ends_no_thread(
 ) -> None:
     more = {"authorizer.class.name": "tests.support.raising_authorizer:Raises", "num.io.threads": "3"}
     with running_guarded(["odradek"], tmp_path, f"{zookeeper}/raising", **more) as guarded:
-        wire.create_topic(guarded.cluster, TOPIC)
+        guarded.cluster.create_topic(TOPIC)
         topics = [CreatableTopic(name="new", num_partitions=1, replication_factor=1)]
         with guarded.log_in("PLAIN", ADMIN) as connection:  # super users are AclAuthorizer's alone
             for _ in range(20):

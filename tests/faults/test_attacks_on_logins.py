@@ -49,7 +49,7 @@ def guarded(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iterato
         "connection.failed.authentication.delay.ms": "20",
     }
     with running_guarded(["odradek"], directory, f"{zookeeper}/logins", **more) as made:
-        wire.create_topic(made.cluster, TOPIC)
+        made.cluster.create_topic(TOPIC)
         yield made
 
 

@@ -9,7 +9,6 @@ from collections.abc import Callable
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.support.cluster import Broker, Cluster
 from tests.support.until_end import until_end
@@ -23,9 +22,7 @@ AT_LEAST = 50  # acknowledged in each round, before the kill is near
 def test_nothing_acknowledged_is_lost(make_cluster: Callable[..., Cluster], flush_messages: str) -> None:
     """With default flushing the operating system keeps what was written, as long as the machine lives."""
     cluster = make_cluster(["odradek"], settings={"zookeeper.session.timeout.ms": "6000"})
-    topic = NewTopic("t", 1, 1, config={"flush.messages": flush_messages, "segment.bytes": "200000"})
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-    admin.create_topics([topic])["t"].result(30)
+    cluster.create_topic("t", configs={"flush.messages": flush_messages, "segment.bytes": "200000"})
     rng = random.Random(1)
     acknowledged: dict[int, int] = {}
     number = 0

@@ -16,7 +16,7 @@ def test_the_start_is_refused_and_strays_are_restored(make_cluster):
     broker = cluster.brokers[0]
     expected = {"intact": VALUES, "hidden": VALUES, "x" * 249: VALUES, "recreated": []}
     for topic in expected:
-        wire.create_topic(cluster, topic)
+        cluster.create_topic(topic)
         assert wire.produce(broker, topic, wire.batch(VALUES)).error_code == 0
     assert broker.stop() == 0
 
@@ -33,6 +33,6 @@ def test_the_start_is_refused_and_strays_are_restored(make_cluster):
         broker.replica(topic, 0).rename(broker.data / name)
     cluster.start()
     for topic, values in expected.items():
-        wire.wait_for_leaders(cluster, topic, 1)
+        cluster.wait_topic(topic, 1)
         wire.wait_for_end(broker, topic, len(values))
         assert [record.value for record in wire.records_of(wire.fetch(broker, topic, 0))] == values

@@ -24,7 +24,6 @@ from odradek.network.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDirsRequest,
     AlterReplicaLogDirTopic,
 )
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
@@ -69,15 +68,10 @@ class Disks:
     def create(self, name: str, directory: Path) -> None:
         topics = [AlterReplicaLogDirTopic(name=name, partitions=[0])]
         wanted = AlterReplicaLogDirsRequest(dirs=[AlterReplicaLogDir(path=str(directory), topics=topics)])
-        configs = [CreatableTopicConfig(name="min.insync.replicas", value="1")]
-        topic = CreatableTopic(name=name, num_partitions=1, replication_factor=1, configs=configs)
         with self.cluster.client() as client:
             client.call_broker(0, wanted)
-            answer = client.call_controller(CreateTopicsRequest(topics=[topic], timeout_ms=15_000))
-            assert answer.topics[0].error_code == 0
-            assert (directory / f"{name}-0").is_dir() or wait_until(
-                lambda: (directory / f"{name}-0").is_dir(), CLOCK, WAIT_MS
-            )
+        self.cluster.create_topic(name, min_isr=1)
+        assert wait_until((directory / f"{name}-0").is_dir, CLOCK, WAIT_MS)
 
     def produce(self, topic: str, number: int, size: int = 20_000) -> ErrorCode:
         value = b"%d " % number + os.urandom(size)

@@ -23,13 +23,13 @@ def test_every_partition_is_written_and_read_after_a_restart(make_cluster: Calla
         cluster.wait_ready()
 
     restart()
-    topic = wire.create_topic(cluster, partitions=PARTITIONS)
+    topic = cluster.create_topic(partitions=PARTITIONS)
     for offset in range(3):
         for partition in range(PARTITIONS):
             answer = wire.produce(broker, topic, wire.batch([VALUE]), partition=partition)
             assert (answer.error_code, answer.base_offset) == (0, offset)
     restart()
-    wire.wait_for_leaders(cluster, topic, PARTITIONS)
+    cluster.wait_topic(topic, PARTITIONS)
     for partition in range(PARTITIONS):
         records = wire.records_of(wire.fetch(broker, topic, 1, partition=partition))
         assert [(each.offset, each.value) for each in records] == [(1, VALUE), (2, VALUE)]

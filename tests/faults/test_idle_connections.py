@@ -17,7 +17,6 @@ from odradek.network.protocol.messages.produce import PartitionProduceData
 from tests.fuzz.crowd import Crowd, allow_descriptors
 from tests.support import polling, wire
 from tests.support.cluster import HOST, START_TIMEOUT_MS, Cluster
-from tests.support.replication import create_topic
 
 DESCRIPTORS, IDLE, PARTITIONS, BATCHES = 320, 400, 30, 5
 VALUE = bytes(5000)
@@ -99,7 +98,7 @@ def test_a_stalled_consumer_of_many_partitions_stops_neither_replication_nor_oth
     other.start()
     limited.wait_ready()
     partitions = range(DESCRIPTORS)
-    create_topic(limited, "t", [[broker.broker_id, other.broker_id] for _ in partitions])
+    limited.create_topic("t", [[broker.broker_id, other.broker_id] for _ in partitions], min_isr=2)
 
     def produce_to_all(value):
         request = wire.produce_request("t", None)

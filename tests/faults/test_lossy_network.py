@@ -11,14 +11,13 @@ from typing import NamedTuple
 
 import pytest
 from confluent_kafka import KafkaError, Producer
-from confluent_kafka.admin import AdminClient, NewTopic
 from kafka import KafkaProducer
 
 from odradek.dev.processes import free_ports
 from tests.reference import kafka as reference
 from tests.support.cluster import HOST, Cluster
 from tests.support.faulty_proxy import FaultyProxy, Mishap
-from tests.support.replication import QUIET, read_back
+from tests.support.replication import read_back
 
 PARTITIONS = 3
 BATCHES = 150  # in each partition, if they get full
@@ -52,8 +51,7 @@ def lossy(request: pytest.FixtureRequest, chroot: str, tmp_path: Path) -> Iterat
     }
     try:
         cluster.start()
-        admin = AdminClient({"bootstrap.servers": cluster.bootstrap, **QUIET})
-        admin.create_topics([NewTopic(TOPIC, PARTITIONS, 1)])[TOPIC].result(30)
+        cluster.create_topic(TOPIC, partitions=PARTITIONS)
         yield Lossy(cluster, proxy)
     finally:
         proxy.close()

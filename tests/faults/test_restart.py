@@ -49,7 +49,7 @@ def test_no_answer_is_without_a_broker(make_cluster: Callable[..., Cluster]) -> 
 def test_an_existing_topic_always_has_its_partitions(make_cluster, kinds):
     cluster = make_cluster(kinds, settings={"zookeeper.session.timeout.ms": "4000"})
     broker = cluster.brokers[0]
-    topic = wire.create_topic(cluster, partitions=4)
+    topic = cluster.create_topic(partitions=4)
     request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False)
     seen = set()
 

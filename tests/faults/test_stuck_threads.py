@@ -50,7 +50,7 @@ def test_a_stuck_thread_is_reported_and_the_broker_still_stops_cleanly(new_clust
     cluster = new_cluster(chroot, BLOCKED_IN[thread])
     cluster.start()
     (broker,) = cluster.brokers
-    assert wire.produce(broker, wire.create_topic(cluster), wire.batch([b"kept"])).error_code == 0
+    assert wire.produce(broker, cluster.create_topic(), wire.batch([b"kept"])).error_code == 0
     assert health(broker, "live") == (200, {"status": "live"})
 
     (tmp_path / "trigger").touch()

@@ -17,7 +17,6 @@ from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest,
 from odradek.network.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
 from tests.fuzz.attacker import Attacker
 from tests.fuzz.values import NAMES
-from tests.support import wire
 from tests.support.bystander import Seen, resident_mb, watching
 from tests.support.cluster import KAFKA4
 from tests.support.guarded import ADMIN, OPEN, SECURE, Guarded, running_guarded
@@ -45,10 +44,10 @@ SETTINGS = {
 def under_fire(directory: Path, zookeeper: str) -> Iterator[UnderFire]:
     """Started, with the topics that frames name, and stopped at the end."""
     with running_guarded(["odradek"], directory, zookeeper, **SETTINGS) as guarded:
-        wire.create_topic(guarded.cluster, BYSTANDER)
+        guarded.cluster.create_topic(BYSTANDER)
         for name in NAMES:
             policy = {"cleanup.policy": "compact"} if "compacted" in name else {}
-            wire.create_topic(guarded.cluster, name, partitions=2, configs=policy)
+            guarded.cluster.create_topic(name, partitions=2, configs=policy)
         yield UnderFire(guarded)
 
 

@@ -58,8 +58,8 @@ def crowds(kind: Kind, directory: Path, zookeeper: str, count: int) -> list[str]
     faults: list[str] = []
     with running_cluster([kind], directory, zookeeper, SETTINGS) as cluster:
         broker = cluster.brokers[0]
-        wire.create_topic(cluster, TOPIC)
-        wire.create_topic(cluster, LARGE)
+        cluster.create_topic(TOPIC)
+        cluster.create_topic(LARGE)
         wire.produce(broker, LARGE, wire.batch([RECORD]))
         with _measured(broker, "nobody else", 0):
             wire.pause(3)

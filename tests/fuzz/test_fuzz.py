@@ -70,7 +70,7 @@ def test_frames_end_in_an_answer_or_the_end_of_the_connection(target: UnderFire)
 
 def test_the_clean_up_does_not_wait_for_absent_brokers(target: UnderFire) -> None:
     """Frames can assign a topic to a broker that does not exist, and leave it in reassignment."""
-    wire.create_topic(target.guarded.cluster, "deletable")
+    target.guarded.cluster.create_topic("deletable")
     absent = CreatableReplicaAssignment(partition_index=0, broker_ids=[7])
     stuck = CreatableTopic(name="stuck", num_partitions=-1, replication_factor=-1, assignments=[absent])
     move = ReassignableTopic(name="stuck", partitions=[ReassignablePartition(partition_index=0, replicas=[0])])

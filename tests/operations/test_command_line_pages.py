@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from tests.support import commands, wire
+from tests.support import commands
 from tests.support.cluster import python_environment, running_cluster
 from tests.support.paths import ROOT
 from tests.support.polling import eventually
@@ -53,7 +53,7 @@ def test_the_equivalents_of_kcat_and_rpk(cluster, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "lines.txt").write_text("one\ntwo\n")
     (tmp_path / "pairs.txt").write_text("alice:3 apples\nbob:a pear\n")
-    twin = wire.create_topic(cluster, "twin")
+    twin = cluster.create_topic("twin")
 
     def ours(line):
         done = commands.run(*shlex.split(line)[1:], "-b", cluster.bootstrap)

@@ -20,7 +20,6 @@ from odradek.client.share_offsets import set_start_offsets
 from odradek.dev.polling import wait_until
 from odradek.dev.processes import ManagedProcess, free_ports
 from odradek.log.topic_partition import TopicPartition
-from tests.support import wire
 from tests.support.cluster import CLOCK, ROOT, Cluster, running_cluster
 from tests.support.kafka4 import KAFKA4
 from tests.support.prerequisites import require
@@ -99,7 +98,7 @@ def prometheus(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iter
         {broker: {"odradek.http.port": str(each)} for broker, each in enumerate(http)},
     ) as cluster:
         with cluster.client() as client:
-            set_start_offsets(client, "workers", {TopicPartition(wire.create_topic(cluster), 0): 0})
+            set_start_offsets(client, "workers", {TopicPartition(cluster.create_topic(), 0): 0})
         config = _config(http)
         (directory / "prometheus.yml").write_text(yaml.safe_dump(config))
         command = [

@@ -10,7 +10,6 @@ from collections.abc import Callable
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
 
 from odradek.dev.polling import wait_until
 from odradek.log.files.checkpoint import OffsetCheckpoint
@@ -49,10 +48,8 @@ class Story:
         self.group_at = 0
         self.ends: dict[str, int] = {}
         self.cleaned = 0
-        admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-        configs = {"plain": SEGMENTS, "table": COMPACT, "txn": SEGMENTS}
-        for future in admin.create_topics([NewTopic(n, 1, 1, config=c) for n, c in configs.items()]).values():
-            future.result(30)
+        for name, configs in {"plain": SEGMENTS, "table": COMPACT, "txn": SEGMENTS}.items():
+            cluster.create_topic(name, configs=configs)
 
     # ---- what must be there
 

@@ -13,7 +13,6 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Consumer, Producer
 from confluent_kafka import TopicPartition as ClientPartition
-from confluent_kafka.admin import AdminClient, NewTopic
 
 from odradek.log.config import LogConfig
 from odradek.log.files.meta_properties import read_meta_properties
@@ -39,20 +38,9 @@ PLAIN, TXN = TopicPartition("plain", 0), TopicPartition("txn", 0)
 
 
 def create_topics(cluster: Cluster) -> None:
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-    topics = [
-        NewTopic("plain", 1, 1, config=SEGMENTS),
-        NewTopic("txn", 1, 1, config=SEGMENTS),
-        NewTopic("doomed", 1, 1, config={"file.delete.delay.ms": "600000"}),
-    ]
-    for future in admin.create_topics(topics).values():
-        future.result(30)
-
-
-def delete_topic(cluster: Cluster, name: str) -> None:
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-    for future in admin.delete_topics([name]).values():
-        future.result(30)
+    cluster.create_topic("plain", configs=SEGMENTS)
+    cluster.create_topic("txn", configs=SEGMENTS)
+    cluster.create_topic("doomed", configs={"file.delete.delay.ms": "600000"})
 
 
 def write(cluster: Cluster, start: int, count: int) -> None:
@@ -177,7 +165,7 @@ def test_a_directory_of_kafka_opens_here_and_in_kafka_again(make_cluster: Callab
     broker = cluster.brokers[0]
     create_topics(cluster)
     write(cluster, 0, 60)
-    delete_topic(cluster, "doomed")
+    cluster.delete_topic("doomed")
     expected = {tp: consume(cluster, tp) for tp in (PLAIN, TXN)}
     assert [v for _, v in expected[PLAIN]] == [value(i) for i in range(300)]
     assert [v for _, v in expected[TXN]] == [b"1 %d" % i for i in range(60)]

@@ -9,7 +9,7 @@ PARTITIONS = 100  # so that creating the logs takes longer than a Metadata reque
 def test_the_first_produce_to_each_partition_succeeds(tmp_path):
     with running_kraft(tmp_path, {}) as cluster:
         for _ in range(3):
-            topic = wire.create_topic(cluster, partitions=PARTITIONS)
+            topic = cluster.create_topic(partitions=PARTITIONS)
             codes = {
                 wire.produce(cluster.brokers[0], topic, wire.batch([b"first"]), partition=number).error_code
                 for number in range(PARTITIONS)

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.network.protocol.messages.create_acls import AclCreation, CreateAclsRequest
+from odradek.network.protocol.messages.create_acls import AclCreation
 from tests.support.certificates import Authority
 from tests.support.guarded import running_guarded
 from tests.support.polling import eventually
@@ -45,8 +45,7 @@ def world(request, zookeeper, tmp_path_factory):
             )
             for user, operation, kind, name, pattern, permission in ACLS
         ]  # fmt: skip
-        with guarded.cluster.client() as client:
-            assert not any(each.error_code for each in client.call_any(CreateAclsRequest(creations=creations)).results)
+        guarded.cluster.create_acls(*creations)
         login = {"username": "service", "password": USERS["service"]}
         config = guarded.client_file(directory / "service.properties", "PLAIN", login)
         authority = guarded.authority.pem_file(directory / "ca.pem")

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from confluent_kafka import Consumer, Producer
 
 from odradek.network.protocol.errors import ErrorCode
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from tests.support.cluster import Cluster
 from tests.support.replication import QUIET
@@ -54,11 +54,7 @@ class Work:
             raise self._failed[0]
 
     def _make(self, name: str, configs: dict[str, str]) -> None:
-        entries = [CreatableTopicConfig(name=key, value=value) for key, value in configs.items()]
-        topic = CreatableTopic(name=name, num_partitions=3, replication_factor=1, configs=entries)
-        with self._cluster.client() as client:
-            client.call_controller(CreateTopicsRequest(topics=[topic], timeout_ms=30_000))
-        self._cluster.wait_topic(name, 3)
+        self._cluster.create_topic(name, partitions=3, configs=configs)
 
     def _produce(self) -> None:
         producer = Producer({"bootstrap.servers": self._cluster.bootstrap, "linger.ms": 5, **QUIET})

@@ -13,7 +13,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 
 from odradek.spark_jobs.jobs import mirror as mirror_job
 from odradek.spark_jobs.jobs.mirror import Mirror
-from tests.spark.topics import add_partitions, fill, in_order, make_topic, reader
+from tests.spark.topics import fill, in_order, make_topic, reader
 from tests.support.cluster import Cluster, running_cluster
 
 COLUMNS = ["key", "value", "headers", "partition", "timestamp", "offset"]
@@ -90,7 +90,7 @@ def test_topics_and_groups_are_copied_and_gone_on_with(
     assert topic_config(there, topic, "max.message.bytes") == "2000000"
     assert committed(there, group) == {(topic, 0): 10, (topic, 1): 70}
     # The source grows, the group reads on; in the target it is ahead in one partition.
-    add_partitions(here, topic, 4)
+    here.add_partitions(topic, 4)
     fill(here, topic, 100, 4, first=300)
     commit(here, group, topic, {0: 110, 1: 110, 3: 5})
     commit(there, group, topic, {1: 95})

@@ -7,7 +7,7 @@ import pytest
 from confluent_kafka import Producer
 
 from tests.spark import connector
-from tests.spark.topics import delete_records, delete_topic, fill, make_topic, reader, remove_from_checkpoint
+from tests.spark.topics import delete_records, fill, make_topic, reader, remove_from_checkpoint
 
 
 def source(spark, cluster, name="odradek", **options):
@@ -71,7 +71,7 @@ def test_records_and_a_topic_deleted_under_an_uncommitted_batch_0(spark, cluster
     delete_records(cluster, ten, 0, 6)
     with pytest.raises(Exception, match=r"offsets 0 to 5 of .* are no longer available"):
         drain(strict, tmp_path)
-    delete_topic(cluster, ten)
+    cluster.delete_topic(ten)
     assert drain(tolerant, tmp_path) == []
     assert (tmp_path / "commits" / "0").exists()
 
@@ -81,7 +81,7 @@ def test_a_topic_that_is_recreated_with_more_records_is_data_loss(spark, cluster
     fill(cluster, topic, 30, 1)
     options = {"subscribe": topic, "startingOffsets": "earliest"}
     assert len(drain(source(spark, cluster, **options), tmp_path)) == 30
-    delete_topic(cluster, topic)
+    cluster.delete_topic(topic)
     fill(cluster, make_topic(cluster, 1, name=topic), 80, 1)
     with pytest.raises(Exception, match="was deleted and created again"):
         drain(source(spark, cluster, **options), tmp_path)
@@ -101,7 +101,7 @@ def test_a_task_does_not_read_a_topic_that_was_recreated_after_planning(three):
     finally:
         stream.stop()
     assert sum(batch.num_rows for batch in stream.read(task)) == 10
-    delete_topic(three, topic)
+    three.delete_topic(topic)
     fill(three, make_topic(three, 1, 3, name=topic), 20, 1)
     with pytest.raises(DataLossError, match="was deleted before it was read to offset 10"):
         list(stream.read(task))

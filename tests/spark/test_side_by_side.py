@@ -14,7 +14,7 @@ from odradek.network.java_regex.pattern import PatternError, compile_java
 from odradek.spark_jobs.lag import described
 from odradek.spark_jobs.planning import from_json, to_json
 from tests.spark import connector
-from tests.spark.topics import add_partitions, fill, in_order, make_topic
+from tests.spark.topics import fill, in_order, make_topic
 from tests.support.cluster import CLOCK, Cluster
 
 
@@ -107,7 +107,7 @@ def test_streams(spark: Any, cluster: Cluster, tmp_path: Path) -> None:
     limited = {**start, "maxOffsetsPerTrigger": "100"}
     for count, options in ((0, limited), (90, start), (0, start), (300, limited)):
         if count == 300:
-            add_partitions(cluster, topic, 4)
+            cluster.add_partitions(topic, 4)
         fill(cluster, topic, count, 4 if count == 300 else 3)
         (theirs, their_rows), (ours, our_rows) = run("kafka", **options), run("odradek", **options)
         assert ours == theirs
@@ -138,7 +138,7 @@ def test_a_checkpoint_is_taken_along_in_mid_stream(spark: Any, cluster: Cluster,
             query.stop()
         assert query.exception() is None
         if turn == 0:
-            add_partitions(cluster, topic, 3)
+            cluster.add_partitions(topic, 3)
             fill(cluster, topic, 90, 3, first=600)
     assert ends[0] < 600
     assert ends[0] < ends[1] < ends[2] == 690

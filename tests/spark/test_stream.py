@@ -18,7 +18,7 @@ from confluent_kafka.admin import AdminClient
 from odradek.dev.polling import wait_until
 from odradek.spark_jobs.lag import Lag, LagListener
 from odradek.spark_jobs.position import Position
-from tests.spark.topics import add_partitions, fill, make_topic
+from tests.spark.topics import fill, make_topic
 from tests.support.cluster import CLOCK, ROOT, Cluster, python_environment
 
 
@@ -82,7 +82,7 @@ def test_a_restart_goes_on_and_finds_new_partitions(spark: Any, cluster: Cluster
     fill(cluster, topic, 20, 2)
     frame = stream(spark, cluster, topic, startingOffsets="latest")
     run_available_now(frame, tmp_path)
-    add_partitions(cluster, topic, 3)
+    cluster.add_partitions(topic, 3)
     fill(cluster, topic, 30, 3)
     run_available_now(frame, tmp_path)
     expected = [(p, offset) for p in range(2) for offset in range(10, 20)]
@@ -101,7 +101,7 @@ def test_a_running_query_finds_new_partitions(spark: Any, cluster: Cluster, tmp_
     try:
         fill(cluster, topic, 10, 1)
         query.processAllAvailable()
-        add_partitions(cluster, topic, 2)
+        cluster.add_partitions(topic, 2)
         fill(cluster, topic, 10, 2)
         table = topic.replace("-", "_")
 

@@ -19,7 +19,7 @@ from tests.spark.tables import (
     table_command,
 )
 from tests.spark.test_table import job, kind  # noqa: F401
-from tests.spark.topics import add_partitions, delete_topic, make_topic
+from tests.spark.topics import make_topic
 from tests.support.paths import ROOT
 from tests.support.releases import KAFKA4_RELEASE, TIERED_RELEASE, since, source_of
 
@@ -54,7 +54,7 @@ class Pipeline:
         shutil.copytree(self.saved, self.checkpoint)
 
     def recreate_topic(self):
-        delete_topic(self.cluster, self.topic)
+        self.cluster.delete_topic(self.topic)
         make_topic(self.cluster, 1, name=self.topic)
 
     def check(self):
@@ -77,7 +77,7 @@ def test_a_restored_or_lost_checkpoint(job, kind, cluster, tmp_path, mode):
     assert job.run(*pipeline.command)["records"] == 2
     erase_history(job, kind, pipeline.path)
     shutil.rmtree(pipeline.checkpoint)
-    add_partitions(cluster, pipeline.topic, 2)
+    cluster.add_partitions(pipeline.topic, 2)
     pipeline.produce(4, partition=1)
     assert job.run(*pipeline.command, "--option", "startingOffsets=latest")["records"] == 1
     pipeline.check()

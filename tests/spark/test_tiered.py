@@ -33,7 +33,7 @@ class Tiered:
         self.ends = self.fill("orders")
 
     def fill(self, topic):
-        wire.create_topic(self.cluster, topic, partitions=2, configs=TIERED_TOPIC)
+        self.cluster.create_topic(topic, partitions=2, configs=TIERED_TOPIC)
         transact(self.cluster, topic, 2, 14)
         return wait_uploaded(self.cluster, topic, 2)
 

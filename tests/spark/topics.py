@@ -7,44 +7,15 @@ from typing import Any
 
 from confluent_kafka import KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
-from confluent_kafka.cimpl import NewPartitions, NewTopic
 
-from odradek.dev.polling import wait_until
-from odradek.network.client.cluster_client import ClusterClient
-from tests.support.cluster import CLOCK, Cluster
+from tests.support.cluster import Cluster
 
 
 def make_topic(cluster: Cluster, partitions: int = 3, replicas: int = 1, name: str = "", **config: str) -> str:
+    """A topic that keeps the tests' records, whose timestamps are old."""
     name = name or f"spark-{uuid.uuid4().hex[:10]}"
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-    topic = NewTopic(name, partitions, replicas, config={"retention.ms": "-1", **config})
-
-    def is_created():
-        error = admin.create_topics([topic])[name].exception(60)
-        if error is not None and "marked for deletion" not in str(error):
-            raise error
-        return error is None
-
-    assert wait_until(is_created, CLOCK, 60_000)
-    cluster.wait_topic(name, partitions)
-    return name
-
-
-def add_partitions(cluster: Cluster, topic: str, partitions: int) -> None:
-    """More partitions, known to every broker: a producer that asks one without them gives their records up."""
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-    for future in admin.create_partitions([NewPartitions(topic, partitions)]).values():
-        future.result(30)
-    cluster.wait_topic(topic, partitions)
-
-
-def delete_topic(cluster, topic):
-    """Returns when no broker knows the topic."""
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-    admin.delete_topics([topic], operation_timeout=60)[topic].result(60)
-    for broker in cluster.running:
-        with ClusterClient(broker.address, "test", CLOCK) as client:
-            assert wait_until(lambda client=client: client.metadata([topic]).topics[topic].error, CLOCK, 60_000)
+    configs = {"retention.ms": "-1", **config}
+    return cluster.create_topic(name, partitions=partitions, replication_factor=replicas, configs=configs)
 
 
 def delete_records(cluster, topic, partition, before):

@@ -18,6 +18,7 @@ from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import SystemClock
 from tests import tiers
 from tests.reference import kafka
+from tests.support.administration import Administration
 from tests.support.suspend import suspend
 from tests.support.zookeeper import zookeeper_client
 
@@ -194,7 +195,7 @@ class Broker:
         return self.process.log_tail(lines) if self.process is not None else ""
 
 
-class Cluster:
+class Cluster(Administration):
     """Brokers on one ZooKeeper (a chroot of their own)."""
 
     def __init__(
@@ -259,27 +260,6 @@ class Cluster:
         if not wait_until(ready, CLOCK, START_TIMEOUT_MS):
             tails = "\n".join(f"--- broker {b.broker_id} ({b.kind})\n{b.log_tail()}" for b in self.brokers)
             raise AssertionError(f"the cluster is not ready:\n{tails}")
-
-    def wait_topic(self, topic: str, partitions: int) -> None:
-        """Until every running broker knows the topic, with a leader of each partition.
-
-        Who creates a topic hears of it before all brokers do, so the next request may meet one that does not know it.
-        """
-
-        def known() -> bool:
-            for broker in self.running:
-                try:
-                    with ClusterClient(broker.address, "test", CLOCK, request_timeout_ms=5_000) as client:
-                        found = client.metadata([topic]).topics.get(topic)
-                except (OSError, ApiError):
-                    return False
-                if found is None or found.error or len(found.partitions) != partitions:
-                    return False
-                if any(each.leader < 0 or each.error for each in found.partitions.values()):
-                    return False
-            return True
-
-        assert wait_until(known, CLOCK, START_TIMEOUT_MS), f"not every broker knows {topic}"
 
     def stop(self) -> None:
         """End all processes, in order where they let themselves be."""

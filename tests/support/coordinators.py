@@ -6,8 +6,7 @@ from typing import Literal
 
 from odradek.broker.internal_topic_names import partition_for
 from odradek.dev.polling import wait_until
-from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from tests.support.cluster import CLOCK, Broker, Cluster
 from tests.support.replication import leader_of, partitions_of, wait_in_sync
@@ -17,7 +16,6 @@ GROUP, TRANSACTION = 0, 1
 INTERNAL = {GROUP: "__consumer_offsets", TRANSACTION: "__transaction_state"}
 Way = Literal["killed", "stopped", "elected"]
 
-_PREFERRED = 0
 _TIMEOUT_MS = 120_000
 
 
@@ -56,29 +54,6 @@ def coordinator_of(cluster: Cluster, key: str, key_type: int) -> Broker:
     return cluster.brokers[last[0]]
 
 
-def elect_preferred(cluster: Cluster, topic: str, partition: int) -> None:
-    """Let the partition's first replica lead, as soon as it is in sync. No-op when it leads already."""
-    request = ElectLeadersRequest(
-        election_type=_PREFERRED,
-        topic_partitions=[TopicPartitions(topic=topic, partitions=[partition])],
-        timeout_ms=30_000,
-    )
-    codes: set[int] = set()
-
-    def done() -> bool:
-        wait_in_sync(cluster, topic)
-        with cluster.client() as client:
-            answer = client.call_controller(request, 40_000)
-        codes.clear()
-        codes.update(each.error_code for result in answer.replica_election_results for each in result.partition_result)
-        return ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE not in codes
-
-    # A replica may fall out of the ISR again for a moment.
-    assert wait_until(done, CLOCK, _TIMEOUT_MS, 200), f"the first replica of {topic}-{partition} is not in sync"
-    if codes - {ErrorCode.NONE, ErrorCode.ELECTION_NOT_NEEDED}:
-        raise ApiError(ErrorCode.of(max(codes)))
-
-
 class Moves:
     """Moves the coordinator of one key from broker to broker, and brings back what it took down."""
 
@@ -104,7 +79,8 @@ class Moves:
         """Kill or stop the coordinator, or elect the preferred leader in its place; returns its successor."""
         before = self.coordinator
         if way == "elected":
-            elect_preferred(self._cluster, self.topic, self.partition)
+            wait_in_sync(self._cluster, self.topic)
+            self._cluster.elect(self.topic, self.partition)
         elif way == "killed":
             before.kill()
             self._down = before

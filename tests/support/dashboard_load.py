@@ -50,23 +50,16 @@ def _creation(name, replicas):
     return CreateTopicsRequest(topics=[topic], timeout_ms=30_000)
 
 
-def create_topic(cluster, name, replicas):
-    """`replicas` has the brokers of each partition, the leader first."""
-    with cluster.client() as client:
-        assert client.call_controller(_creation(name, replicas)).topics[0].error_code == 0
-    wire.wait_for_leaders(cluster, name, len(replicas))
-
-
 def load(cluster, ports):
     """Broker N leads partition N and follows the other one. `ports` are those of the brokers' `/metrics`."""
-    create_topic(cluster, TOPIC, [[0, 1], [1, 0]])
+    cluster.create_topic(TOPIC, [[0, 1], [1, 0]])
     for partition, broker in enumerate(cluster.brokers):
         assert wire.produce(broker, TOPIC, wire.batch([b"v"] * RECORDS), partition=partition).error_code == 0
         assert wire.fetch(broker, TOPIC, 0, partition=partition).error_code == 0
     with cluster.client() as client:
         errors = commit_offsets(client, GROUP, {(TOPIC, number): (at, "") for number, at in COMMITTED.items()})
     assert not any(errors.values())
-    create_topic(cluster, "limited", [[0], [1]])
+    cluster.create_topic("limited", [[0], [1]])
     # From the least to the most specific entity, because only the most specific quota applies.
     entities = ({"client-id": CLIENT}, {"client-id": ODD_CLIENT}, {"user": USER}, {"user": USER, "client-id": CLIENT})
     with cluster.client() as client:

@@ -7,12 +7,11 @@ import json
 import logging
 import threading
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
 from kafka import KafkaProducer
 
 from odradek.dev.polling import wait_until
@@ -295,48 +294,6 @@ class Reader:
         assert not self._problems, self._problems[:3]
         for number, got in self.read.items():
             assert got == final[number][: len(got)], f"{self._topic}-{number} was read differently before"
-
-
-def ask_controller(cluster: Cluster, ask: Callable[[AdminClient], Mapping[Any, Any]]) -> None:
-    """What an admin client asks, until who answers is the controller: brokers may still name the one of before.
-
-    Raises:
-        KafkaException: The controller refused it.
-    """
-
-    def answered() -> bool:
-        # A client each time: librdkafka goes on asking the controller that it was told of first.
-        admin = AdminClient({"bootstrap.servers": ",".join(broker.address for broker in cluster.running), **QUIET})
-        try:
-            for future in ask(admin).values():
-                future.result(60)
-        except KafkaException as error:
-            if error.args[0].code() != KafkaError.NOT_CONTROLLER:
-                raise
-            return False
-        return True
-
-    assert wait_until(answered, CLOCK, 60_000, 200), "no broker is the controller"
-
-
-def delete_topic(cluster: Cluster, topic: str) -> None:
-    """Ask for the deletion, and wait until the answer comes."""
-    ask_controller(cluster, lambda admin: admin.delete_topics([topic], operation_timeout=30))
-
-
-def create_topic(
-    cluster: Cluster,
-    topic: str,
-    assignment: list[list[int]],
-    *,
-    min_isr: int = 2,
-    config: Mapping[str, str] | None = None,
-) -> None:
-    """A topic that acknowledges with so many replicas, known to every broker."""
-    configs = {"min.insync.replicas": str(min_isr), **(config or {})}
-    new = NewTopic(topic, len(assignment), replica_assignment=assignment, config=configs)
-    ask_controller(cluster, lambda admin: admin.create_topics([new], operation_timeout=30))
-    wait_in_sync(cluster, topic)
 
 
 def partitions_of(broker: Broker, topic: str) -> dict[int, tuple[int, set[int], set[int]]]:

@@ -51,17 +51,15 @@ def set_users(cluster: Cluster, *, made: dict[str, str] | None = None, gone: tup
     assert {result.error_code for result in results} == {0}, results
 
 
-def permit(broker: Broker, user: str, *wanted: tuple[int, str, int]) -> None:
+def permissions(user: str, *wanted: tuple[int, str, int]) -> list[AclCreation]:
     """Resource type, name and operation of each."""
-    creations = [
+    return [
         AclCreation(
             resource_type=kind, resource_name=name, resource_pattern_type=LITERAL, principal=f"User:{user}", host="*",
             operation=operation, permission_type=ALLOW,
         )
         for kind, name, operation in wanted
     ]  # fmt: skip
-    results = wire.call(broker, CreateAclsRequest(creations=creations), 3).results
-    assert [result.error_code for result in results] == [0] * len(creations), results
 
 
 @dataclass(frozen=True)
@@ -91,7 +89,8 @@ class Rules:
         self._made += 1
         user, password = f"user-{self._made}, \"'=", f"password-{self._made}"
         set_users(cluster, made={user: password})
-        permit(broker, user, (TOPIC, self._topic, DESCRIBE))
+        request = CreateAclsRequest(creations=permissions(user, (TOPIC, self._topic, DESCRIBE)))
+        assert [result.error_code for result in wire.call(broker, request, 3).results] == [0]
         owner = self._entered(number, scram(user, password))
         with owner:
             token = owner.call(CreateDelegationTokenRequest(renewers=[], max_lifetime_ms=-1), 3)

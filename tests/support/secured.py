@@ -62,7 +62,7 @@ def prepare(cluster: Cluster) -> None:
     """Topics, a group with offsets, a transactional id, and the ACLs of all callers."""
     (broker,) = cluster.brokers
     for topic in TOPICS:
-        wire.create_topic(cluster, topic)
+        cluster.create_topic(topic)
     with cluster.client() as client:
         partition = OffsetCommitRequestPartition(partition_index=0, committed_offset=0, committed_metadata="")
         topics = [OffsetCommitRequestTopic(name=name, partitions=[partition]) for name in TOPICS]

@@ -152,8 +152,8 @@ class Queue:
     """A topic of one partition and a share group."""
 
     def __init__(self, cluster, stack, topic_configs=None, **configs):
-        self.broker, self._stack = cluster.brokers[0], stack
-        self.topic = wire.create_topic(cluster, configs=topic_configs)
+        self.cluster, self.broker, self._stack = cluster, cluster.brokers[0], stack
+        self.topic = cluster.create_topic(configs=topic_configs)
         self.group = new_group(self.broker, **configs)
 
     def append(self, *sizes, **options):

@@ -60,8 +60,8 @@ class TieredTopic:
     """Batches of two records, whose values are `value_of` their offsets."""
 
     def __init__(self, cluster, partitions=1, configs=None, **options):
-        self.broker = cluster.brokers[0]
-        self.name = wire.create_topic(cluster, partitions=partitions, configs=TIERED_TOPIC | (configs or {}), **options)
+        self.cluster, self.broker = cluster, cluster.brokers[0]
+        self.name = cluster.create_topic(partitions=partitions, configs=TIERED_TOPIC | (configs or {}), **options)
         self.ends = [0] * partitions
         self.began_ms = wire.now_ms() - 60_000
 

@@ -5,16 +5,14 @@ from __future__ import annotations
 import contextlib
 import time
 import uuid
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from odradek.log.records.compression import Codec
 from odradek.log.records.record import BatchBuilder, Record, iter_records
 from odradek.network.client.connection import Connection
-from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.message import Request
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
-from odradek.network.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
 from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsPartition,
@@ -22,7 +20,6 @@ from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsRequest,
     ListOffsetsTopic,
 )
-from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.produce import (
     PartitionProduceData,
     PartitionProduceResponse,
@@ -30,8 +27,7 @@ from odradek.network.protocol.messages.produce import (
     TopicProduceData,
 )
 from tests.support.batches import iter_batches
-from tests.support.cluster import CLOCK, Broker, Cluster
-from tests.support.polling import eventually
+from tests.support.cluster import CLOCK, Broker
 
 TIMEOUT_MS = 30_000
 PRODUCE_VERSION = 9
@@ -65,54 +61,6 @@ def call(broker: Broker, message: Request, version: int, timeout_ms: int = TIMEO
     """One request on a connection of its own."""
     with connected(broker) as connection:
         return connection.call(message, version, timeout_ms)
-
-
-def create_topic(
-    cluster: Cluster,
-    name: str | None = None,
-    *,
-    partitions: int = 1,
-    replication_factor: int = 1,
-    configs: Mapping[str, str] | None = None,
-) -> str:
-    """Create a topic and wait until every running broker has a leader for each partition."""
-    name = name or fresh_name()
-    wanted = CreatableTopic(
-        name=name,
-        num_partitions=partitions,
-        replication_factor=replication_factor,
-        configs=[CreatableTopicConfig(name=key, value=value) for key, value in (configs or {}).items()],
-    )
-    with cluster.client() as client:
-        (result,) = client.call_controller(CreateTopicsRequest(topics=[wanted], timeout_ms=TIMEOUT_MS)).topics
-        assert result.error_code == 0, (ErrorCode.of(result.error_code), result.error_message)
-    wait_for_leaders(cluster, name, partitions)
-    return name
-
-
-def wait_for_leaders(cluster: Cluster, name: str, partitions: int) -> None:
-    """Until the topic has so many partitions and a leader for each, on every running broker."""
-    deadline = time.monotonic() + TIMEOUT_MS / 1000
-    for broker in cluster.running:
-        while True:
-            request = MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False)
-            (topic,) = call(broker, request, 12).topics
-            if len(topic.partitions) == partitions and all(p.leader_id >= 0 for p in topic.partitions):
-                break
-            assert time.monotonic() < deadline, f"{name} has no leaders: {topic}"
-            pause()
-        if "process.roles" in broker.settings:
-            for number in (p.partition_index for p in topic.partitions if p.leader_id == broker.broker_id):
-                _wait_until_served(broker, name, number, deadline - time.monotonic())
-
-
-def _wait_until_served(leader: Broker, name: str, partition: int, timeout_s: float) -> None:
-    """In KRaft mode, Metadata names a leader before that broker has created its replica."""
-
-    def error() -> ErrorCode:
-        return ErrorCode.of(list_offset(leader, name, -1, partition=partition).error_code)
-
-    eventually(lambda: error() == ErrorCode.NONE, lambda: f"{name}-{partition} responds {error().name}", timeout_s)
 
 
 def batch(

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.campaign.tiered.leftovers import reassign, remove_leftovers
+from tests.campaign.tiered.leftovers import remove_leftovers
 from tests.support.polling import eventually
-from tests.support.replication import create_topic, read_back, wait_in_sync
+from tests.support.replication import read_back, wait_in_sync
 from tests.support.tiering import TIERED_TOPIC, folder_settings, local_start, wait_tiered, write
 
 
@@ -13,10 +13,10 @@ def test_two_reassignments_remove_a_leftover_replica_and_no_record(make_cluster,
     cluster = make_cluster(["odradek"] * 2, settings=folder_settings(tmp_path / "store"))
     leader, away = cluster.brokers
     for topic in ("moved", "kept"):
-        create_topic(cluster, topic, [[0, 1]], config=config)
+        cluster.create_topic(topic, [[0, 1]], min_isr=2, configs=config)
     values = write(leader, "moved", 40)
     away.stop()
-    reassign(cluster, "moved", 0, {0})
+    cluster.reassign("moved", 0, [0])
     values += write(leader, "moved", 40, "later")
     if config:
         wait_tiered([leader], "moved", 60)

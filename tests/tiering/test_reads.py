@@ -16,7 +16,7 @@ from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages.fetch import FetchPartition
 from tests.support import commands, wire
 from tests.support.cluster import HOST, running_cluster
-from tests.support.configs import set_broker_config
+from tests.support.configs import BROKER
 from tests.support.kafka4 import SETTINGS
 from tests.support.polling import eventually
 from tests.support.replication import leader_of, read_back
@@ -124,9 +124,7 @@ def test_a_share_group_starts_at_a_time_in_the_store(cluster):
 
 
 def test_a_dead_letter_has_a_copy_of_a_remote_record(cluster, topic):
-    letters = wire.create_topic(
-        cluster, wire.fresh_name("dlq.t"), configs={"errors.deadletterqueue.group.enable": "true"}
-    )
+    letters = cluster.create_topic(wire.fresh_name("dlq.t"), configs={"errors.deadletterqueue.group.enable": "true"})
     configs = {"errors_deadletterqueue_topic_name": letters, "errors_deadletterqueue_copy_record_enable": "true"}
     with member_of(topic, **configs) as member:
         member.acquire()
@@ -143,7 +141,7 @@ def test_the_first_offset_that_awaits_its_upload(cluster, topic):
 
 def test_a_consumer_reads_many_times_the_cache_from_many_partitions(cluster):
     configs = TIERED_TOPIC | {"segment.bytes": str(1 << 20)}
-    name = wire.create_topic(cluster, partitions=20, configs=configs)
+    name = cluster.create_topic(partitions=20, configs=configs)
     sent = {number: [bytes([number, each]) * 150_000 for each in range(7)] for number in range(20)}
     for number, values in sent.items():
         for value in values:
@@ -165,12 +163,16 @@ def test_compressed_remote_records_are_converted_for_an_old_consumer(cluster):
 @contextlib.contextmanager
 def over_the_quota(topic):
     """Offsets 10 to 29 cannot be downloaded."""
-    set_broker_config(topic.broker, remote_log_manager_fetch_max_bytes_per_second="1")
+    topic.cluster.alter_configs(
+        BROKER, str(topic.broker.broker_id), {"remote.log.manager.fetch.max.bytes.per.second": "1"}
+    )
     try:
         wire.fetch(topic.broker, topic.name, 0)  # the first download may be within the quota
         yield
     finally:
-        set_broker_config(topic.broker, remote_log_manager_fetch_max_bytes_per_second=UNLIMITED)
+        topic.cluster.alter_configs(
+            BROKER, str(topic.broker.broker_id), {"remote.log.manager.fetch.max.bytes.per.second": UNLIMITED}
+        )
 
 
 def test_the_console_does_not_take_a_pending_download_for_a_gap(cluster, topic):
@@ -187,7 +189,9 @@ def test_consume_waits_for_the_last_records_to_be_downloaded(cluster, topic):
 
     def lift_the_quota(before):
         eventually(lambda: fetches() >= before + 6)  # three empty responses, each after two reads
-        set_broker_config(topic.broker, remote_log_manager_fetch_max_bytes_per_second=UNLIMITED)
+        topic.cluster.alter_configs(
+            BROKER, str(topic.broker.broker_id), {"remote.log.manager.fetch.max.bytes.per.second": UNLIMITED}
+        )
 
     with over_the_quota(topic), ThreadPoolExecutor(1) as pool:
         pool.submit(lift_the_quota, fetches())

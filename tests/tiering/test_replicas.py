@@ -18,12 +18,11 @@ from odradek.network.protocol.messages.alter_replica_log_dirs import (
 )
 from tests.support import wire
 from tests.support.cluster import running_cluster
-from tests.support.configs import alter_config, set_broker_config
 from tests.support.dashboard_load import named, scrape
 from tests.support.polling import eventually
 from tests.support.raw_transactions import RawProducer
 from tests.support.release_data import read
-from tests.support.replication import create_topic, delete_topic, leader_of, wait_in_sync
+from tests.support.replication import leader_of, wait_in_sync
 from tests.support.tiering import TIERED_TOPIC, folder_settings, local_start, objects_in, wait_tiered, write
 
 TOPIC_RESOURCE, BROKER_RESOURCE = 2, 4
@@ -49,19 +48,12 @@ def cluster(tmp_path_factory, zookeeper, store):
 def new_topic(cluster, replicas, name=None, **configs):
     name = name or wire.fresh_name()
     config = TIERED_TOPIC | {key.replace("_", "."): value for key, value in configs.items()}
-    create_topic(cluster, name, [replicas], min_isr=1, config=config)
+    cluster.create_topic(name, [replicas], min_isr=1, configs=config)
     return name
 
 
 def values(cluster, topic, isolation="read_uncommitted"):
     return [value for _, _, value in read(cluster.bootstrap, topic, isolation=isolation)]
-
-
-def reassign(cluster, topic, replicas):
-    wanted = ReassignableTopic(name=topic, partitions=[ReassignablePartition(partition_index=0, replicas=replicas)])
-    with cluster.client() as client:
-        assert client.call_controller(AlterPartitionReassignmentsRequest(topics=[wanted])).error_code == 0
-    wait_in_sync(cluster, topic, replicas=replicas)
 
 
 def restart(cluster, broker):
@@ -84,9 +76,8 @@ def test_a_new_follower_copies_only_the_local_tail_and_knows_the_producers(clust
     assert wire.produce(old, topic, idempotent).base_offset == 0
     written = [b"once", *write(old, topic, 60)]
     wait_tiered([old], topic, 45)
-    alter_config(old, TOPIC_RESOURCE, topic, local_retention_bytes="-1")
-    set_broker_config(new, log_cleaner_backoff_ms="15001")  # the topic's change has arrived before this one
-    reassign(cluster, topic, [1])
+    cluster.alter_configs(TOPIC_RESOURCE, topic, {"local.retention.bytes": "-1"})
+    cluster.reassign(topic, 0, [1])
     assert (local_start(new, topic) >= 45, earliest(new, topic)) == (True, 0)
     assert wire.produce(new, topic, idempotent).base_offset == 0
     assert values(cluster, topic) == written
@@ -106,7 +97,7 @@ def test_a_transaction_that_began_in_a_remote_segment_is_aborted_on_a_new_follow
         written += write(old, topic, 40)
         assert first.end(commit=True)[0] == second.end(commit=False)[0] == 0
     wait_tiered([old], topic, 30)
-    reassign(cluster, topic, [1])
+    cluster.reassign(topic, 0, [1])
     assert values(cluster, topic, "read_committed") == [b"first", *written]
 
 
@@ -157,7 +148,7 @@ def test_after_an_unclean_election_both_replicas_and_the_store_have_the_new_lead
     restart(cluster, first)
     wait_in_sync(cluster, topic)
     assert values(cluster, topic) == common + later
-    reassign(cluster, topic, [0])
+    cluster.reassign(topic, 0, [0])
     assert (earliest(first, topic), values(cluster, topic)) == (0, common + later)
 
 
@@ -170,7 +161,7 @@ def test_a_replica_with_an_empty_disk_returns(cluster):
     shutil.rmtree(follower.replica(topic, 0))
     restart(cluster, follower)
     wait_in_sync(cluster, topic)
-    reassign(cluster, topic, [1])
+    cluster.reassign(topic, 0, [1])
     assert values(cluster, topic) == written
 
 
@@ -203,7 +194,7 @@ def test_a_recreated_topic_sees_nothing_of_the_deleted_one_whose_objects_go(clus
     wait_tiered(cluster.brokers, topic, 45)
     old_objects = objects_of(store, topic)
     assert old_objects()
-    delete_topic(cluster, topic)
+    cluster.delete_topic(topic)
     new_topic(cluster, [0, 1], topic)
     written = write(broker, topic, 40, "new")
     wait_tiered(cluster.brokers, topic, 30)
@@ -218,13 +209,15 @@ def test_disabling_moves_the_log_start_and_deletes_the_data_in_the_store(cluster
     wait_tiered(cluster.brokers, topic, 45)
     objects = objects_of(store, topic)
     with pytest.raises(AssertionError, match="invalid to disable remote storage without deleting remote data"):
-        alter_config(broker, TOPIC_RESOURCE, topic, remote_storage_enable="false")
-    alter_config(broker, TOPIC_RESOURCE, topic, remote_storage_enable="false", remote_log_delete_on_disable="true")
+        cluster.alter_configs(TOPIC_RESOURCE, topic, {"remote.storage.enable": "false"})
+    cluster.alter_configs(
+        TOPIC_RESOURCE, topic, {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
+    )
     eventually(lambda: not [key for key in objects() if key.startswith("data/")], objects)
     start = earliest(broker, topic)
     assert start == local_start(broker, topic) >= 45
     assert wire.fetch(broker, topic, start - 1).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
-    alter_config(broker, TOPIC_RESOURCE, topic, remote_storage_enable="true")
+    cluster.alter_configs(TOPIC_RESOURCE, topic, {"remote.storage.enable": "true"})
     written += write(broker, topic, 60, "again")
     wait_tiered(cluster.brokers, topic, 90)
     assert earliest(broker, topic) == start
@@ -237,10 +230,10 @@ def test_disabling_moves_the_log_start_and_deletes_the_data_in_the_store(cluster
 def test_the_brokers_default_of_local_retention_is_dynamic(cluster, key):
     broker = cluster.brokers[0]
     topic = wire.fresh_name()
-    create_topic(cluster, topic, [[0]], min_isr=1, config={"remote.storage.enable": "true"})
+    cluster.create_topic(topic, [[0]], min_isr=1, configs={"remote.storage.enable": "true"})
     written = write(broker, topic, 3)
     assert local_start(broker, topic) == 0
-    alter_config(broker, BROKER_RESOURCE, "0", **{key: "0"})
+    cluster.alter_configs(BROKER_RESOURCE, "0", {key: "0"})
     wait_tiered([broker], topic, 3)
-    alter_config(broker, BROKER_RESOURCE, "0", **{key: "-2"})
+    cluster.alter_configs(BROKER_RESOURCE, "0", {key: "-2"})
     assert values(cluster, topic) == written

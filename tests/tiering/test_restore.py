@@ -83,7 +83,7 @@ def exists(cluster, topic):
 def test_a_topic_outlives_its_cluster(zookeeper, tmp_path, new, folder, restore):
     old_store = tmp_path / "store"
     with running_cluster(["odradek"], tmp_path, f"{zookeeper}/lost", folder_settings(old_store)) as old:
-        topic = wire.create_topic(old, partitions=2, configs=TIERED_TOPIC | KEEP)
+        topic = old.create_topic(partitions=2, configs=TIERED_TOPIC | KEEP)
         transact(old, topic, 2, 6)
         assert run("delete-records", f"{topic}:1:7", "-b", old.bootstrap).code == 0
         begin(unfinished := transactional_producer(old.bootstrap, "unfinished"), topic, 2, "spans the end")
@@ -161,9 +161,9 @@ def test_an_interrupted_restore_takes_no_records_and_can_be_run_again(
 
 def test_an_unsuitable_target_is_refused_and_left_alone(new, store, place, restore):
     History().grow(0, 10).upload(store, place, configs=KEEP)
-    used = wire.create_topic(new)
+    used = new.create_topic()
     produce(new, used)
-    wide, tiered = wire.create_topic(new, partitions=2), wire.create_topic(new, configs=TIERED_TOPIC)
+    wide, tiered = new.create_topic(partitions=2), new.create_topic(configs=TIERED_TOPIC)
     for name, text in ((used, "holds records"), (wide, "2 partition(s)"), (tiered, "is tiered already")):
         before, done = described(new, name)["configs"], restore(place.topic, "--as", name)
         assert (done.code, text in done.err, described(new, name)["configs"]) == (1, True, before), done.err
@@ -178,7 +178,7 @@ def test_old_records_do_not_expire_by_surprise(new, store, place, restore):
     history.upload(store, place)
     assert "with retention.ms=604800000, the oldest records" in restore(place.topic).err
     assert not exists(new, place.topic)
-    wire.create_topic(new, place.topic, configs={"segment.bytes": "20000"})
+    new.create_topic(place.topic, configs={"segment.bytes": "20000"})
     assert "would expire at once" in restore(place.topic).err
     assert restore(place.topic, "--config", "retention.ms=-1").code == 0
     assert rows(new, place.topic) == history.rows(0, history.end)
@@ -210,7 +210,7 @@ def test_the_commands_of_the_manual_after_an_unclean_election(make_cluster, tmp_
     folder = tmp_path / "store"
     settings = folder_settings(folder) | {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"}
     old = make_cluster(["odradek"] * 2, settings=settings)
-    wire.create_topic(old, "orders", replication_factor=2, configs=TIERED_TOPIC)
+    old.create_topic("orders", replication_factor=2, configs=TIERED_TOPIC)
     first, second = sorted(
         old.brokers, key=lambda each: each.broker_id != described(old, "orders")["partitions"][0]["leader"]
     )

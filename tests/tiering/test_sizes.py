@@ -23,8 +23,8 @@ def cluster(zookeeper, tmp_path_factory):
     place = tmp_path_factory.mktemp("sizes")
     settings = folder_settings(place / "store") | {"odradek.http.port": str(free_ports(1)[0])}
     with running_cluster(["odradek"], place, f"{zookeeper}/sizes", settings) as cluster:
-        wire.create_topic(cluster, "plain")
-        wire.create_topic(cluster, "tiered", configs=TIERED_TOPIC)
+        cluster.create_topic("plain")
+        cluster.create_topic("tiered", configs=TIERED_TOPIC)
         for _ in range(4):
             wire.produce(cluster.brokers[0], "tiered", BATCH)
         wait_uploaded(cluster, "tiered", 1)

@@ -8,12 +8,11 @@ import pytest
 import odradek
 from tests.cluster.test_upgrade import check_contents
 from tests.site.test_site import commands_in
-from tests.support import release_data, wire
+from tests.support import release_data
 from tests.support.cluster import ROOT, Cluster
 from tests.support.commands import run
 from tests.support.polling import eventually
 from tests.support.releases import RELEASES, data_of
-from tests.support.replication import create_topic
 from tests.support.tiering import QUICK, TIERED_TOPIC, folder_settings, local_start, objects_in, wait_tiered, write
 
 SWITCH = "remote.log.storage.system.enable"
@@ -57,7 +56,7 @@ def test_a_broker_without_a_store_deletes_nothing_and_does_not_start_again(make_
     cluster = make_cluster(["odradek"] * 2, settings=folder_settings(tmp_path / "store"))
     controller, bare = cluster.brokers
     restart(cluster, bare, {SWITCH: "false"})
-    create_topic(cluster, "history", [[0, 1]], config=TIERED_TOPIC)
+    cluster.create_topic("history", [[0, 1]], min_isr=2, configs=TIERED_TOPIC)
     write(controller, "history", 60)
     wait_tiered([controller], "history", 45)
     assert local_start(bare, "history") == 0
@@ -72,7 +71,7 @@ def test_a_broker_starts_while_its_store_is_down_and_uploads_when_it_is_back(mak
     cluster = make_cluster(["odradek"], settings=QUICK | {"odradek.remote.store": store.as_uri()})
     (broker,) = cluster.brokers
     assert "starting without the remote store" in broker.log_tail(300)
-    topic = wire.create_topic(cluster, configs=TIERED_TOPIC)
+    topic = cluster.create_topic(configs=TIERED_TOPIC)
     written = write(broker, topic, 40)
     assert local_start(broker, topic) == 0
     store.mkdir()
@@ -102,7 +101,7 @@ def test_a_cluster_without_tiering_loads_none_of_its_code(zookeeper, tmp_path):
         broker.environment["PYTHONPROFILEIMPORTTIME"] = "1"
     try:
         cluster.start()
-        create_topic(cluster, "plain", [[0, 1]])
+        cluster.create_topic("plain", [[0, 1]], min_isr=2)
         written = write(cluster.brokers[0], "plain", 3)
         assert [value for _, _, value in release_data.read(cluster.bootstrap, "plain")] == written
         assert run("topics", "describe", "plain", "-b", cluster.bootstrap).code == 0

@@ -10,9 +10,8 @@ import pytest
 from odradek.dev.processes import free_ports
 from tests.support import wire
 from tests.support.cluster import HOST, running_cluster
-from tests.support.configs import TOPIC, alter_config
+from tests.support.configs import TOPIC
 from tests.support.polling import eventually
-from tests.support.replication import delete_topic
 from tests.support.tiering import TIERED_TOPIC, folder_settings, local_start, objects_in
 
 RECORD = b"x" * 10_000  # a segment holds one
@@ -24,7 +23,7 @@ class Deployment:
         [self.broker] = cluster.brokers
 
     def topic(self, records, name=None):
-        topic = wire.create_topic(self.cluster, name, configs=TIERED_TOPIC | {"local.retention.ms": "1"})
+        topic = self.cluster.create_topic(name, configs=TIERED_TOPIC | {"local.retention.ms": "1"})
         self.produce(topic, records)
         eventually(lambda: local_start(self.broker, topic) == records)
         return topic
@@ -89,13 +88,15 @@ def test_an_outage_shows_as_lag_and_deletes_nothing(one):
 
 def test_retention_disabling_and_deletion_leave_no_objects(one):
     kept, expiring, disabled, recreated = (one.topic(4) for _ in range(4))
-    alter_config(one.broker, TOPIC, expiring, retention_bytes="20000")
-    alter_config(one.broker, TOPIC, disabled, remote_storage_enable="false", remote_log_delete_on_disable="true")
+    one.cluster.alter_configs(TOPIC, expiring, {"retention.bytes": "20000"})
+    one.cluster.alter_configs(
+        TOPIC, disabled, {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
+    )
     eventually(lambda: (one.parts(expiring), one.parts(disabled)) == ([2, 3], []))
     assert [wire.list_offset(one.broker, each, -2).offset for each in (kept, expiring, disabled)] == [0, 2, 4]
     with one.outage():
         for topic in (expiring, disabled, recreated):
-            delete_topic(one.cluster, topic)
+            one.cluster.delete_topic(topic)
         assert one.broker.stop() == 0
     one.cluster.start()
     one.topic(2, recreated)

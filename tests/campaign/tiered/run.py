@@ -28,10 +28,9 @@ from tests.spark.conftest import local_session
 from tests.spark.s3 import SeaweedFs
 from tests.support.batches import iter_batches
 from tests.support.cluster import CLOCK, Cluster
-from tests.support.configs import alter_config
 from tests.support.polling import eventually
 from tests.support.release_data import read
-from tests.support.replication import create_topic, delete_topic, leader_of, read_back, seen_partitions
+from tests.support.replication import leader_of, read_back, seen_partitions
 from tests.support.tiering import QUICK, TIERED_TOPIC, wait_tiered, write
 
 BROKERS = 4
@@ -66,7 +65,9 @@ class Run:
     def under_faults(self, minutes: float) -> None:
         cluster, rng = self.cluster, random.Random(self.seed)
         for topic, partitions in TOPICS.items():
-            create_topic(cluster, topic, [rng.sample(range(BROKERS), 3) for _ in range(partitions)], config=CONFIG)
+            cluster.create_topic(
+                topic, [rng.sample(range(BROKERS), 3) for _ in range(partitions)], min_isr=2, configs=CONFIG
+            )
         queue = loads.PaddedLoad(cluster.bootstrap, ONCE, PARTITIONS, INTERVAL_S, security=PRODUCER)
         bank = Bank(cluster.bootstrap, self.history.transfers, self.seed)
         bank.start()
@@ -94,13 +95,13 @@ class Run:
         self._delete_passing_topic()
         self.counts["deleted topics"] += 1
         name = self.faults.orders.passing = f"passing-{self.counts['deleted topics']}"
-        create_topic(self.cluster, name, [[0, 1, 2]], config=TIERED_TOPIC)
+        self.cluster.create_topic(name, [[0, 1, 2]], min_isr=2, configs=TIERED_TOPIC)
         write(self.cluster.brokers[leader_of(self.cluster, name)], name, 40)
         wait_tiered(self.cluster.brokers[:3], name, 30)
 
     def _delete_passing_topic(self) -> None:
         if seen_partitions(self.cluster.brokers[0], self.faults.orders.passing):
-            delete_topic(self.cluster, self.faults.orders.passing)
+            self.cluster.delete_topic(self.faults.orders.passing)
 
     def _check_clients(self, queue: loads.PaddedLoad, seen: dict[int, list[bytes]]) -> None:
         history, values = self.history, read_back(self.cluster, ONCE, PARTITIONS)
@@ -124,7 +125,7 @@ class Run:
         self.tell("the clients' history is checked")
         self._delete_passing_topic()
         for topic in TOPICS:
-            alter_config(self.cluster.brokers[0], _TOPIC, topic, local_retention_ms="1")
+            self.cluster.alter_configs(_TOPIC, topic, {"local.retention.ms": "1"})
         eventually(lambda: self.disks.largest() == 0, "empty local logs", PATIENCE_S)
         self.tell("everything is uploaded")
         (cluster_id,) = clusters(self.store)

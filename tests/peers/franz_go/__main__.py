@@ -22,10 +22,9 @@ from odradek.network.protocol.messages.alter_user_scram_credentials import Alter
 from odradek.network.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
 from odradek.network.sasl.unsecured_token import make_unsecured
 from tests.contract.test_sasl import upsertion
-from tests.support import wire
 from tests.support.cluster import CLOCK, Kind
 from tests.support.guarded import ADMIN, Guarded, bearer, running_guarded, scram
-from tests.support.rules_in_force import permit, set_users
+from tests.support.rules_in_force import permissions, set_users
 from tests.support.zookeeper_servers import zookeeper_server
 
 SOURCE = Path(__file__).parent
@@ -78,12 +77,12 @@ def run(kind: Kind, program: Path, directory: Path, zookeeper: str) -> list[str]
         set_users(guarded.cluster, made={USER: PASSWORD})
         with guarded.cluster.client() as client:
             client.call_controller(AlterUserScramCredentialsRequest(upsertions=[upsertion(USER, PASSWORD, SCRAMS[1])]))
-        wire.create_topic(guarded.cluster, "closed")
+        guarded.cluster.create_topic("closed")
         authority = str(guarded.authority.pem_file(directory / f"{kind}.pem"))
         for number, (mechanism, (user, password)) in enumerate(logins(guarded).items()):
-            topic = wire.create_topic(guarded.cluster, f"go-{number}", partitions=3)
+            topic = guarded.cluster.create_topic(f"go-{number}", partitions=3)
             needed = [(each, f"{prefix}{topic}", what) for prefix, (each, all_) in NEEDED.items() for what in all_]
-            permit(guarded.broker, USER, *needed)
+            guarded.cluster.create_acls(*permissions(USER, *needed))
             command = [str(program), guarded.address(), authority, topic, mechanism, user, password]
             done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
             print(f"{kind}: {(done.stdout + done.stderr).strip()}", flush=True)

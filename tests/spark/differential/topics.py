@@ -5,7 +5,7 @@ from confluent_kafka.admin import AdminClient, OffsetSpec
 
 from odradek.dev.polling import wait_until
 from tests.spark.differential.scenarios import FIRST_TIMESTAMP
-from tests.spark.topics import add_partitions, delete_records, delete_topic, make_topic
+from tests.spark.topics import delete_records, make_topic
 from tests.support.cluster import CLOCK
 
 
@@ -22,14 +22,14 @@ class Topics:
         for change in changes:
             name = self._prefix + change.topic
             if change.kind == "delete":
-                delete_topic(self._cluster, name)
+                self._cluster.delete_topic(name)
                 self._existing.remove(name)
             elif change.kind == "trim":
                 delete_records(self._cluster, name, change.partition, change.number)
             elif change.kind == "create":
                 self._existing.add(make_topic(self._cluster, change.number, name=name))
             elif change.kind == "grow":
-                add_partitions(self._cluster, name, change.number)
+                self._cluster.add_partitions(name, change.number)
             else:
                 self._write(name, change)
 
@@ -37,7 +37,7 @@ class Topics:
         for producer in self._open:
             producer.abort_transaction(60)
         for name in self._existing:
-            delete_topic(self._cluster, name)
+            self._cluster.delete_topic(name)
 
     def _write(self, name, change):
         settings = {"bootstrap.servers": self._cluster.bootstrap, "batch.num.messages": 5, "max.in.flight": 1}
