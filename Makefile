@@ -33,8 +33,9 @@
 # make cluster-up    the cluster in containers; cluster-logs, cluster-down
 # make cluster-upgrade      builds the image anew and replaces its brokers one by one
 # make cluster-kafka        a cluster of Apache Kafka in containers; cluster-migration puts brokers of ours in their place
-# make cluster-monitoring   the same with Prometheus and Grafana: localhost:3000
-# make cluster-tiered       the same with an S3 server for tiered topics: localhost:8333
+# make cluster-secure       the cluster in containers on SASL_SSL, with users and ACLs; clients' files are in docker/security
+# make cluster-monitoring   the cluster in containers with Prometheus and Grafana: localhost:3000
+# make cluster-tiered       the cluster in containers with an S3 server for tiered topics: localhost:8333
 # make cluster-spark JOB='topic-report --topics orders'   a PySpark job in a container, on that cluster
 # make docs          the documentation as a site, in build/site
 # make clean         removes what was built, the environment too

@@ -33,7 +33,7 @@ from benchmarks.charts import replace_section
 from benchmarks.machine_load import LoadMeter
 from benchmarks.matrix._cells import FIXED
 from benchmarks.rounds import log, told
-from benchmarks.suite_markdown import _readme_section, markdown
+from benchmarks.suite_markdown import _measured_with, _readme_section, markdown, table
 from benchmarks.suite_page import page
 from benchmarks.suite_parts import MATRIX, PARTS, Part
 from benchmarks.suite_results import Results, Row, invalid_parts
@@ -43,6 +43,7 @@ DIRECTORY = ROOT / "build" / "bench"
 DOCUMENT = ROOT / "docs" / "performance" / "README.md"
 HEADING = "Results"
 _README = ROOT / "README.md"
+_MICROBENCHMARKS = ROOT / "docs" / "development" / "microbenchmarks.md"
 
 
 @dataclass(frozen=True)
@@ -94,7 +95,11 @@ def publish(results: Results, directory: Path, discard_invalid: bool = False) ->
         log(f'    python -m benchmarks.suite --docs --stored {stored} --parts "{",".join(invalid)}"')
         log("`--again` in place of `--parts` repeats only the invalid cells; `--discard-invalid` leaves them out.")
         return False
-    replace_section(DOCUMENT, HEADING, markdown(results) + note)
+    parts = dict(results.parts)
+    if one_request := parts.pop("one request", None):
+        text = "\n".join([_measured_with(results), "", *table(one_request)])
+        replace_section(_MICROBENCHMARKS, "Cost of one request", text)
+    replace_section(DOCUMENT, HEADING, markdown(replace(results, parts=parts)) + note)
     if MATRIX.name in results.parts:
         replace_section(_README, "Performance", _readme_section(results))
     return True

@@ -11,13 +11,17 @@ from benchmarks.suite_parts import MATRIX
 from benchmarks.suite_results import CLIENT, FLAGS, TITLES, Results, Row
 
 
-def markdown(results: Results) -> str:
-    """The machine and a table for each part, without a heading of its own."""
+def _measured_with(results: Results) -> str:
     machine = results.machine
     form = "`make bench FORM=--quick`, too short to be meaningful," if results.quick else "`make bench`"
+    return f"Measured with {form} on {results.time[:10]}: {machine.processor}, Python {machine.python}."
+
+
+def markdown(results: Results) -> str:
+    """The machine and a table for each part, without a heading of its own."""
     rows = [row for each in results.parts.values() for row in each]
     lines = [
-        f"Measured with {form} on {results.time[:10]}: {machine.processor}, Python {machine.python}.",
+        _measured_with(results),
         "Repeated measurements are given as medians. The ratio is Odradek's figure divided by Kafka's.",
     ]
     if any(row.may_be_chance for row in rows):
@@ -47,7 +51,7 @@ def _readme_section(results: Results) -> str:
         f"Beside a warm Apache Kafka 3.9.1 on {results.machine.processor}, with keyed JSON records, every codec,",
         "TLS and replication (`make bench`; [method and all results](docs/performance/README.md)).",
         "Kafka can use more cores than two; one Odradek broker cannot.",
-        "The results mark the workloads in which Kafka's JVM was still compiling; those favour Odradek.",
+        "Workloads in which Kafka's JVM was still compiling favour Odradek, and are left out of the rates below.",
         "",
         *_report.summary_table(rows, targets),
     ]

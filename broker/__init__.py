@@ -1,4 +1,4 @@
-"""Floor 3: the daemon: configuration, request handlers, replication, coordinators."""
+"""Layer 3: the daemon: configuration, request handlers, replication, coordinators."""
 
 if __name__ == "broker":  # imported from a directory on sys.path, not as `odradek.broker`
     from _odradek_aliases import redirect

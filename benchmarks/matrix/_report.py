@@ -89,8 +89,9 @@ def table_line(*cells: str) -> str:
 
 
 def summary_table(rows: Sequence[Row], targets: Sequence[str]) -> Iterator[str]:
-    """A Markdown table with a column for each target, to which more lines can be added."""
-    found = [summary(rows, each) if each != "kafka" else None for each in targets]
+    """A Markdown table with a column for each target, to which more lines can be added. Only a warm Kafka counts."""
+    warm = [row for row in rows if "compiling" not in row.flags.get("kafka", ())]
+    found = [summary(warm, each) if each != "kafka" else None for each in targets]
     yield table_line("", *(TITLES.get(each, each) for each in targets))
     yield f"|---|{'--:|' * len(targets)}"
     if counts := [each.cells for each in found if each]:

@@ -4,11 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from odradek.broker.config.broker_keys import _INDEX_CACHE, _INDEX_CACHE_BYTES
 from odradek.broker.config.kafka_config import KafkaConfig
-
-_INDEX_CACHE = "remote.log.index.file.cache.total.size.bytes"
-_INDEX_CACHE_BYTES = 32 << 20
-"""In place of Kafka's default of 1 GiB, which is meant for files."""
 
 
 @dataclass(frozen=True, slots=True)

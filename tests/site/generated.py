@@ -164,12 +164,11 @@ WRITTEN: dict[str, Callable[[], str]] = {**PAGES, **PICTURES}
 
 
 def main(docs: Path = ROOT / "docs") -> None:
-    """Write everything below `docs`, and the copies of the page index."""
+    """Write everything below `docs`, and the page index."""
     for name, write in WRITTEN.items():
         (docs / name).parent.mkdir(exist_ok=True)
         (docs / name).write_text(write(), encoding="utf-8")
-    for page in page_index.COPIES:
-        page.write_text(page_index.with_index(page), encoding="utf-8")
+    page_index.INDEX.write_text(page_index.current_index(), encoding="utf-8")
 
 
 if __name__ == "__main__":

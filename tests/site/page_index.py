@@ -1,4 +1,4 @@
-"""The page index: `nav` in mkdocs.yml, and the table that README.md and docs/README.md derive from it."""
+"""The page index: `nav` in mkdocs.yml, and the table that docs/README.md derives from it."""
 
 import os
 import re
@@ -8,7 +8,7 @@ import yaml
 
 from tests.support.paths import ROOT
 
-COPIES = (ROOT / "README.md", ROOT / "docs" / "README.md")
+INDEX = ROOT / "docs" / "README.md"
 CONFIG = yaml.safe_load((ROOT / "mkdocs.yml").read_text(encoding="utf-8"))
 SECTIONS = {title: entries for each in CONFIG["nav"][1:] for title, entries in each.items()}
 _HEAD = "| Section | Pages |\n|---|---|\n"
@@ -21,15 +21,15 @@ def pages_of(entries):
         yield from [target] if isinstance(target, str) else pages_of(target)
 
 
-def with_index(page):
-    """The text of a page in `COPIES` with a current table. A subsection is one link, to its first page."""
+def current_index():
+    """The text of `INDEX` with a current table. A subsection is one link, to its first page."""
     at_root = runpy.run_path(str(ROOT / "docs" / "hooks.py"))["PAGES"]
 
     def link(entry):
         [title], first = entry, next(pages_of([entry]))
-        return f"[{title}]({os.path.relpath(ROOT / at_root.get(first, f'docs/{first}'), page.parent)})"
+        return f"[{title}]({os.path.relpath(ROOT / at_root.get(first, f'docs/{first}'), INDEX.parent)})"
 
     rows = "".join(f"| {title} | {', '.join(map(link, entries))} |\n" for title, entries in SECTIONS.items())
-    text, found = re.subn(rf"{re.escape(_HEAD)}(?:\|.*\n)*", _HEAD + rows, page.read_text(encoding="utf-8"))
-    assert found == 1, f"{page} has no table of sections"
+    text, found = re.subn(rf"{re.escape(_HEAD)}(?:\|.*\n)*", _HEAD + rows, INDEX.read_text(encoding="utf-8"))
+    assert found == 1, f"{INDEX} has no table of sections"
     return text

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.site.page_index import CONFIG, COPIES, SECTIONS, pages_of, with_index
+from tests.site.page_index import CONFIG, INDEX, SECTIONS, current_index, pages_of
 from tests.site.test_site import FOLDERS
 from tests.support.paths import ROOT
 
@@ -33,10 +33,16 @@ def test_a_cited_page_leads_to_its_successor(name):
     assert target in pages_of(CONFIG["nav"])
 
 
-@pytest.mark.parametrize("page", COPIES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_copies_of_the_index_are_current(page):
+def test_the_index_is_current():
     """Else: python -m tests.site.generated"""
-    assert page.read_text(encoding="utf-8") == with_index(page)
+    assert INDEX.read_text(encoding="utf-8") == current_index()
+
+
+def test_the_readme_links_to_the_first_page_of_each_section():
+    listed = re.findall(
+        r"^\| \[(.*?)\]\(docs/(.*?)\) \|", (ROOT / "README.md").read_text(encoding="utf-8"), re.MULTILINE
+    )
+    assert listed == [(title, next(pages_of(entries))) for title, entries in SECTIONS.items()]
 
 
 def test_every_path_into_the_manual_leads_to_a_current_page():

@@ -14,7 +14,7 @@ from benchmarks.matrix._cells import FIXED, cell_named, drawn, selected
 from benchmarks.matrix._loads import Sample
 from benchmarks.matrix._measure import Round, Run, rows_of
 from benchmarks.matrix._records import batches
-from benchmarks.matrix._report import Summary, summary
+from benchmarks.matrix._report import Summary, summary, summary_table
 from benchmarks.suite_results import Machine, Results, Row, shortcomings
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import iter_records
@@ -126,7 +126,9 @@ def stored(tmp_path, monkeypatch):
     readme.write_text("# Title\n\n## Performance\n\nold\n\n## Next\n")
     monkeypatch.setattr(suite, "_README", readme)
     monkeypatch.setattr(suite, "DOCUMENT", document)
+    monkeypatch.setattr(suite, "_MICROBENCHMARKS", tmp_path / "micro.md")
     parts = {"matrix": [*VALID, *INVALID], "start-up": [Row("start to serving", "s", {"odradek": 0.5, "kafka": 3.0})]}
+    parts["one request"] = [Row("fetch", "bytecodes", {"odradek": 900})]
     path.write_text(Results("2026-01-01", False, Machine(2, "Linux", "3.11", 0.0), parts, {}).to_json())
 
     def run(*arguments):
@@ -154,6 +156,18 @@ def test_an_invalid_cell_is_measured_again_alone_and_both_documents_get_the_summ
     assert "| Start until serving | 0.50 s | 3.00 s |\n\n## Next" in readme
     assert "old" not in readme
     assert f"| `{FIXED[1].name}` | requests/s | 70.0 / 100 | 0.70 | 7,143 / 5,000 | 10 / 10 |" in document
+
+
+def test_the_summary_leaves_out_cells_in_which_kafka_was_compiling():
+    cold = [replace(row, flags={"kafka": ["compiling"]}) for row in rows(FIXED[3].name, odradek=[10], kafka=[100])]
+    targets = ["odradek", "kafka"]
+    assert list(summary_table([*VALID, *cold], targets)) == list(summary_table(VALID, targets))
+
+
+def test_the_cost_of_one_request_goes_to_the_microbenchmarks(stored, tmp_path):
+    _, document = stored("--discard-invalid")
+    assert "bytecodes" not in document
+    assert "| fetch | bytecodes | 900 | lower |" in (tmp_path / "micro.md").read_text()
 
 
 def test_discarded_cells_are_named(stored):

@@ -79,7 +79,7 @@ KEYS: dict[str, str] = {
     "remote.log.metadata.custom.metadata.max.bytes": "Tiered storage: maximum size of custom metadata per segment, in "
     "bytes.",
     "remote.log.index.file.cache.total.size.bytes": "Tiered storage: size of the in-memory cache of remote indexes, "
-    "in bytes. Unless it is set, the cache holds 32 MiB.",
+    "in bytes. DescribeConfigs reports Kafka's default of 1 GiB, which is meant for files and is not used.",
     "remote.log.manager.thread.pool.size": "Tiered storage: number of threads for background tasks.",
     "remote.log.manager.copier.thread.pool.size": "Tiered storage: number of threads that copy segments; -1 uses "
     "remote.log.manager.thread.pool.size.",
