@@ -25,7 +25,7 @@ from odradek.network.protocol.messages.init_producer_id import InitProducerIdReq
 from tests.client.topics import batch
 from tests.support import wire
 from tests.support.cluster import CLOCK, running_cluster
-from tests.support.configs import TOPIC, alter_config
+from tests.support.configs import TOPIC, change_configs
 from tests.support.ensemble import SERVERS, Ensemble
 from tests.support.polling import eventually
 from tests.support.proxy import Proxy
@@ -175,9 +175,10 @@ def test_concurrent_changes_of_different_configs_all_take_effect(single):
     (broker,) = single.brokers
     assert not create(broker, "t", [0])
     keys = ["retention.ms", "retention.bytes", "delete.retention.ms", "flush.ms"]
+    change = partial(change_configs, partial(wire.call, broker), TOPIC, "t")
     with ThreadPoolExecutor() as pool:
         for value in map(str, range(10**9, 10**9 + 20)):
-            list(pool.map(lambda key, value=value: alter_config(broker, TOPIC, "t", **{key: value}), keys))
+            list(pool.map(change, ({key: value} for key in keys)))
             assert [configs_of(broker, "t")[key] for key in keys] == [value] * len(keys)
 
 

@@ -181,7 +181,7 @@ def test_the_pytest_examples(release, upgraded, tmp_path):
 @pytest.mark.timeout(900)
 def test_the_spark_examples(release, upgraded, tmp_path):
     [program] = examples(release / "docs" / "start" / "spark.md")
-    [overview] = [*release.glob("docs/spark.md"), *release.glob("docs/spark/README.md")]
+    [overview] = [page for name in ("spark.md", "spark/README.md") for page in (release / "docs").glob(name)]
     [register] = [each for each in examples(overview) if "import register" in each]
     with Cluster(data_dir=tmp_path / "data") as cluster:
         upgraded.run("sh", "-c", f"seq 1 1000 | odradek produce clicks -b {cluster.bootstrap_servers}")

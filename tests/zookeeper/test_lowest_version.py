@@ -48,7 +48,7 @@ def test_the_first_multi_read_does_not_end_the_session(old):
 def test_a_broker_creates_a_topic_and_restarts(old, tmp_path):
     with running_cluster(["odradek"], tmp_path, old) as cluster:
         (broker,) = cluster.brokers
-        topic = wire.create_topic(cluster, partitions=3, configs={"retention.ms": "-1"})
+        topic = cluster.create_topic(partitions=3, configs={"retention.ms": "-1"})
         assert not wire.produce(broker, topic, wire.batch([b"v"])).error_code
         cluster.stop()
         cluster.start()
