@@ -336,8 +336,12 @@ class BrokerServer:
         ports = {endpoint.listener_name: self.bound_port(endpoint.listener_name) for endpoint in config.listeners}
         info = self.broker_info = broker_info(config, ports, context.features.levels)
         keep_producer_ids_new(context, self.log_manager)
+        last_epoch = self.zk.last_broker_epoch(config.broker_id)
         context.broker_epoch = register(context, info, self._must_stop)
         StoredTopics(self.zk, context.metadata_cache, self.scheduler, context.start_gate.open).load()
+        doubts = self.replica_manager.doubts
+        doubts.load(self.replica_manager.high_watermarks, last_epoch, context.metadata_cache.snapshot)
+        self.log_manager.on_clean_stop = lambda directory, logs: doubts.store(context.broker_epoch, directory, logs)
         settings = self.controller_settings = controller_config(config)
         controller = make_controller(context, self.scheduler, info, settings, self.feature_listener)
         self.controller = context.controller = controller

@@ -174,4 +174,5 @@ def broker_info(config: KafkaConfig, bound_ports: Mapping[str, int], finalized: 
         EndPoint(endpoint.listener_name, endpoint.host, endpoint.port, endpoint.security_protocol)
         for endpoint in config.advertised_endpoints(bound_ports)
     )
-    return BrokerInfo(config.broker_id, endpoints, config.rack, supported_features(config, finalized))
+    features, reports = supported_features(config, finalized), config.version.uses_alter_partition
+    return BrokerInfo(config.broker_id, endpoints, config.rack, features, sends_reports=reports)

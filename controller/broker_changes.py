@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
+from odradek.controller._replica_reports import take_reports
 from odradek.controller.core import ControllerCore
 from odradek.controller.event_manager import ControllerState
 from odradek.controller.reassignment import Reassignment
@@ -15,6 +16,7 @@ from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.payloads import BrokerInfo, PartitionState, PayloadError
 from odradek.controller.zk.session import DataHandler
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Reports, carried
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrResponse
 
@@ -76,6 +78,11 @@ class BrokerChanges:
                 usable[broker_id] = broker
         return usable
 
+    def _read_reporting(self, live: Mapping[int, BrokerInfo]) -> None:
+        core = self._core
+        if core.config._takes_reports:
+            core.context._reporting = core.zk._reporting_brokers(live, core.fence)
+
     # -- events --------------------------------------------------------------------------------------------------------
 
     def brokers_changed(self) -> None:
@@ -92,6 +99,8 @@ class BrokerChanges:
             if current[broker].epoch > context.brokers[broker].epoch
         )
         logger.info("Newly added brokers: %s, deleted brokers: %s, bounced brokers: %s", new, dead, bounced)
+        if new or bounced:
+            self._read_reporting(current)
         for broker in new:
             core.channels.add_broker(current[broker])
         for broker in bounced:
@@ -164,6 +173,7 @@ class BrokerChanges:
         if newly:
             logger.warning("Replicas on broker %d are offline: %s", broker, [str(item) for item in newly])
             self._replicas_offline([PartitionReplica(partition, broker) for partition in newly])
+        take_reports(self._core, self._reassignment, broker, carried(response, Reports))
 
     def controlled_shutdown(self, broker: int, broker_epoch: int) -> list[TopicPartition]:
         """Move leadership away from a broker that wants to stop; returns what it still leads.
@@ -212,6 +222,7 @@ class BrokerChanges:
     def _forget(self, brokers: Collection[int]) -> None:
         for broker in brokers:
             self._core.context.brokers.pop(broker, None)
+            self._core.context._forget_reports(broker)
 
     def _started(self, brokers: Sequence[int]) -> None:
         """Brokers arrived: tell everyone of them, and them of everything; then their replicas come online."""

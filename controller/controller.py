@@ -220,6 +220,7 @@ class Controller(ControllerRequests):
         zk.delete_log_dir_events(zk.log_dir_event_names(), core.fence)
         zk.delete_isr_changes(zk.isr_change_names(), core.fence)
         context.brokers = self._brokers.read_all()
+        self._brokers._read_reporting(context.brokers)
         make_up_for(context, zk, self._topics.load())
         self._brokers.watch(context.brokers)
         self._channels.start(context.brokers.values())

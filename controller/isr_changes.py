@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
+from odradek.controller._replica_reports import take_reports
 from odradek.controller.core import ControllerCore
 from odradek.controller.reassignment import Reassignment
 from odradek.controller.state_writes import is_applied
 from odradek.controller.zk.ops import Code
 from odradek.controller.zk.payloads import RECOVERED, RECOVERING, PartitionState
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Guidance, Reports, carried, tags_of
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition import (
     AlterPartitionRequest,
@@ -73,6 +75,7 @@ class IsrChanges:
         top_level = self._check_sender(request)
         if top_level is not ErrorCode.NONE:
             return AlterPartitionResponse(error_code=top_level)
+        take_reports(self._core, self._reassignment, request.broker_id, carried(request, Reports))
         wishes = list(self._wishes(request, version))
         outcomes: dict[int, PartitionState | ErrorCode] = {}
         writes: dict[TopicPartition, PartitionState] = {}
@@ -82,7 +85,7 @@ class IsrChanges:
             if outcome is not None:
                 outcomes[number] = outcome
             elif wish.partition is not None:
-                writes[wish.partition] = wish.state
+                writes[wish.partition] = self._successor(wish.partition, wish.state)
                 position[wish.partition] = number
         for partition, written in self._write(writes).items():
             outcomes[position[partition]] = _written(partition, written)
@@ -94,6 +97,10 @@ class IsrChanges:
         if known:
             self._core.send_update_metadata(known)
         return _response(wishes, outcomes)
+
+    def _successor(self, partition: TopicPartition, wanted: PartitionState) -> PartitionState:
+        context = self._core.context
+        return context._successor(partition, context.leadership[partition], wanted)
 
     def _write(self, writes: Mapping[TopicPartition, PartitionState]) -> dict[TopicPartition, PartitionState | Code]:
         """Write conditionally. A write that was applied although its answer was lost is recognised by its content."""
@@ -172,9 +179,13 @@ class IsrChanges:
             return ErrorCode.NOT_CONTROLLER  # this controller is behind: the leader has to look for another one
         if wanted.leader_epoch < current.leader_epoch:
             return ErrorCode.FENCED_LEADER_EPOCH
-        if _same_but_epochs(wanted, current):
+        is_older = wanted.partition_epoch < current.partition_epoch
+        # With the same ISR, a leader asks to drop the eligible replicas.
+        if _same_but_epochs(wanted, current) and (
+            is_older or self._successor(wish.partition, wanted)._eligibility.replicas == current._eligibility.replicas
+        ):
             return current
-        if wanted.partition_epoch < current.partition_epoch:
+        if is_older:
             return ErrorCode.INVALID_UPDATE_VERSION
         if wanted.recovery_state == RECOVERING and (len(wanted.isr) > 1 or current.recovery_state == RECOVERED):
             return ErrorCode.INVALID_REQUEST
@@ -190,7 +201,11 @@ class IsrChanges:
 
 def _same_but_epochs(wanted: PartitionState, current: PartitionState) -> bool:
     """A repeat of what was applied already; the order of the ISR counts."""
-    return wanted == replace(current, controller_epoch=wanted.controller_epoch, partition_epoch=wanted.partition_epoch)
+    return _content(wanted) == _content(current)
+
+
+def _content(state: PartitionState) -> tuple[object, ...]:
+    return state.leader, state.leader_epoch, state.isr, state.recovery_state
 
 
 def _written(partition: TopicPartition, result: PartitionState | Code) -> PartitionState | ErrorCode:
@@ -216,6 +231,8 @@ def _response(wishes: Sequence[_Wish], outcomes: dict[int, PartitionState | Erro
             answer.isr = list(outcome.isr)
             answer.leader_recovery_state = outcome.recovery_state
             answer.partition_epoch = outcome.partition_epoch
+            if outcome._eligibility.replicas:
+                answer.unknown_tags = tags_of(Guidance(has_eligible=True))
         else:
             answer.error_code = outcome
         topic.partitions.append(answer)

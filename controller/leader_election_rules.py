@@ -1,4 +1,4 @@
-"""The four leader election rules, as pure functions over one partition.
+"""The leader election rules, as pure functions over one partition.
 
 Each returns the new leadership (leader epoch raised by one, partition epoch still the expected znode version) or None
 if no replica may lead, and the brokers that have to hear of it.
@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 
-from odradek.controller.zk.payloads import RECOVERING, PartitionState, ReplicaAssignment
+from odradek.controller._eligibility import Ballot
+from odradek.controller.zk.payloads import NO_LEADER, RECOVERING, PartitionState, ReplicaAssignment
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +20,7 @@ class Election:
     state: PartitionState | None
     recipients: tuple[int, ...] = ()
     unclean: bool = False
+    _is_by_reports: bool = False
 
 
 def elect_offline(
@@ -41,10 +43,26 @@ def elect_offline(
             return Election(_elected(state, leader, isr), live)
     if not unclean_allowed or not live:
         return Election(None)
-    elected = _elected(state, live[0], (live[0],))
-    if record_recovery:
-        elected = replace(elected, recovery_state=RECOVERING)
-    return Election(elected, live, unclean=True)
+    return Election(_elected_uncleanly(state, live[0], record_recovery), live, unclean=True)
+
+
+def _elect_by_reports(ballot: Ballot, *, unclean_allowed: bool, is_forced: bool, record_recovery: bool) -> Election:
+    """For a partition without a leader, whose replicas report on their logs: see `_eligibility`.
+
+    An unclean election takes the best of the online replicas. Only a forced one does not wait for their reports.
+    """
+    state, verdict = ballot.state, ballot.verdict()
+    live = tuple(item for item in ballot.replicas if item in ballot.online)
+    if verdict.leader != NO_LEADER:
+        elected = _elected(state, verdict.leader, verdict.isr)
+        return Election(_with_new_history(elected) if verdict.ends_dispute else elected, live, _is_by_reports=True)
+    if not unclean_allowed or (ballot.silent and not is_forced):
+        return Election(None)
+    leader = ballot.fallback(is_forced=is_forced)
+    if leader == NO_LEADER:
+        return Election(None)
+    elected = _with_new_history(_elected_uncleanly(state, leader, record_recovery))
+    return Election(elected, live, unclean=True, _is_by_reports=True)
 
 
 def elect_for_reassignment(assignment: ReplicaAssignment, state: PartitionState, online: Collection[int]) -> Election:
@@ -81,3 +99,13 @@ def elect_for_controlled_shutdown(
 
 def _elected(state: PartitionState, leader: int, isr: tuple[int, ...]) -> PartitionState:
     return replace(state, leader=leader, isr=isr, leader_epoch=state.leader_epoch + 1)
+
+
+def _elected_uncleanly(state: PartitionState, leader: int, record_recovery: bool) -> PartitionState:
+    elected = _elected(state, leader, (leader,))
+    return replace(elected, recovery_state=RECOVERING) if record_recovery else elected
+
+
+def _with_new_history(state: PartitionState) -> PartitionState:
+    """Followers give up the committed records of earlier epochs that this leader lacks."""
+    return replace(state, _eligibility=replace(state._eligibility, unclean_epoch=state.leader_epoch))

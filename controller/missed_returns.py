@@ -17,7 +17,7 @@ from dataclasses import replace
 from odradek.controller.context import ControllerContext
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.ops import Code
-from odradek.controller.zk.payloads import PartitionState
+from odradek.controller.zk.payloads import NO_LEADER, PartitionState
 from odradek.log.topic_partition import TopicPartition
 
 logger = logging.getLogger("controller.missed_returns")
@@ -34,10 +34,20 @@ def make_up_for(context: ControllerContext, zk: ZkClient, written: Mapping[Topic
         changes: dict[TopicPartition, PartitionState] = {}
         for partition, zxid in written.items():
             state = context.leadership[partition]
-            changed = without_returned(state, context.replicas(partition), zxid, epochs)
+            if context._is_guarded(partition) and not _has_stayed(state, zxid, epochs):
+                # The replicas' reports decide. A leader that is gone is removed with the other offline replicas.
+                has_leader = state.leader != NO_LEADER and any(broker in epochs for broker in state.isr)
+                changed = replace(state, leader=NO_LEADER, leader_epoch=state.leader_epoch + 1) if has_leader else None
+            else:
+                changed = without_returned(state, context.replicas(partition), zxid, epochs)
             if changed is not None:
-                changes[partition] = replace(changed, controller_epoch=context.epoch)
+                changes[partition] = context._successor(partition, state, changed)
         written = _write(context, zk, changes)
+
+
+def _has_stayed(state: PartitionState, zxid: int, epochs: Mapping[int, int]) -> bool:
+    """Whether an ISR member has been live since the state, with a leader, was written."""
+    return state.leader != NO_LEADER and any(epochs.get(broker, zxid + 1) <= zxid for broker in state.isr)
 
 
 def _write(

@@ -9,6 +9,7 @@ from odradek.controller.config import ControllerConfig
 from odradek.controller.context import ControllerContext
 from odradek.controller.zk.payloads import SECURITY_PROTOCOLS, BrokerInfo
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import MARK
 from odradek.network.protocol.messages.leader_and_isr import (
     LeaderAndIsrLiveLeader,
     LeaderAndIsrPartitionState,
@@ -60,6 +61,8 @@ def leader_and_isr(
             if (endpoint := context.brokers[leader].endpoint(config.inter_broker_listener)) is not None
         ],
     )
+    if broker in context._reporting:
+        request.unknown_tags = MARK
     if version < 2:
         request.ungrouped_partition_states = list(states)
         return request

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Collection, Container, Generator, Iterable, Iterator, Sequence
-from dataclasses import replace
 
 from odradek.controller.config import ControllerConfig
 from odradek.controller.context import ControllerContext
 from odradek.controller.leader_election_rules import (
     Election,
+    _elect_by_reports,
     elect_for_controlled_shutdown,
     elect_for_reassignment,
     elect_offline,
@@ -24,7 +24,7 @@ from odradek.controller.states import PARTITION_TABLE, PartitionEffect, Partitio
 from odradek.controller.zk.access import ControllerMovedError
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.ops import Code
-from odradek.controller.zk.payloads import PartitionState
+from odradek.controller.zk.payloads import NO_LEADER, PartitionState
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.sharing import shared
 
@@ -82,12 +82,23 @@ class PartitionStateMachine:
 
     def trigger_online(self, topic: str | None = None) -> Results:
         """Try to elect leaders for all New and Offline partitions (of one topic) that are not being deleted."""
+        return self._elect_waiting(item for item in self._context.without_leader if topic in (None, item.topic))
+
+    def _elect_waiting(self, partitions: Iterable[TopicPartition]) -> Results:
+        context = self._context
         waiting = sorted(
             item
-            for item in self._context.without_leader
-            if item.topic not in self._context.topics_to_delete and topic in (None, item.topic)
+            for item in partitions
+            if item in context.without_leader
+            and item.topic not in context.topics_to_delete
+            and not self._is_being_asked(item)
         )
         return self.change(waiting, PartitionStatus.ONLINE, self.offline_rule())
+
+    def _is_being_asked(self, partition: TopicPartition) -> bool:
+        """Whether its election only waits for reports that are on their way."""
+        ballot = self._context._ballot(partition, self._context.leadership.get(partition))
+        return ballot is not None and bool(ballot.silent) and ballot.verdict().leader == NO_LEADER
 
     # -- rules ---------------------------------------------------------------------------------------------------------
 
@@ -95,21 +106,27 @@ class PartitionStateMachine:
         def rule(states: dict[TopicPartition, PartitionState]) -> dict[TopicPartition, Election | Exception]:
             context = self._context
             online = {item: context.online_replicas(item) for item in states}
-            stuck = [item for item, state in states.items() if not online[item].intersection(state.isr)]
+            ballots = {item: ballot for item in states if (ballot := context._ballot(item, states[item])) is not None}
+            stuck = [item for item, ballot in ballots.items() if ballot.verdict().leader == NO_LEADER]
+            # A guarded partition without a live ISR member first loses its leader, whereupon its replicas report.
+            stuck += [
+                item for item in states if online[item].isdisjoint(states[item].isr) and not context._is_guarded(item)
+            ]
             unclean = self._unclean_allowed(stuck, force_unclean)
+            recovery = self._config.has_leader_recovery_state
             outcomes: dict[TopicPartition, Election | Exception] = {}
             for item, state in states.items():
                 allowed = unclean.get(item, False)
                 if isinstance(allowed, Exception):
                     outcomes[item] = allowed
-                    continue
-                outcomes[item] = elect_offline(
-                    context.assignment(item),
-                    state,
-                    online[item],
-                    unclean_allowed=allowed,
-                    record_recovery=self._config.has_leader_recovery_state,
-                )
+                elif item in ballots:
+                    outcomes[item] = _elect_by_reports(
+                        ballots[item], unclean_allowed=allowed, is_forced=force_unclean, record_recovery=recovery
+                    )
+                else:
+                    outcomes[item] = elect_offline(
+                        context.assignment(item), state, online[item], unclean_allowed=allowed, record_recovery=recovery
+                    )
             return outcomes
 
         return rule
@@ -280,6 +297,11 @@ class PartitionStateMachine:
         for partition, outcome in elections.items():
             if isinstance(outcome, Exception):
                 results[partition] = outcome
+            elif (ballot := context._ballot(partition, states[partition])) and not outcome._is_by_reports:
+                results[partition] = StateChangeFailed(
+                    f"{partition} waits for replicas {list(ballot.verdict().awaited)}: no online replica is known to "
+                    "have every committed record"
+                )
             elif outcome.state is None and partition in not_read:
                 retry.append(partition)
             elif outcome.state is None:
@@ -289,7 +311,7 @@ class PartitionStateMachine:
                 )
             else:
                 chosen[partition] = outcome
-                writes[partition] = replace(outcome.state, controller_epoch=context.epoch)
+                writes[partition] = context._successor(partition, states[partition], outcome.state)
         for partition, written in write_states(context, self._zk, writes).items():
             if isinstance(written, PartitionState):
                 self._elected(partition, written, chosen[partition])
@@ -310,6 +332,8 @@ class PartitionStateMachine:
         self._batch.add_leader_and_isr(
             election.recipients, partition, state, context.assignment(partition), is_new=False
         )
+        if election._is_by_reports:
+            self._batch._mark_chosen(partition, state)
 
     def _known_states(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, PartitionState]:
         leadership = self._context.leadership

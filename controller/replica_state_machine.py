@@ -201,15 +201,11 @@ class ReplicaStateMachine:
             elif broker not in state.isr:
                 done[partition] = state
             else:
-                # The last member stays: whoever comes back first must be one that has every committed record.
+                # The last member stays, since Kafka's controller elects nobody else.
                 isr = state.isr if len(state.isr) == 1 else tuple(item for item in state.isr if item != broker)
-                writes[partition] = replace(
-                    state,
-                    leader=NO_LEADER if state.leader == broker else state.leader,
-                    isr=isr,
-                    leader_epoch=state.leader_epoch + 1,
-                    controller_epoch=context.epoch,
-                )
+                leader = NO_LEADER if state.leader == broker else state.leader
+                after = replace(state, leader=leader, isr=isr, leader_epoch=state.leader_epoch + 1)
+                writes[partition] = context._successor(partition, state, after)
         retry: list[TopicPartition] = []
         for partition, written in write_states(context, self._zk, writes).items():
             if isinstance(written, PartitionState):

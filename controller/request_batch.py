@@ -17,8 +17,10 @@ from odradek.controller.zk.payloads import (
     LEADER_DURING_DELETE,
     PartitionState,
     ReplicaAssignment,
+    _Eligibility,
 )
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Doubt, Guidance, Standing, tags_of
 from odradek.network.protocol.message import Response
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState, LeaderAndIsrResponse
 from odradek.network.protocol.messages.stop_replica import StopReplicaResponse
@@ -82,6 +84,8 @@ class RequestBatch:
         is_new: bool,
     ) -> None:
         """Tell `brokers` the leadership of a partition, and everybody by UpdateMetadata."""
+        is_guarded = len(assignment.replicas) == 1 or self._context._is_guarded(partition)
+        guidance = _guidance(state._eligibility, is_guarded, False)
         for broker in brokers:
             if broker < 0:
                 continue
@@ -101,8 +105,13 @@ class RequestBatch:
                 # Once true it stays true within a batch.
                 is_new=is_new or (before is not None and before.is_new),
                 leader_recovery_state=state.recovery_state,
+                unknown_tags=guidance if broker in self._context._reporting else None,
             )
         self.add_update_metadata(self._context.registered_ids, [partition])
+
+    def _mark_chosen(self, partition: TopicPartition, state: PartitionState) -> None:
+        """After `add_leader_and_isr`: the leader was elected by the reports, so it leads even if it is in doubt."""
+        self._leader_and_isr[state.leader][partition].unknown_tags = _guidance(state._eligibility, True, True)
 
     def add_stop_replica(self, brokers: Iterable[int], partition: TopicPartition, *, delete: bool) -> None:
         """Tell `brokers` to stop fetching a partition and, with `delete`, to remove its log."""
@@ -145,7 +154,25 @@ class RequestBatch:
             zk_version=0 if deleting else state.partition_epoch,
             replicas=_broker_ids(replicas),
             offline_replicas=_broker_ids(offline),
+            unknown_tags=None if deleting else self._standing(partition, state),
         )
+
+    def _standing(self, partition: TopicPartition, state: PartitionState) -> dict[int, bytes] | None:
+        eligible, ballot = state._eligibility.replicas, self._context._ballot(partition, state)
+        if not eligible and ballot is None:
+            return None
+        reports = self._context._reports.get(partition, {})
+        doubted = {broker for broker, report in reports.items() if report.doubt != Doubt.NONE}
+        standing = Standing(
+            eligible=[each for each in eligible if each not in doubted],
+            last_known=[each for each in (*state.isr, *eligible) if each in doubted],
+        )
+        if ballot is not None:
+            standing.awaited = list(ballot.verdict().awaited)
+            standing.fallback = ballot.fallback(is_forced=True)
+            if standing.fallback in ballot.reports:
+                standing.fallback_end_offset = ballot.reports[standing.fallback].end_offset
+        return tags_of(standing)
 
     # -- sending -------------------------------------------------------------------------------------------------------
 
@@ -202,6 +229,18 @@ class RequestBatch:
         self._stop_replica = {}
         self._update_metadata_brokers = set()
         self._update_metadata = {}
+
+
+@lru_cache(maxsize=256)
+def _guidance(eligibility: _Eligibility, is_guarded: bool, is_chosen: bool) -> dict[int, bytes] | None:
+    """Shared between messages, like the lists below."""
+    guidance = Guidance(
+        is_guarded=is_guarded,
+        is_chosen=is_chosen,
+        has_eligible=bool(eligibility.replicas),
+        unclean_epoch=eligibility.unclean_epoch,
+    )
+    return None if guidance == Guidance() else tags_of(guidance)
 
 
 @lru_cache(maxsize=4096)

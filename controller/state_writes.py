@@ -7,7 +7,6 @@ BAD_VERSION. Apache Kafka then elects again, which delays the failover and every
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 
 from odradek.controller.context import ControllerContext
 from odradek.controller.zk.client import ZkClient
@@ -31,4 +30,4 @@ def write_states(
 
 def is_applied(write: PartitionState, found: PartitionState) -> bool:
     """Whether `found` is the result of `write`, whose partition epoch is the expected znode version."""
-    return found == replace(write, partition_epoch=write.partition_epoch + 1)
+    return found == write._once_written()

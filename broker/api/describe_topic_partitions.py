@@ -2,8 +2,8 @@
 
 Topics come in the order of their names, starting at the request's cursor; an empty list means all that the caller may
 describe. A page holds as many partitions as the request and `max.request.partition.size.limit` allow, and at least one.
-Topics that the caller named but may not describe come last. The controller keeps no eligible leader replicas, so those
-lists are empty.
+Topics that the caller named but may not describe come last. Under Apache Kafka's controller there are no eligible
+leader replicas.
 """
 
 from __future__ import annotations
@@ -17,6 +17,8 @@ from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType, authorized_operations
 from odradek.controller.topic_names import topic_name_fault
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Standing
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_topic_partitions import (
@@ -68,7 +70,7 @@ def _page(
         partitions = snapshot.topics.get(name, {})
         first = start.partition_index if name == start.topic_name else 0
         indexes = sorted(index for index in partitions if index >= first)
-        topic.partitions = _partitions(call, snapshot, {index: partitions[index] for index in indexes[:room]})
+        topic.partitions = _partitions(call, snapshot, name, {index: partitions[index] for index in indexes[:room]})
         if len(indexes) > room:
             response.next_cursor = Cursor(topic_name=name, partition_index=indexes[room])
             break
@@ -93,9 +95,11 @@ def _topic(call: _Call, snapshot: MetadataSnapshot, name: str) -> DescribeTopicP
 
 
 def _partitions(
-    call: _Call, snapshot: MetadataSnapshot, partitions: Partitions
+    call: _Call, snapshot: MetadataSnapshot, topic: str, partitions: Partitions
 ) -> list[DescribeTopicPartitionsResponsePartition]:
     """As in Metadata, except that a partition without a leader has no error."""
+    answers = partition_answers(snapshot, partitions, call.connection.listener_name, MetadataResponse.MAX_VERSION)
+    standings = (snapshot._standings.get(TopicPartition(topic, each.partition_index), Standing()) for each in answers)
     return [
         DescribeTopicPartitionsResponsePartition(
             partition_index=each.partition_index,
@@ -103,11 +107,11 @@ def _partitions(
             leader_epoch=each.leader_epoch,
             replica_nodes=each.replica_nodes,
             isr_nodes=each.isr_nodes,
-            eligible_leader_replicas=[],
-            last_known_elr=[],
+            eligible_leader_replicas=standing.eligible,
+            last_known_elr=standing.last_known,
             offline_replicas=each.offline_replicas,
         )
-        for each in partition_answers(snapshot, partitions, call.connection.listener_name, MetadataResponse.MAX_VERSION)
+        for each, standing in zip(answers, standings, strict=True)
     ]
 
 

@@ -26,6 +26,8 @@ from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import NOT_ASKED, Operation, ResourceType, authorized_operations
 from odradek.broker.topics.topic_admin import free
 from odradek.controller.topic_names import topic_name_fault
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import is_tagged, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.metadata import (
@@ -73,6 +75,8 @@ def handle(call: Call[MetadataRequest]) -> MetadataResponse:
     else:
         asked = dict.fromkeys(topic.name or "" for topic in request.topics)
         topics.extend(_topics_by_name(call, snapshot, asked))
+    if snapshot._standings and is_tagged(request):
+        _add_standings(snapshot, topics)
     nodes = snapshot.nodes(call.connection.listener_name)
     cluster_operations = NOT_ASKED
     if request.include_cluster_authorized_operations and 8 <= version <= 10:
@@ -139,6 +143,15 @@ def _operations(call: Call[MetadataRequest], name: str) -> int:
     if call.version >= 8 and call.request.include_topic_authorized_operations:
         return authorized_operations(call.broker.authorizer, call.connection, ResourceType.TOPIC, name)
     return NOT_ASKED
+
+
+def _add_standings(snapshot: MetadataSnapshot, topics: Iterable[MetadataResponseTopic]) -> None:
+    """For Odradek's own commands, which need them also where DescribeTopicPartitions is not offered."""
+    for topic in topics:
+        for partition in topic.partitions:
+            standing = snapshot._standings.get(TopicPartition(topic.name or "", partition.partition_index))
+            if standing is not None:
+                partition.unknown_tags = tags_of(standing)
 
 
 def _topic(call: Call[MetadataRequest], snapshot: MetadataSnapshot, name: str) -> MetadataResponseTopic:

@@ -26,7 +26,7 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
     request, broker = call.request, call.broker
     if is_stale_broker_epoch(call, request.broker_epoch):
         return UpdateMetadataResponse(error_code=ErrorCode.STALE_BROKER_EPOCH)
-    manager = broker.replica_manager
+    manager, named = broker.replica_manager, _named(request, call.version)
     with manager.partitions.state_change_lock:
         if is_of_older_controller(request, manager.controller_epoch):
             return UpdateMetadataResponse(error_code=ErrorCode.STALE_CONTROLLER_EPOCH)
@@ -35,6 +35,7 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
         broker.before_metadata_update(request.controller_epoch, request.broker_epoch)
         deleted = cache.update(request, call.version)
         manager.controller_epoch = request.controller_epoch
+        manager._on_described(named)
     report_internal_topics(broker, request)
     if cache.is_complete:
         broker.start_gate.open()
@@ -43,7 +44,6 @@ def handle(call: Call[UpdateMetadataRequest]) -> UpdateMetadataResponse:
     if deleted:
         for listener in broker.partition_deletion_listeners:
             listener(deleted)
-    named = list(_named(request, call.version))
     if named:
         broker.topic_purgatory_check({tp.topic for tp in named})
         for tp in named:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.replication._reports import Reporter
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.follower._rebuilds import Rebuilds
 from odradek.broker.replication.follower.fetcher import FailedPartitions, FollowerSide, ReplicaFetcher
@@ -77,7 +78,11 @@ def make_replica_manager(
     partitions = Partitions(metadata_cache.contains)
     replica_metrics = ReplicaMetrics(metrics, partitions.has_topic)
     traffic = ReplicaTraffic(partitions, ReplicationThrottles(config, clock, metrics), replica_metrics)
-    side = FollowerSide(partitions, traffic, config.version, delayed.fetch.check_and_complete, rebuilds)
+    report = Reporter(config.broker_id, broker_epoch, channel).report
+    set_aside = metrics.meter("kafka.server", "ReplicaManager", "RecordsSetAsidePerSec").mark
+    side = FollowerSide(
+        partitions, traffic, config.version, delayed.fetch.check_and_complete, rebuilds, report, set_aside
+    )
     selector_class = config.get_optional_str("replica.selector.class")
     return ReplicaManager(
         config,
@@ -95,6 +100,7 @@ def make_replica_manager(
         metrics=metrics,
         action_queue=action_queue,
         workers=workers,
+        report=report,
     )
 
 

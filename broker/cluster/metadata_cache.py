@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from odradek.controller.zk.payloads import TopicZnode
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Standing, carried
 from odradek.network.protocol.messages.update_metadata import UpdateMetadataPartitionState, UpdateMetadataRequest
 from odradek.network.protocol.uuids import ZERO_UUID
 from odradek.timer.sharing import shared
@@ -71,6 +72,8 @@ class MetadataSnapshot:
     controller_id: int = -1
     layout_version: int = 0
     """Grows when topics, their ids or their partition counts change."""
+    _standings: Mapping[TopicPartition, Standing] = field(default_factory=dict)
+    """Of the few partitions that have eligible leader replicas, or wait for a replica."""
 
     def topic_id(self, topic: str) -> bytes:
         return self.topic_ids.get(topic, ZERO_UUID)
@@ -254,7 +257,10 @@ class MetadataCache:
                 old.topics, topics, {state.topic_name for state in states}
             )
             layout_version = old.layout_version + changed
-            self.snapshot = MetadataSnapshot(brokers, topics, ids, names, request.controller_id, layout_version)
+            standings = _merge_standings(old._standings, states, deleted)
+            self.snapshot = MetadataSnapshot(
+                brokers, topics, ids, names, request.controller_id, layout_version, standings
+            )
             if self._provisional:
                 self._settle((state.topic_name, state.partition_index) for state in states)
             self.is_told = True
@@ -301,6 +307,23 @@ def _states(request: UpdateMetadataRequest, version: int) -> Iterable[UpdateMeta
                 yield state
     else:
         yield from request.ungrouped_partition_states
+
+
+def _merge_standings(
+    old: Mapping[TopicPartition, Standing], states: list[UpdateMetadataPartitionState], deleted: list[TopicPartition]
+) -> Mapping[TopicPartition, Standing]:
+    if not old and not any(state.unknown_tags for state in states):
+        return old
+    standings = dict(old)
+    for tp in deleted:
+        standings.pop(tp, None)
+    for state in states:
+        tp, standing = TopicPartition(state.topic_name, state.partition_index), carried(state, Standing)
+        if standing is None:
+            standings.pop(tp, None)
+        else:
+            standings[tp] = standing
+    return standings
 
 
 def _counts_differ(old: Mapping[str, Partitions], new: Mapping[str, Partitions], names: Iterable[str]) -> bool:

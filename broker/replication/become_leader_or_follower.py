@@ -11,12 +11,17 @@ import logging
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
+from odradek.broker.cluster.metadata_cache import NO_LEADER
+from odradek.broker.replication._completeness import GUARDED, UNGUARDED
+from odradek.broker.replication._reports import reports_of
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
+from odradek.broker.replication.isr.changes import _release_eligible
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import OFFLINE, OfflineSlot
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.log.errors import StorageError
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Doubt, Guidance, carried, is_tagged, tags_of
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.protocol.messages.leader_and_isr import (
     LeaderAndIsrPartitionError,
@@ -83,7 +88,7 @@ class RoleChanges:
         self, request: LeaderAndIsrRequest, version: int, on_leadership_change: LeadershipChange
     ) -> LeaderAndIsrResponse:
         """Apply a LeaderAndIsr whose broker epoch has been checked."""
-        manager = self._manager
+        manager, takes_reports = self._manager, is_tagged(request)
         with manager.log_manager.env.writes.held(), manager.partitions.state_change_lock:
             if is_of_older_controller(request, manager.controller_epoch):
                 return leader_and_isr_error(request, version, ErrorCode.STALE_CONTROLLER_EPOCH)
@@ -92,21 +97,60 @@ class RoleChanges:
             errors: dict[tuple[bytes, TopicPartition], ErrorCode] = {}
             leaders: list[_Change] = []
             followers: list[_Change] = []
+            asked: list[tuple[Partition, int]] = []
             for topic_id, tp, state in leader_and_isr_states(request, version):
                 try:
                     change = self._classify(tp, topic_id, state, errors)
+                    if (partition := manager.partitions.get(tp)) is not None:
+                        if takes_reports and len(state.replicas) > 1:
+                            asked.append((partition, state.leader_epoch))
+                        self._take_guidance(partition, state, takes_reports)
                 except Exception as error:
                     errors[(topic_id, tp)] = self._take_out(tp, error)
                     continue
                 if change is not None:
-                    (leaders if state.leader == manager.broker_id else followers).append(change)
+                    (leaders if self._leads(change) else followers).append(change)
             new_leaders, newly = self._make_leaders(leaders, errors)
-            new_followers = self._make_followers(followers, errors)
+            new_followers = self._make_followers(followers, errors, takes_reports)
             manager.log_dir_moves.go_on(change.partition for change in [*leaders, *followers])
             manager.fetchers.shutdown_idle_threads()
             on_leadership_change(new_leaders, new_followers)
+            reports = reports_of(request.broker_epoch, asked)
         manager.expect_followers(newly)
-        return _leader_and_isr_response(errors, version)
+        for partition in new_leaders:
+            _release_eligible(partition)
+        if takes_reports and any(_is_alone(change.state) for change in (*leaders, *followers)):
+            manager._checkpoint_soon()
+        response = _leader_and_isr_response(errors, version)
+        if takes_reports:
+            response.unknown_tags = tags_of(reports)
+        return response
+
+    def _take_guidance(self, partition: Partition, state: LeaderAndIsrPartitionState, takes_reports: bool) -> None:
+        """Also in a leader epoch that is known: another controller may be telling it."""
+        if state.leader_epoch < partition.leader_epoch:
+            return
+        manager, own = self._manager, partition._completeness
+        is_listed = manager.broker_id in state.isr
+        with partition.lock:
+            own.guidance = (
+                (carried(state, Guidance) or GUARDED) if takes_reports and len(state.replicas) > 1 else UNGUARDED
+            )
+            if partition.log is None and manager.log_manager.get_log(partition.topic_partition) is None:
+                if state.is_new and state.leader_epoch == 0 and is_listed:
+                    own.doubt = Doubt.NONE  # the partition has just been created
+                elif not is_listed:
+                    own.doubt = Doubt.LOST
+            own.note_isr(is_listed=is_listed)
+
+    def _leads(self, change: _Change) -> bool:
+        partition = change.partition
+        if change.state.leader != self._manager.broker_id:
+            return False
+        if partition.is_leader or partition._completeness.may_lead:
+            return True
+        logger.warning("%s: declining to lead, since this replica may have lost records", partition.topic_partition)
+        return False
 
     def _classify(
         self,
@@ -166,14 +210,18 @@ class RoleChanges:
         return done, newly
 
     def _make_followers(
-        self, changes: list[_Change], errors: dict[tuple[bytes, TopicPartition], ErrorCode]
+        self, changes: list[_Change], errors: dict[tuple[bytes, TopicPartition], ErrorCode], takes_reports: bool
     ) -> list[Partition]:
         manager = self._manager
         fetch_again: list[Partition] = []
         done = []
         for partition, state, topic_id in changes:
+            # A log that is reported for an election must stop changing.
+            is_compared = takes_reports and state.leader == NO_LEADER and len(state.replicas) > 1
             try:
-                if manager.metadata_cache.is_alive(state.leader):
+                if state.leader == manager.broker_id:
+                    partition.ensure_log(state, topic_id)  # in its old epoch, in case a later controller insists
+                elif is_compared or manager.metadata_cache.is_alive(state.leader):
                     if partition.make_follower(state, topic_id):
                         fetch_again.append(partition)
                     done.append(partition)
@@ -187,7 +235,7 @@ class RoleChanges:
         for partition in fetch_again:
             manager.delayed.check_produce_and_fetch(partition.topic_partition)
         if not manager.is_shutting_down:
-            self._add_fetchers(manager.fetchers, fetch_again)
+            self._add_fetchers(manager.fetchers, (each for each in fetch_again if each.leader_id != NO_LEADER))
         return done
 
     def _add_fetchers(self, fetchers: FetcherManager, partitions: Iterable[Partition]) -> None:
@@ -289,6 +337,10 @@ class RoleChanges:
 
     def _stop_idle_fetchers(self) -> None:
         self._manager.fetchers.shutdown_idle_threads()
+
+
+def _is_alone(state: LeaderAndIsrPartitionState) -> bool:
+    return len(state.replicas) > 1 and (len(state.isr) == 1 or state.leader == NO_LEADER)
 
 
 def _code_of(error: Exception) -> ErrorCode:

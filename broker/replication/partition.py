@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
+from odradek.broker.replication._completeness import Completeness
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, transition
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import CommittedIsr, IsrState, LeaderAndIsr, LeaderRecoveryState
@@ -33,6 +34,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Doubt
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -48,6 +50,7 @@ class Partition:
     """Public attributes are for reading by others under `lock`, or as a hint without it."""
 
     __slots__ = (
+        "_completeness",
         "_key",
         "adding_replicas",
         "assignment",
@@ -86,6 +89,7 @@ class Partition:
         self.removing_replicas: tuple[int, ...] = ()
         self.isr_state: IsrState = CommittedIsr(())
         self.remote_replicas: dict[int, RemoteReplica] = {}
+        self._completeness = Completeness()
 
     # ------------------------------------------------------------------ facts about it
 
@@ -160,6 +164,10 @@ class Partition:
                     self.remote_replicas[broker_id] = RemoteReplica(broker_id)
             log = self._ensure_log(topic_id, is_new=state.is_new)
             keep_gap(log)  # what a leader does not have, nobody is to have
+            own = self._completeness
+            own.has_eligible, own.dispute, own.led_up_to = own.guidance.has_eligible, None, -1
+            if not was_leader:
+                own.doubt, own.led_from = Doubt.NONE, log.log_end_offset
             if is_new_epoch:
                 epoch_start = log.log_end_offset
                 self.leader_epoch_start_offset = epoch_start
@@ -183,7 +191,10 @@ class Partition:
         return not was_leader
 
     def make_follower(self, state: LeaderAndIsrPartitionState, topic_id: bytes) -> bool:
-        """Become follower of `state.leader`. Returns whether the leader epoch grew, so fetching must start anew."""
+        """Become follower of `state.leader`. Returns whether the leader epoch grew, so fetching must start anew.
+
+        Without a leader the log stays as it is, to be compared with the others.
+        """
         with self.lock:
             if state.partition_epoch < self.partition_epoch:
                 self._log_stale(state)
@@ -194,7 +205,12 @@ class Partition:
             self.take(IsrEvent.FOLLOWS, _told(state, LeaderRecoveryState(state.leader_recovery_state)))
             self.remote_replicas.clear()
             log = self._ensure_log(topic_id, is_new=state.is_new)
-            self._cut_at_gap(log, in_isr=self.environment.broker_id in state.isr)
+            own = self._completeness
+            if state.leader >= 0:
+                self._cut_at_gap(log, in_isr=self.environment.broker_id in state.isr)
+                own.dispute, own.led_up_to = None, -1
+            elif self.is_leader:
+                own.led_up_to = max(own.led_from, log.high_watermark)
             if is_new_epoch:
                 logger.info(
                     "%s: follower of %d in epoch %d, log end %d, high watermark %d, partition epoch %d",
@@ -362,29 +378,38 @@ class Partition:
                 if not (empty and error.first_offset < log.log_end_offset <= error.last_offset):
                     raise
                 logger.info("%s: restarting the empty log at offset %d", self.topic_partition, error.first_offset)
+                start = log.log_start_offset
                 self.truncate_fully_and_start_at(error.first_offset, is_future=is_future)
                 info = append_unflushed(log, records)
+                if 0 <= source_start < start:  # the source's start is not recorded, so no fetch will raise this one
+                    log.set_log_start_offset(start)
         if info.valid_bytes and is_flush_due(log):
             log.flush()
         return info
 
     def truncate_to(self, offset: int, *, is_future: bool = False) -> None:
         """Cut the log, and with it a future log; or only the future log."""
+        self._truncate(offset, is_future=is_future)
+
+    def _truncate(self, offset: int, *, is_future: bool = False, salvages: bool = False) -> None:
         with self.lock:
             self.truncations += 1
             if not is_future:
-                self.environment.log_manager.truncate_to({self.topic_partition: offset})
+                self.environment.log_manager.truncate_to({self.topic_partition: offset}, salvages=salvages)
             if self.future_log is not None:
                 with self._future_log_errors(is_future):
                     self.environment.log_manager.truncate_to({self.topic_partition: offset}, is_future=True)
 
     def truncate_fully_and_start_at(self, offset: int, *, is_future: bool = False) -> None:
         """Empty the log, and with it a future log; or only the future log."""
+        self._start_over(offset, is_future=is_future)
+
+    def _start_over(self, offset: int, *, is_future: bool = False, salvages: bool = False) -> None:
         manager, tp = self.environment.log_manager, self.topic_partition
         with self.lock:
             self.truncations += 1
             if not is_future:
-                manager.truncate_fully_and_start_at(tp, offset)
+                manager.truncate_fully_and_start_at(tp, offset, salvages=salvages)
             if self.future_log is not None:
                 with self._future_log_errors(is_future):
                     manager.truncate_fully_and_start_at(tp, offset, is_future=True)
@@ -439,9 +464,9 @@ class Partition:
     def maybe_advance_high_watermark(self) -> bool:
         """Move the leader's high watermark as far as the maximal ISR allows. Call under `lock`; no-op on a follower.
 
-        Frozen while under min.insync.replicas. A replica outside the ISR that is caught up holds it back too, so that
-        the replica can join. So does an ISR member without a replica: a reassignment ends by changing the replicas
-        first and the ISR second, and until then that member can be elected.
+        Frozen while under min.insync.replicas, and while there are eligible leader replicas. A replica outside the ISR
+        that is caught up holds it back too, so that the replica can join. So does an ISR member without a replica: a
+        reassignment ends by changing the replicas first and the ISR second, and until then that member can be elected.
         """
         log = self.log
         if log is None or self.leader_id != self.environment.broker_id:
@@ -451,7 +476,7 @@ class Partition:
         maximal = self.isr_state.maximal
         if not maximal.issubset(self.assignment):
             return False
-        if self.is_under_min_isr:
+        if self.is_under_min_isr or self._completeness.has_eligible:
             return False
         environment = self.environment
         candidate: LogOffsetMetadata = log.log_end_offset_metadata

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Protocol
+from typing import Any, Protocol
 
 from odradek.broker.replication._remote_tier import RemoteTier
 from odradek.broker.replication.isr.state import LeaderAndIsr
@@ -48,6 +48,8 @@ class PartitionEnvironment(Protocol):
     log_manager: LogManager
     isr_meters: IsrMeters
     remote_tier: RemoteTier | None
+    report: Callable[[Any], None]
+    """Has the controller told of a partition's doubt or dispute."""
 
     def is_alive(self, broker_id: int) -> bool: ...
 

@@ -67,9 +67,9 @@ def read_records(
             log = partition.local_log(leader_epoch, require_leader=params.only_leader)
             follower = partition.follower(params.replica_id, leader_epoch) if params.replica_id >= 0 else None
             leader_end = log.local.end.message_offset
-            result = LogReadResult(
-                _NONE, None, None, log.high_watermark, log.last_stable_offset, log.log_start_offset, leader_end
-            )
+            # A follower deletes its records below the start that it is told.
+            start = log.log_start_offset if follower is None else log.recorded_start
+            result = LogReadResult(_NONE, None, None, log.high_watermark, log.last_stable_offset, start, leader_end)
             if last_fetched_epoch >= 0:
                 diverging = find_divergence(log, data)
                 if diverging is not None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -17,9 +17,10 @@ from odradek.broker.replication._remote_tier import AwaitedRead, RemoteTier, rem
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.awaited_followers import AwaitedFollowers, FollowerKey
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
-from odradek.broker.replication.isr.changes import maybe_shrink_isr
+from odradek.broker.replication.isr.changes import _check_front, _release_eligible, maybe_shrink_isr
 from odradek.broker.replication.leader_appender import LeaderAppender
 from odradek.broker.replication.log_dirs import future_log
+from odradek.broker.replication.log_dirs._doubts import Doubts
 from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
 from odradek.broker.replication.log_dirs.moves import LogDirMoves
 from odradek.broker.replication.metrics import ReplicaMetrics
@@ -81,6 +82,7 @@ class ReplicaManager:
         metrics: Metrics,
         action_queue: ActionQueue,
         workers: Workers | None = None,
+        report: Callable[[Partition], None] = lambda partition: None,
     ) -> None:
         self.config = config
         self.broker_id = config.broker_id
@@ -90,6 +92,8 @@ class ReplicaManager:
         self.metadata_cache = metadata_cache
         self.delayed = delayed
         self.alter_partition = alter_partition
+        self.report = report
+        self.doubts = Doubts(log_manager, partitions)
         self.metrics = replica_metrics
         self.isr_meters: IsrMeters = self.metrics
         self._partition_metrics = PartitionMetrics(metrics)
@@ -131,6 +135,10 @@ class ReplicaManager:
     def checkpoint_high_watermarks(self) -> None:
         self.high_watermarks.write(self.partitions.online())
 
+    def _checkpoint_soon(self) -> None:
+        """A partition is down to one replica or none. Only its high watermark will show a later loss of records."""
+        self._scheduler.schedule_once("highwatermark-checkpoint", self.checkpoint_high_watermarks)
+
     def shutdown(self) -> None:
         """Stop fetching, drop waiting operations, write the last checkpoint."""
         self.is_shutting_down = True
@@ -144,7 +152,19 @@ class ReplicaManager:
         """The periodic look at every partition: members of the ISR, and others that only time has made too slow."""
         for partition in self.partitions.online():
             maybe_shrink_isr(partition)
+            _release_eligible(partition)
+            _check_front(partition)
             partition.recheck_high_watermark()
+
+    def _on_described(self, described: Iterable[TopicPartition]) -> None:
+        """Under the state change lock, after UpdateMetadata: replicas that have joined an ISR are in doubt no more."""
+        for tp in described:
+            partition = self.partitions.get(tp)
+            if partition is not None and partition._completeness.was_out:
+                known = self.metadata_cache.partition_state(*tp)
+                if known is not None and known.leader_epoch == partition.leader_epoch and self.broker_id in known.isr:
+                    with partition.lock:
+                        partition._completeness.note_isr(is_listed=True)
 
     def on_brokers_gone(self) -> None:
         """Brokers have left the metadata: those that were not in an ISR hold no high watermark back any more."""
@@ -173,6 +193,7 @@ class ReplicaManager:
     def add_partition(self, tp: TopicPartition) -> Partition:
         """Make the slot of a partition that is new here. Call under the state change lock."""
         partition = Partition(tp, self)
+        partition._completeness.doubt = self.doubts.take(tp)
         self.partitions.put(tp, partition)
         self._partition_metrics.add(partition)
         return partition
@@ -185,6 +206,7 @@ class ReplicaManager:
     def remove_partition(self, tp: TopicPartition) -> None:
         """Forget a partition that is deleted here. Call under the state change lock."""
         self.log_dir_moves.stop([tp])
+        self.doubts.take(tp)
         slot = self.partitions.remove(tp)
         self._partition_metrics.remove(tp)
         self.metrics.remove_partition(tp)
@@ -232,6 +254,9 @@ class ReplicaManager:
             partition = self.partitions.get(TopicPartition(topic, number))
             if partition is not None:
                 partition.recheck_high_watermark()  # a lower min.insync.replicas sets it free
+                _release_eligible(partition)
+                if partition.is_leader:
+                    self.report(partition)  # with min.insync.replicas, by which the controller keeps eligible replicas
 
     def on_broker_config(self) -> None:
         """Dynamic configs of this broker changed."""

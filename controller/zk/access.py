@@ -18,6 +18,7 @@ from odradek.controller.zk.ops import (
     SetData,
     Stat,
     Sync,
+    WriteOp,
 )
 from odradek.controller.zk.paths import CONTROLLER_EPOCH
 from odradek.controller.zk.session import Session, SessionHandler, ZkError
@@ -31,6 +32,8 @@ MAX_ATTEMPTS = 1_000
 # A group of fenced writes travels as one multi; both bounds keep it far below jute.maxbuffer of a default server.
 _MAX_GROUP_OPS = 200
 _MAX_GROUP_BYTES = 256 * 1024
+
+_Write = Create | Delete | SetData | Multi
 
 
 class ControllerMovedError(Exception):
@@ -145,24 +148,24 @@ class ZnodeAccess:
             response = self._one(request)
         return expect(response, path_prefix).path
 
-    def fenced(self, requests: Sequence[Create | Delete | SetData], fence: int) -> list[Response]:
+    def fenced(self, requests: Sequence[_Write], fence: int) -> list[Response]:
         """Make each write only if `/controller_epoch` still has version `fence`; answers in order.
 
         Raises `ControllerMovedError` as soon as the fence fails. Writes are independent of each other: neighbours
         share a transaction to save round trips and commits, and when one of them fails the group is repeated one by
-        one so that each gets its own answer.
+        one so that each gets its own answer. A `Multi` is one write, of which only the code is returned.
         """
         if fence == UNFENCED:
             return self.session.submit(requests)
         if fence < 0:
             raise ValueError(f"invalid controller epoch znode version: {fence}")
         groups = list(_grouped(requests))
-        multis = self.session.submit([Multi((Check(CONTROLLER_EPOCH, fence), *group)) for group in groups])
+        multis = self.session.submit([_with_fence(group, fence) for group in groups])
         answers: list[Response] = []
         for group, multi in zip(groups, multis, strict=True):
             _check_fence(multi)
             if multi.ok:
-                answers.extend(multi.results[1:])
+                answers.extend(_answers(group, multi))
             elif len(group) == 1:
                 answers.append(Response(multi.code))
             else:
@@ -175,8 +178,8 @@ class ZnodeAccess:
     def close(self) -> None:
         self.session.close()
 
-    def _fenced_singly(self, requests: Sequence[Create | Delete | SetData], fence: int) -> list[Response]:
-        multis = self.session.submit([Multi((Check(CONTROLLER_EPOCH, fence), request)) for request in requests])
+    def _fenced_singly(self, requests: Sequence[_Write], fence: int) -> list[Response]:
+        multis = self.session.submit([_with_fence([request], fence) for request in requests])
         answers: list[Response] = []
         for multi in multis:
             _check_fence(multi)
@@ -208,12 +211,26 @@ def _check_fence(multi: Response) -> None:
         raise ZkError(check.code, CONTROLLER_EPOCH)
 
 
-def _grouped(requests: Sequence[Create | Delete | SetData]) -> Iterable[list[Create | Delete | SetData]]:
-    group: list[Create | Delete | SetData] = []
+def _operations(request: _Write) -> tuple[WriteOp, ...]:
+    return request.ops if isinstance(request, Multi) else (request,)
+
+
+def _with_fence(requests: Sequence[_Write], fence: int) -> Multi:
+    return Multi((Check(CONTROLLER_EPOCH, fence), *(op for request in requests for op in _operations(request))))
+
+
+def _answers(requests: Sequence[_Write], multi: Response) -> Iterable[Response]:
+    at = 1
+    for request in requests:
+        yield multi.results[at]
+        at += len(_operations(request))
+
+
+def _grouped(requests: Sequence[_Write]) -> Iterable[list[_Write]]:
+    group: list[_Write] = []
     size = 0
     for request in requests:
-        data = getattr(request, "data", None)
-        cost = len(request.path) + len(data or b"")
+        cost = sum(len(op.path) + len(getattr(op, "data", None) or b"") for op in _operations(request))
         if group and (len(group) == _MAX_GROUP_OPS or size + cost > _MAX_GROUP_BYTES):
             yield group
             group, size = [], 0

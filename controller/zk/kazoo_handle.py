@@ -337,7 +337,8 @@ class KazooHandle:
 
 
 def _stat(stat: ZnodeStat) -> Stat:
-    return Stat(stat.czxid, stat.mzxid, stat.ctime, stat.version, stat.ephemeralOwner, stat.cversion, stat.pzxid)
+    owner, children = stat.ephemeralOwner, stat.numChildren
+    return Stat(stat.czxid, stat.mzxid, stat.ctime, stat.version, owner, stat.cversion, stat.pzxid, children)
 
 
 def _read_result(item: Any) -> Response:

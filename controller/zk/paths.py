@@ -10,6 +10,7 @@ from odradek.log.topic_partition import TopicPartition
 BROKER_IDS = "/brokers/ids"
 BROKER_SEQUENCE_ID = "/brokers/seqid"
 TOPICS = "/brokers/topics"
+_REGISTRATIONS = "/brokers/registrations"  # not Kafka's: see `BrokerZnodes`
 CONTROLLER = "/controller"
 CONTROLLER_EPOCH = "/controller_epoch"
 CLUSTER_ID = "/cluster/id"
@@ -91,6 +92,11 @@ def topic_partition(partition: TopicPartition) -> str:
 
 def partition_state(partition: TopicPartition) -> str:
     return f"{TOPICS}/{partition.topic}/partitions/{partition.partition}/state"
+
+
+def _eligibility(partition: TopicPartition) -> str:
+    """Not Kafka's. As a child of the state it shows in that znode's stat, and every controller deletes it."""
+    return f"{partition_state(partition)}/eligible"
 
 
 def delete_topic(name: str) -> str:

@@ -10,7 +10,8 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
 from typing import Any
 
@@ -135,6 +136,8 @@ class BrokerInfo:
     features: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     jmx_port: int = -1
     epoch: int = -1
+    sends_reports: bool = field(default=False, compare=False, repr=False)
+    """For `register_broker`: the broker tells the controller when a replica may have lost records."""
 
     def endpoint(self, listener_name: str) -> EndPoint | None:
         return next((item for item in self.endpoints if item.listener_name == listener_name), None)
@@ -319,6 +322,22 @@ _STATES = 1024
 
 
 @dataclass(frozen=True, slots=True)
+class _Eligibility:
+    """What Kafka's state znode cannot hold. It is stored in a child of that znode, unless it is empty."""
+
+    replicas: tuple[int, ...] = ()
+    """Those outside the ISR that have every committed record (KIP-966)."""
+    unclean_epoch: int = -1
+    """The leader epoch of the last election that gave up committed records, until all replicas are in sync."""
+    is_stored: bool = False
+    """Whether the child exists, even if it is void."""
+
+    @property
+    def is_empty(self) -> bool:
+        return not self.replicas and self.unclean_epoch < 0
+
+
+@dataclass(frozen=True, slots=True)
 class PartitionState:
     """Leadership of one partition. `partition_epoch` is the version of the znode, not part of its content."""
 
@@ -328,6 +347,15 @@ class PartitionState:
     controller_epoch: int
     recovery_state: int = RECOVERED
     partition_epoch: int = 0
+    _eligibility: _Eligibility = field(default=_Eligibility(), repr=False)
+
+    def _once_written(self) -> PartitionState:
+        """What is read after this state, whose partition epoch is the expected znode version, has been written."""
+        eligibility = self._eligibility
+        if eligibility.is_stored == eligibility.is_empty:
+            eligibility = replace(eligibility, is_stored=not eligibility.is_empty)
+        state = self.leader, self.leader_epoch, self.isr, self.controller_epoch, self.recovery_state
+        return shared(PartitionState(*state, self.partition_epoch + 1, eligibility))
 
 
 @lru_cache(maxsize=_STATES)
@@ -359,6 +387,29 @@ def decode_partition_state(data: bytes | None, version: int) -> PartitionState |
         recovery_state=_int(value.get("leader_recovery_state", RECOVERED), what),
         partition_epoch=version,
     )
+
+
+def _encode_eligibility(state: PartitionState) -> bytes:
+    """For a state as it is stored. The epochs make it void once a controller that does not know it writes the state."""
+    return _encode(
+        {
+            "version": 1,
+            "leader_epoch": state.leader_epoch,
+            "partition_epoch": state.partition_epoch,
+            "eligible": list(state._eligibility.replicas),
+            "unclean_epoch": state._eligibility.unclean_epoch,
+        }
+    )
+
+
+def _decode_eligibility(data: bytes | None, state: PartitionState) -> _Eligibility:
+    """Empty if it is void or cannot be read, which only makes an election wait for more replicas."""
+    value, what = _parse(data) or {}, "eligible replicas"
+    if (value.get("leader_epoch"), value.get("partition_epoch")) == (state.leader_epoch, state.partition_epoch):
+        with suppress(PayloadError):
+            eligible = tuple(_int_list(value.get("eligible"), what))
+            return _Eligibility(eligible, _int(value.get("unclean_epoch"), what), is_stored=True)
+    return _Eligibility(is_stored=True)
 
 
 # -- /config/** ----------------------------------------------------------------------------------------------------

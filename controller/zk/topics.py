@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 
 from odradek.controller.zk import paths
 from odradek.controller.zk.access import UNFENCED, ZnodeAccess, expect
-from odradek.controller.zk.ops import Code, Create, Delete, Response, SetData
+from odradek.controller.zk.ops import Code, Create, Delete, Multi, Response, SetData
 from odradek.controller.zk.payloads import (
     PartitionState,
     PayloadError,
     ReplicaAssignment,
     TopicZnode,
+    _decode_eligibility,
+    _encode_eligibility,
     decode_partition_state,
     decode_partitions,
     decode_reassignment,
@@ -100,6 +103,7 @@ class TopicZnodes(ZnodeAccess):
         """The same, each with the zxid of its last write."""
         found = self.read_all([paths.partition_state(partition) for partition in partitions])
         states: dict[TopicPartition, tuple[PartitionState, int]] = {}
+        parents: list[TopicPartition] = []
         for partition, item in zip(partitions, found, strict=True):
             if item is None:
                 continue
@@ -110,6 +114,12 @@ class TopicZnodes(ZnodeAccess):
                 continue
             if state is not None:
                 states[partition] = state, item[1].mzxid
+                if item[1]._children:
+                    parents.append(partition)
+        for partition, item in zip(parents, self.read_all([paths._eligibility(each) for each in parents]), strict=True):
+            if item is not None:
+                state, zxid = states[partition]
+                states[partition] = shared(replace(state, _eligibility=_decode_eligibility(item[0], state))), zxid
         return states
 
     def create_partition_states(
@@ -132,11 +142,7 @@ class TopicZnodes(ZnodeAccess):
 
         Each result is the state with its new partition epoch, or the code (`BAD_VERSION` if someone else wrote).
         """
-        requests = [
-            SetData(paths.partition_state(partition), encode_partition_state(state), state.partition_epoch)
-            for partition, state in states.items()
-        ]
-        answers = self.fenced(requests, fence)
+        answers = self.fenced([_state_write(partition, state) for partition, state in states.items()], fence)
         return {
             partition: _written(state, answer)
             for (partition, state), answer in zip(states.items(), answers, strict=True)
@@ -207,16 +213,20 @@ class TopicZnodes(ZnodeAccess):
         self.fenced([Delete(paths.PREFERRED_ELECTION)], fence)
 
 
+def _state_write(partition: TopicPartition, state: PartitionState) -> SetData | Multi:
+    """The state and its eligible replicas change in one transaction."""
+    write = SetData(paths.partition_state(partition), encode_partition_state(state), state.partition_epoch)
+    eligibility = state._eligibility
+    if eligibility.is_empty:
+        return Multi((write, Delete(paths._eligibility(partition)))) if eligibility.is_stored else write
+    store = SetData if eligibility.is_stored else Create
+    return Multi((write, store(paths._eligibility(partition), _encode_eligibility(state._once_written()))))
+
+
 def _written(state: PartitionState, answer: Response) -> PartitionState | Code:
-    if not answer.ok:
-        return answer.code
-    assert answer.stat is not None
-    version = answer.stat.version
-    return shared(
-        PartitionState(
-            state.leader, state.leader_epoch, state.isr, state.controller_epoch, state.recovery_state, version
-        )
-    )
+    if answer.code is Code.NODE_EXISTS or (answer.code is Code.NO_NODE and state._eligibility.is_stored):
+        return Code.BAD_VERSION  # the znode of the eligible replicas is not as it was read
+    return state._once_written() if answer.ok else answer.code
 
 
 def _same_content(one: PartitionState, other: PartitionState) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import os
 import re
 import threading
@@ -13,13 +14,17 @@ from typing import Generic, TypeVar
 from odradek.log.errors import CorruptCheckpointError, StorageError
 from odradek.log.files.handles import NamedFile, unlink_if_exists, write_fully
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
+from odradek.log.records.checksum import crc32c
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.sharing import shared
+
+logger = logging.getLogger("log.management.loader")
 
 T = TypeVar("T")
 _NUMBER = re.compile(r"[+-]?[0-9]{1,20}")
 
 CHECKPOINT_VERSION = 0
+_RECORDED_START = "recorded-log-start"
 
 RECOVERY_POINT_CHECKPOINT = "recovery-point-offset-checkpoint"
 LOG_START_OFFSET_CHECKPOINT = "log-start-offset-checkpoint"
@@ -229,3 +234,32 @@ def _parse_start(fields: list[str]) -> int:
     if offset < 0:
         raise ValueError(f"expected an offset, found {text}")
     return offset
+
+
+def _write_checked(path: str, lines: Iterable[str]) -> None:
+    """Replace a file durably: a version line, `lines`, and the CRC-32C of all that. Raises `OSError`."""
+    data = "".join(f"{line}\n" for line in (CHECKPOINT_VERSION, *lines)).encode()
+    replace_file(path, b"%s%08x\n" % (data, crc32c(data)))
+
+
+def _read_checked(path: str) -> list[str] | None:
+    """The lines that `_write_checked` was given; None if the file is missing or damaged. Raises `OSError`."""
+    try:
+        content = with_spare(Path(path).read_bytes)
+    except FileNotFoundError:
+        return None
+    data, checksum = content[:-9], content[-9:]
+    if checksum != b"%08x\n" % crc32c(data) or not data.startswith(b"%d\n" % CHECKPOINT_VERSION):
+        logger.warning("ignoring %s, which is damaged", path)
+        return None
+    return data.decode().splitlines()[1:]
+
+
+def _read_recorded_start(directory: str) -> int:
+    """Where retention or DeleteRecords last moved the start of the log in `directory`; 0 without a valid record."""
+    lines = _read_checked(os.path.join(directory, _RECORDED_START))
+    return int(lines[0]) if lines else 0
+
+
+def _write_recorded_start(directory: str, offset: int) -> None:
+    _write_checked(os.path.join(directory, _RECORDED_START), [str(offset)])

@@ -12,7 +12,7 @@ from typing import TypeVar
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptIndexError, OffsetsOutOfOrderError
 from odradek.log.files._rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
-from odradek.log.files.checkpoint import START_CHECKPOINT, _read_start, _remove_start
+from odradek.log.files.checkpoint import START_CHECKPOINT, _read_recorded_start, _read_start, _remove_start
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import file_names, unlink_if_exists
 from odradek.log.files.names import (
@@ -103,7 +103,11 @@ def open_log(
     log.name_is_durable = not is_new and (options.clean or options.recovery_point > log_start)
     if not (options.clean or epochs.is_empty):
         epochs.is_durable = False  # the same holds for this file
-    log.gap_offset = loader.gap_offset
+    log.gap_offset, log.is_shortened = loader.gap_offset, loader.is_shortened and not is_new
+    log.recorded_start = log_start if loader.was_tiered else min(loader.recorded_start, log_start)
+    log._stored_start = loader.stored_start
+    if log.recorded_start < loader.stored_start:
+        log._store_start()  # or it would delete the records that take these offsets
     if config is not given:
         log.update_config(given)
     if topic_id is not None:
@@ -145,6 +149,9 @@ class _Loader:
         self.deleting = False
         self.rebuilt_segment = False
         self.was_tiered = False
+        self.is_shortened = False
+        self.stored_start = _read_recorded_start(directory)
+        self.recorded_start = max(self.stored_start, 0 if env._records_starts else options.log_start_offset)
         self.gap_offset: int | None = None
 
     def load(self) -> tuple[int, int, LogOffsetMetadata]:
@@ -164,9 +171,11 @@ class _Loader:
             recovery_point, end = self._load_with_splits(self._recover)
             self.segments.active.become_active()
         active = self.segments.active
-        start_checkpoint = self.options.log_start_offset
+        start_checkpoint = max(self.options.log_start_offset, self.stored_start if self.stored_start <= end else 0)
         self.epochs.truncate_from_end(end)
-        self.epochs.truncate_from_start(start_checkpoint)
+        # The records below a start that is not recorded may be served again, and then need their epochs.
+        is_final = self.config.remote_storage_enable
+        self.epochs.truncate_from_start(start_checkpoint if is_final else min(start_checkpoint, self.recorded_start))
         first = self.segments.first_base_offset
         assert first is not None
         local_start = max(start_checkpoint, first)
@@ -309,15 +318,26 @@ class _Loader:
 
     def _recover(self) -> tuple[int, int]:
         """(recovery point, log end offset), after recovering what is not known to be flushed."""
+        if self.options.clean and len(self.segments):
+            self._check_clean_end()
         options = self.options
         if not options.clean:
             self._recover_unflushed()
         end = self._log_end_unless_below_start()
+        self.is_shortened |= end is None or end < options.recovery_point
         if end is None:
             self.segments.add(self._new_segment(options.log_start_offset))
             end = options.log_start_offset
             return min(options.recovery_point, end), end
         return (end if options.clean else min(options.recovery_point, end)), end
+
+    def _check_clean_end(self) -> None:
+        """A clean stop leaves the end at the recovery point. A shorter log may end in the middle of a batch."""
+        options = self.options
+        end = self.segments.active.read_next_offset()
+        if end < options.recovery_point:
+            logger.warning("%s: the log ends at %d, but was flushed up to %d", self.tp, end, options.recovery_point)
+            self.options = replace(options, clean=False)
 
     def _recover_unflushed(self) -> None:
         pending = self.segments.from_floor(self.options.recovery_point)
@@ -362,6 +382,7 @@ class _Loader:
         elif is_in_tail:
             self.cuts.cut_tail(segment, intact)
         else:
+            self.is_shortened = True
             self.cuts.drop_inside(segment, intact, next_base_offset)
         # Not synced: if it is lost or torn at another crash, this is done again.
         producers.take_snapshot(sync=False)

@@ -133,6 +133,8 @@ class LogMaintenance:
                 or (log.config.remote_storage_enable and log.log_start_offset > 0)
             }
             with self._writing(log_dir.path, log_dir.log_start_offsets):
+                for log in logs:
+                    log._store_start()
                 log_dir.log_start_offsets.write(offsets)
 
     @contextmanager

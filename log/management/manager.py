@@ -62,6 +62,9 @@ __all__ = ["LogManager", "LogManagerSettings"]
 class LogManager:
     """Creates, finds, cuts and deletes logs. Background work: `maintenance`; moves between directories: `moves`."""
 
+    on_clean_stop: Callable[[str, list[PartitionLog]], None] | None = None
+    """Gets the closed logs of a directory before its clean-shutdown marker is written. May raise `OSError`."""
+
     def __init__(
         self,
         log_dirs: Sequence[str],
@@ -91,6 +94,7 @@ class LogManager:
             on_io_error=lambda directory, message, error: self.report_failure(directory, f"{message}: {error}"),
             metrics=metrics,
         )
+        self.env._records_starts = True
         self._configs = TopicConfigs(topic_configs, default_config)
         self._producer_config = producer_config if producer_config is not None else ProducerStateConfig()
         self._metrics = LogMetrics(metrics)
@@ -110,7 +114,6 @@ class LogManager:
                 checkpoint_recovery_points=lambda path: self.maintenance.checkpoint_recovery_points(path),
             )
         self._failure_lock = Lock()
-        self._failed: set[str] = set()
         self._dirs = {path: LogDir(path) for path in _absolute(log_dirs)}
         self._live: dict[str, LogDir] = {}
         self._deletions = DeletionQueue(self.env, settings.file_delete_delay_ms)
@@ -238,6 +241,8 @@ class LogManager:
                 clean = self._close_logs(path)
                 self.maintenance.checkpoint(path)
                 if clean and (log_dir.had_clean_shutdown or log_dir.loading_finished):
+                    if self.on_clean_stop is not None:
+                        self.on_clean_stop(path, self._table.in_dir(path))
                     log_dir.write_clean_shutdown_marker()
             except (OSError, StorageError):
                 logger.exception("%s: could not be shut down cleanly; it will be recovered", path)
@@ -264,7 +269,7 @@ class LogManager:
 
     @property
     def live_log_dirs(self) -> list[str]:
-        failed = self._failed
+        failed = self.env._failed_dirs
         return [path for path in self._live if path not in failed]
 
     @property
@@ -280,9 +285,9 @@ class LogManager:
     def report_failure(self, directory: str, message: str) -> None:
         """A disk has failed; told once per directory. Called under any lock, so the work is done elsewhere."""
         with self._failure_lock:
-            if directory in self._failed or directory not in self._dirs:
+            if directory in self.env._failed_dirs or directory not in self._dirs:
                 return
-            self._failed = self._failed | {directory}
+            self.env._failed_dirs = self.env._failed_dirs | {directory}
         logger.error("taking log directory %s offline: %s", directory, message)
         if self._on_dir_failure is not None:
             self._on_dir_failure(directory)
@@ -296,7 +301,7 @@ class LogManager:
         """Take a directory offline: its logs are closed and forgotten. Returns the partitions that went with it."""
         path = os.path.abspath(directory)
         with self._failure_lock:
-            self._failed = self._failed | {path}
+            self.env._failed_dirs = self.env._failed_dirs | {path}
         gone = self._take_offline(path)
         for log in gone:
             if log.is_future:
@@ -393,28 +398,39 @@ class LogManager:
         """Live directories, the one with the fewest logs first."""
         return sorted(self.live_log_dirs, key=self._table.count_in)
 
-    def truncate_to(self, offsets: Mapping[TopicPartition, int], *, is_future: bool = False) -> None:
-        """Cut logs back, and write the recovery points of their directories. Unknown partitions are skipped."""
+    def truncate_to(
+        self, offsets: Mapping[TopicPartition, int], *, is_future: bool = False, salvages: bool = False
+    ) -> None:
+        """Cut logs back, and write the recovery points of their directories. Unknown partitions are skipped.
+
+        With `salvages`, what is cut is kept in `.salvaged` files.
+        """
         touched: set[str] = set()
         for tp, offset in offsets.items():
             log = self.get_log(tp, is_future)
             if log is None:
                 continue
             with self._cleaning_stopped(log, offset):
-                if cut_tail(log, offset):
+                if cut_tail(log, offset, salvages=salvages):
                     touched.add(log.parent_dir)
                     self._checkpoint_start(log)
         for path in touched:
             self.maintenance.checkpoint_recovery_points(path)
 
     def truncate_fully_and_start_at(
-        self, tp: TopicPartition, offset: int, *, is_future: bool = False, log_start_offset: int | None = None
+        self,
+        tp: TopicPartition,
+        offset: int,
+        *,
+        is_future: bool = False,
+        log_start_offset: int | None = None,
+        salvages: bool = False,
     ) -> None:
         """Empty a log and let it go on at `offset`."""
         log = self.get_log(tp, is_future)
         if log is not None:
             with self._cleaning_stopped(log, -1):
-                start_over(log, offset, log_start_offset)
+                start_over(log, offset, log_start_offset, salvages=salvages)
             self.maintenance.checkpoint_recovery_points(log.parent_dir)
             self._checkpoint_start(log)
 

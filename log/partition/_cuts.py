@@ -40,13 +40,14 @@ _recovery_logger = logging.getLogger("log.management.recovery")
 # ---- an open log
 
 
-def cut_tail(log: PartitionLog, offset: int) -> range:
+def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False) -> range:
     """Drop everything from `offset` on, with the whole batch that holds it. The range is empty if nothing changed.
 
-    1. Remove the later segments, newest first, and truncate the one that holds `offset`.
-    2. Remove the later producer snapshots, and write one at `offset`.
-    3. Sync the segment and the directory.
-    4. Drop the later leader epochs.
+    1. Lower a recorded start above `offset`. If it `salvages`, keep what goes in `.salvaged` files.
+    2. Remove the later segments, newest first, and truncate the one that holds `offset`.
+    3. Remove the later producer snapshots, and write one at `offset`.
+    4. Sync the segment and the directory.
+    5. Drop the later leader epochs.
 
     A crash leaves a prefix of the log. Below the first segment, the log starts over. Raises `ValueError` on a negative
     offset, and `StorageError`.
@@ -63,8 +64,14 @@ def cut_tail(log: PartitionLog, offset: int) -> range:
         segment = local.segments.floor(offset)
         if segment is None:
             # A tiered log cannot end among remote segments. Empty, it is rebuilt from them by its next fetch.
-            return _start_over(log, min(offset, log.log_start_offset) if log.config.remote_storage_enable else offset)
+            start = min(offset, log.log_start_offset) if log.config.remote_storage_enable else offset
+            return _start_over(log, start, salvages=salvages)
         first_batch = segment.translate_offset(offset)
+        _lower_recorded_start(log, offset)
+        if salvages:
+            if first_batch is not None:
+                salvage_tail(segment.records, first_batch.position)
+            _salvage(log, local.segments.from_floor(offset)[1:])
         discard_snapshots_of(log, local.truncate_to(offset))
         log.log_start_offset = min(offset, log.log_start_offset)
         rebuild_producer_state(log.producers, local.segments, log.log_start_offset, offset, log.env.clock.wall_ms())
@@ -84,11 +91,11 @@ def keep_gap(log: PartitionLog) -> None:
     log.gap_offset = None
 
 
-def start_over(log: PartitionLog, offset: int, log_start_offset: int | None = None) -> range:
+def start_over(log: PartitionLog, offset: int, log_start_offset: int | None = None, *, salvages: bool = False) -> range:
     """Drop everything and go on with an empty segment at `offset`. Raises `StorageError`.
 
-    1. A tiered log stores a start that is right at every later step.
-    2. Remove the segments, newest first, and then the producer snapshots.
+    1. Lower a recorded start above the new one. A tiered log stores a start that is right at every later step.
+    2. Remove the segments, newest first, and then the producer snapshots. If it `salvages`, it keeps the segments.
     3. After remote segments: sync that, then store their leader epochs, their producers and the log start offset.
     4. Create the new segment, and sync it and the directory.
     5. Otherwise: drop the leader epochs and the stored start.
@@ -98,7 +105,7 @@ def start_over(log: PartitionLog, offset: int, log_start_offset: int | None = No
     `offset`.
     """
     with log.io(f"truncating {log.topic_partition} fully to {offset}"), log.lock, log.files_lock:
-        return _start_over(log, offset, log_start_offset)
+        return _start_over(log, offset, log_start_offset, salvages=salvages)
 
 
 def start_after_remote(
@@ -130,11 +137,17 @@ class _RemoteState(NamedTuple):
 
 
 def _start_over(
-    log: PartitionLog, offset: int, log_start_offset: int | None = None, remote: _RemoteState | None = None
+    log: PartitionLog,
+    offset: int,
+    log_start_offset: int | None = None,
+    remote: _RemoteState | None = None,
+    *,
+    salvages: bool = False,
 ) -> range:
     tp, local, is_tiered = log.topic_partition, log.local, log.config.remote_storage_enable
     start = offset if log_start_offset is None else log_start_offset
     given_up = range(min(offset, log.local_log_start_offset), log.log_end_offset)
+    _lower_recorded_start(log, start)
     if remote is not None:
         logger.info("%s: continuing at offset %d after remote segments from %d on", tp, offset, start)
         sync_start(log, min(start, log.log_start_offset))
@@ -142,6 +155,8 @@ def _start_over(
         logger.info("%s: truncating fully and starting at %d", tp, offset)
         if is_tiered:  # after a crash, the offsets between an older start and the new segment would count as uploaded
             _write_start(log.directory, max(start, log.log_start_offset))
+    if salvages:
+        _salvage(log, list(local.segments))
     local._remove_all_files(f"full truncation to {offset}")
     log.producers.truncate_fully_and_start_at(offset)
     if remote is not None:
@@ -166,6 +181,19 @@ def _start_over(
     log.update_high_watermark(local.end)
     log.update_first_unstable_offset()
     return given_up
+
+
+def _lower_recorded_start(log: PartitionLog, offset: int) -> None:
+    """The offsets from there on get new records, which nothing has asked to delete."""
+    if offset < log.recorded_start:
+        log.recorded_start = offset
+        log._store_start()
+
+
+def _salvage(log: PartitionLog, segments: Sequence[LogSegment]) -> None:
+    for segment in reversed(segments):
+        salvage_segment(segment.records)
+    fsync_directory(log.directory)
 
 
 def _sync_end(log: PartitionLog) -> None:

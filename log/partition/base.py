@@ -40,8 +40,10 @@ class LogBase:
         "_first_unstable",
         "_high_watermark",
         "_kind",
+        "_stored_start",
         "env",
         "gap_offset",
+        "is_shortened",
         "leader_epoch_cache",
         "local",
         "lock",
@@ -50,6 +52,7 @@ class LogBase:
         "name_is_durable",
         "offline",
         "producers",
+        "recorded_start",
         "topic_id",
     )
 
@@ -66,6 +69,12 @@ class LogBase:
         self.env = local.env
         self.lock = RLock()
         self.log_start_offset = log_start_offset
+        self.recorded_start = log_start_offset
+        """Where retention or DeleteRecords has moved the start. Records are deleted only below this offset, here and on
+        followers. The log start offset is higher if it comes from the first segment or from Kafka's checkpoint."""
+        self._stored_start = log_start_offset
+        self.is_shortened = False
+        """Whether loading found that records which had been flushed are gone."""
         self.leader_epoch_cache = epochs
         self.producers = producers
         self.topic_id = topic_id
@@ -174,6 +183,11 @@ class LogBase:
     @property
     def is_deleting(self) -> bool:
         return self._kind is DirectoryKind.DELETE
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether its log directory has failed. It goes offline a little later."""
+        return self.offline or self.parent_dir in self.env._failed_dirs
 
     @property
     def is_stray(self) -> bool:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from odradek.log.errors import (
     InconsistentTopicIdError,
 )
-from odradek.log.files.checkpoint import fsync_directory
+from odradek.log.files.checkpoint import _write_recorded_start, fsync_directory
 from odradek.log.files.names import parse_dir_name
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.log.partition.base import LogBase
@@ -53,6 +53,18 @@ class LogDurability(LogBase):
         with self.io("writing leader epochs"), self.files_lock:
             if not self.offline:
                 write()
+
+    # ---- recorded start
+
+    def _store_start(self) -> None:
+        """Make `recorded_start` durable: before segments below it go, and before Kafka's checkpoint has it."""
+        if self._stored_start == self.recorded_start or not self.env._records_starts:
+            return
+        with self.io("recording the log start offset"), self.files_lock:
+            start = self.recorded_start
+            if not self.offline and self._stored_start != start:
+                _write_recorded_start(self.directory, start)
+                self._stored_start = start
 
     # ---- topic id
 

@@ -59,6 +59,11 @@ class LogEnvironment:
         self.writes = BackgroundWrites(scheduler)
         self.bound = bound if bound is not None else OpenFileBound(DEFAULT_OPEN_FILES)
         self.on_io_error = on_io_error
+        self._failed_dirs: frozenset[str] = frozenset()
+        """Lock-free: replaced as a whole."""
+        self._records_starts = False
+        """True for a broker, whose logs get their start from a checkpoint without a checksum. Anybody else who opens a
+        log vouches for the start that they pass."""
         self.flush_times = metrics.histogram("kafka.log", "LogFlushStats", "LogFlushRateAndTimeMs")
         self.chance = chance
         self.faults = News(clock)

@@ -140,7 +140,7 @@ class LogOffsets(LogBase):
     # ---- log start offset
 
     def maybe_increment_log_start_offset(self, offset: int, reason: str) -> bool:
-        """Raise the log start offset to `offset`; False if it is there already.
+        """For retention and DeleteRecords: raise the log start offset to `offset`; False if it is there already.
 
         Raises `OffsetOutOfRangeError` if `offset` is above the high watermark.
         """
@@ -150,6 +150,7 @@ class LogOffsets(LogBase):
                     f"{self.topic_partition}: cannot raise the log start offset to {offset}, above the high "
                     f"watermark {self.high_watermark}"
                 )
+            self.recorded_start = max(self.recorded_start, offset)
             if offset <= self.log_start_offset:
                 return False
             logger.info("%s: log start offset increased to %d: %s", self.topic_partition, offset, reason)
@@ -160,9 +161,22 @@ class LogOffsets(LogBase):
             self.update_first_unstable_offset()
             return True
 
+    def lower_unrecorded_start(self, offset: int) -> None:
+        """Another replica starts at `offset`: serve again what the segments still have from there on."""
+        with self.lock:
+            offset = max(offset, self.recorded_start, self.local.segments.first_base_offset or 0)
+            if offset < self.log_start_offset:
+                logger.warning(
+                    "%s: log start offset decreased from %d to %d: nothing shows that these records were deleted",
+                    self.topic_partition, self.log_start_offset, offset,
+                )  # fmt: skip
+                self.log_start_offset = offset
+                self.update_first_unstable_offset()
+
     def set_log_start_offset(self, offset: int) -> None:
         """Set the log start offset; high watermark and recovery point come up to it."""
         self.log_start_offset = offset
+        self.recorded_start = min(self.recorded_start, offset)
         if self.high_watermark < offset:
             self.update_high_watermark(offset)
         if self.local.recovery_point < offset:

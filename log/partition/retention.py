@@ -51,7 +51,7 @@ def _expire(log: PartitionLog, config: LogConfig, rule: Callable[[], Breach], re
 
 
 def _below_log_start(log: PartitionLog) -> Breach:
-    return lambda _, following: following is not None and following.base_offset <= log.log_start_offset
+    return lambda _, following: following is not None and following.base_offset <= log.recorded_start
 
 
 def _below_synced_start(log: PartitionLog) -> Breach:
@@ -131,6 +131,7 @@ def delete_oldest(
             advance(first_kept.base_offset)
             segments.remove_below(first_kept.base_offset)
             snapshots = log.producers.forget_snapshots(segment.base_offset for segment in doomed)
+        log._store_start()
         # There may be thousands of files to rename, so appends go on meanwhile.
         log.local.remove_and_delete(doomed, asynchronously=True, reason=reason)
         discard_snapshots(log, snapshots)

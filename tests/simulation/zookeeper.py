@@ -153,7 +153,7 @@ def _write(op: WriteOp) -> tuple[int, Any]:
 
 def _stat(stat: records.Stat) -> ops.Stat:
     owner, cversion = stat.ephemeral_owner, stat.cversion
-    return ops.Stat(stat.czxid, stat.mzxid, stat.ctime, stat.version, owner, cversion, stat.pzxid)
+    return ops.Stat(stat.czxid, stat.mzxid, stat.ctime, stat.version, owner, cversion, stat.pzxid, stat.num_children)
 
 
 def _response(answer: records.Answer, request: Request) -> Response:

@@ -12,10 +12,12 @@ from __future__ import annotations
 import logging
 import threading
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 from odradek.broker.config.versions import MetadataVersion
+from odradek.broker.replication.follower._cuts import FollowerCuts
 from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState, ReplicaState
 from odradek.broker.replication.follower.fetch_states import FetchStates, Wanted
@@ -41,6 +43,7 @@ logger = logging.getLogger("broker.replication.follower.fetcher")
 
 LATEST, EARLIEST = -1, -2
 SHUTDOWN_MS = 30_000
+_COMPARING_START = ReplicaState._COMPARING_START
 
 
 class FailedPartitions:
@@ -74,6 +77,8 @@ class FollowerSide:
     version: MetadataVersion
     on_high_watermark: Callable[[TopicPartition], object]
     rebuilds: Rebuilds | None = None
+    report: Callable[[Partition], None] = lambda partition: None
+    on_set_aside: Callable[[int], None] = lambda offsets: None
 
 
 class ReplicaFetcher:
@@ -100,6 +105,7 @@ class ReplicaFetcher:
         self._version = side.version
         self._on_high_watermark = side.on_high_watermark
         self._rebuilds = side.rebuilds
+        self._cuts = FollowerCuts(leader, side.report, side.on_set_aside)
         self._rebuilt: deque[tuple[TopicPartition, int, Finish]] = deque()  # lock-free: single appends and pops
         self._failed = failed
         self._clock = clock
@@ -159,18 +165,23 @@ class ReplicaFetcher:
                     continue
                 log = self._partitions.get_log(tp)
                 latest = None if log is None else log.latest_epoch
-                fetching = self._truncates_on_fetch and latest is not None
+                is_guessed = log is not None and log.recorded_start < log.log_start_offset
                 self._states[tp] = PartitionFetchState(
                     initial.topic_id,
                     initial.init_offset,
                     None,
                     initial.current_leader_epoch,
                     0,
-                    ReplicaState.FETCHING if fetching else ReplicaState.TRUNCATING,
+                    ReplicaState._COMPARING_START if is_guessed else self._first_state(latest),
                     -1 if latest is None else latest,
                 )
                 self._lags.add(tp)
         self._worker.wake()
+
+    def _first_state(self, latest_epoch: int | None) -> ReplicaState:
+        return (
+            ReplicaState.FETCHING if self._truncates_on_fetch and latest_epoch is not None else ReplicaState.TRUNCATING
+        )
 
     def remove(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, PartitionFetchState]:
         """Give partitions up; their state as it was."""
@@ -205,9 +216,12 @@ class ReplicaFetcher:
     def _truncate(self) -> None:
         now = self._clock.monotonic_ms()
         asked: dict[TopicPartition, tuple[int, int]] = {}
+        guessed: dict[TopicPartition, int] = {}
         with self._lock:
             for tp, state in self._wanted.unsettled():
                 if not state.is_truncating(now):
+                    if state.state is _COMPARING_START and not state.is_delayed(now):
+                        guessed[tp] = state.current_leader_epoch
                     continue
                 log = self._partitions.get_log(tp)
                 latest = None if log is None else log.latest_epoch
@@ -215,6 +229,8 @@ class ReplicaFetcher:
                     asked[tp] = (state.current_leader_epoch, latest)
                 else:
                     self._truncate_one(tp, state, EpochEndOffset(-1, -1))
+        if guessed:
+            self._compare_starts(guessed)
         if not asked:
             return
         answers: Mapping[TopicPartition, EpochEndOffset | ErrorCode]
@@ -235,23 +251,48 @@ class ReplicaFetcher:
                 else:
                     self._delay(tp)
 
-    def _truncate_one(self, tp: TopicPartition, state: PartitionFetchState, leader: EpochEndOffset) -> None:
+    def _compare_starts(self, asked: Mapping[TopicPartition, int]) -> None:
+        answers: Mapping[TopicPartition, int | ErrorCode] = {}
+        try:
+            answers = self._leader._offsets(asked, EARLIEST)
+        except (OSError, ApiError, ProtocolError) as error:
+            self._log_failure("listing offsets", error)
+        with self._lock:
+            for tp, epoch in asked.items():
+                state, answer = self._states.get(tp), answers.get(tp, ErrorCode.NETWORK_EXCEPTION)
+                if state is not None and state.current_leader_epoch == epoch:
+                    with self._asking_leader(tp, epoch):
+                        if isinstance(answer, ErrorCode):
+                            raise ApiError(answer)
+                        self._restore_front(tp, state, answer)
+        self._worker.wake()
+
+    def _restore_front(self, tp: TopicPartition, state: PartitionFetchState, leader_start: int) -> None:
+        partition, log = self._partition(tp)
+        if partition is None or log is None:
+            self._mark_failed(tp)
+            return
+        truncations = partition.truncations
+        if not self._cuts.restore_front(partition, log, leader_start):
+            self._delay(tp)
+        elif partition.truncations != truncations:
+            self._restart_at(tp, state, partition.log or log, leader_start, lag=1)
+        else:
+            self._states.put_last(tp, state.with_(state=self._first_state(log.latest_epoch)))
+
+    def _truncate_one(
+        self, tp: TopicPartition, state: PartitionFetchState, leader: EpochEndOffset, leader_high_watermark: int = -1
+    ) -> None:
         partition, log = self._partition(tp)
         if partition is None or log is None:
             self._mark_failed(tp)
             return
         target = truncation_target(log, state.fetch_offset, leader)
-        try:
-            if target.offset < log.high_watermark:
-                logger.warning(
-                    "%s: truncating to %d, below the high watermark %d", tp, target.offset, log.high_watermark
-                )
-            if target.offset < log.log_end_offset:
-                logger.info("%s: truncating from %d to %d", tp, log.log_end_offset, target.offset)
-            partition.truncate_to(target.offset)
-        except (LogError, OSError) as error:
-            logger.error("%s: truncation failed", tp, exc_info=error)
-            self._mark_failed(tp)
+        is_cut = False
+        with self._asking_leader(tp, state.current_leader_epoch):
+            is_cut = self._cuts.truncate(partition, log, target.offset, leader_high_watermark)
+        if not is_cut:
+            self._delay(tp)
             return
         done = target.completed or self._truncates_on_fetch
         log = partition.log or log
@@ -336,13 +377,15 @@ class ReplicaFetcher:
         if not answer.error_code:
             diverging = answer.diverging_epoch
             if diverging.epoch >= 0:
-                self._truncate_one(tp, state, EpochEndOffset(diverging.epoch, diverging.end_offset))
+                self._truncate_one(
+                    tp, state, EpochEndOffset(diverging.epoch, diverging.end_offset), answer.high_watermark
+                )
             else:
                 self._append(tp, answer, state)
             return
         error = ErrorCode.of(answer.error_code)
         if error is ErrorCode.OFFSET_OUT_OF_RANGE:
-            self._on_out_of_range(tp, state)
+            self._on_out_of_range(tp, state, answer.log_start_offset)
         elif error is ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE and self._rebuilds is not None:
             self._begin_rebuild(tp, state, self._rebuilds, answer.high_watermark)
         elif error is ErrorCode.FENCED_LEADER_EPOCH:
@@ -379,7 +422,7 @@ class ReplicaFetcher:
             log = partition.log or log
             before = log.high_watermark
             after = log.update_high_watermark(answer.high_watermark) if answer.high_watermark != before else before
-            if answer.log_start_offset > log.log_start_offset:
+            if answer.log_start_offset > log.recorded_start:
                 log.maybe_increment_log_start_offset(answer.log_start_offset, "leader offset increment")
         if after != before:
             self._moved_high_watermarks.append(tp)
@@ -388,37 +431,40 @@ class ReplicaFetcher:
             tp, PartitionFetchState(state.topic_id, next_offset, lag, state.current_leader_epoch, 0, state.state, epoch)
         )
 
-    def _on_out_of_range(self, tp: TopicPartition, state: PartitionFetchState) -> None:
+    def _on_out_of_range(self, tp: TopicPartition, state: PartitionFetchState, recorded_start: int) -> None:
         """The leader does not have our offset: unclean leader, or its log start has moved past us."""
         partition, log = self._partition(tp)
         if partition is None or log is None:
             self._mark_failed(tp)
             return
         epoch = state.current_leader_epoch
-        try:
+        with self._asking_leader(tp, epoch):
             leader_end = self._leader.offset(tp, LATEST, epoch)
             if leader_end < log.log_end_offset:
+                end = log.log_end_offset
+                if not self._cuts.truncate(partition, log, leader_end, -1):
+                    self._delay(tp)
+                    return
                 logger.warning(
-                    "%s: the leader's log end offset %d is below this replica's log end offset %d",
-                    tp,
-                    leader_end,
-                    log.log_end_offset,
+                    "%s: the leader's log end offset %d is below this replica's log end offset %d", tp, leader_end, end
                 )
-                partition.truncate_to(leader_end)
                 log = partition.log or log
                 self._restart_at(tp, state, log, log.log_end_offset, lag=leader_end - log.log_end_offset)
                 return
             leader_start = self._leader.offset(tp, EARLIEST, epoch)
             offset = max(leader_start, log.log_end_offset)
             if leader_start > log.log_end_offset:
-                logger.warning(
-                    "%s: the leader's log start offset %d is above this replica's log end offset %d",
-                    tp,
-                    leader_start,
-                    log.log_end_offset,
-                )
-                partition.truncate_fully_and_start_at(leader_start)
+                self._cuts.start_over(partition, log, leader_start, recorded_start)
             self._restart_at(tp, state, partition.log or log, offset, lag=max(0, leader_end - offset))
+
+    @contextmanager
+    def _asking_leader(self, tp: TopicPartition, epoch: int) -> Iterator[None]:
+        """For work that asks the leader and cuts the log. It is tried again unless it is fenced or the log fails."""
+        try:
+            yield
+        except LogError as error:
+            logger.error("%s: truncation failed", tp, exc_info=error)
+            self._mark_failed(tp)
         except ApiError as error:
             if error.code is ErrorCode.FENCED_LEADER_EPOCH:
                 self._on_fenced(tp, epoch)

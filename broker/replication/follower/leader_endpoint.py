@@ -40,6 +40,10 @@ class LeaderEndpoint(Protocol):
         """The leader's log end (-1), log start (-2) or local log start (-4); raises the partition's error."""
         ...
 
+    def _offsets(self, asked: Mapping[TopicPartition, int], timestamp: int) -> dict[TopicPartition, int | ErrorCode]:
+        """`offset` for many partitions, each with its current leader epoch."""
+        ...
+
     def epoch_end_offsets(
         self, asked: Mapping[TopicPartition, tuple[int, int]]
     ) -> dict[TopicPartition, EpochEndOffset | ErrorCode]:
@@ -131,17 +135,28 @@ class RemoteLeader:
         return answers
 
     def offset(self, tp: TopicPartition, timestamp: int, current_leader_epoch: int) -> int:
-        partition = ListOffsetsPartition(
-            partition_index=tp.partition, current_leader_epoch=current_leader_epoch, timestamp=timestamp
-        )
-        request = ListOffsetsRequest(
-            replica_id=self._broker_id, topics=[ListOffsetsTopic(name=tp.topic, partitions=[partition])]
-        )
+        answer = self._offsets({tp: current_leader_epoch}, timestamp)[tp]
+        if isinstance(answer, ErrorCode):
+            raise ApiError(answer)
+        return answer
+
+    def _offsets(self, asked: Mapping[TopicPartition, int], timestamp: int) -> dict[TopicPartition, int | ErrorCode]:
+        topics: dict[str, ListOffsetsTopic] = {}
+        for tp, epoch in asked.items():
+            topics.setdefault(tp.topic, ListOffsetsTopic(name=tp.topic)).partitions.append(
+                ListOffsetsPartition(partition_index=tp.partition, current_leader_epoch=epoch, timestamp=timestamp)
+            )
         version = self._version.list_offsets_request_version
-        answer = self._call(request, version).topics[0].partitions[0]
-        if answer.error_code != ErrorCode.NONE:
-            raise ApiError(ErrorCode.of(answer.error_code))
-        return int(answer.offset if version >= 1 else answer.old_style_offsets[0])
+        response = self._call(ListOffsetsRequest(replica_id=self._broker_id, topics=list(topics.values())), version)
+        return {
+            TopicPartition(topic.name, each.partition_index): (
+                ErrorCode.of(each.error_code)
+                if each.error_code
+                else int(each.offset if version >= 1 else next(iter(each.old_style_offsets), -1))
+            )
+            for topic in response.topics
+            for each in topic.partitions
+        }
 
     def epoch_end_offsets(
         self, asked: Mapping[TopicPartition, tuple[int, int]]

@@ -15,6 +15,7 @@ from typing import Protocol
 
 from odradek.broker.replication.isr.state import LeaderAndIsr, LeaderRecoveryState
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Guidance, Reports, TopicMinIsr, carried, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.alter_partition import (
@@ -117,9 +118,13 @@ class AlterPartitionManager:
             if topic is None:
                 topic = topics[key] = TopicDataRequest(topic_name=tp.topic, topic_id=item.topic_id)
             topic.partitions.append(partition_data(tp.partition, item.proposal, version))
-        return AlterPartitionRequest(
-            broker_id=self._broker_id, broker_epoch=self._broker_epoch(), topics=list(topics.values())
-        )
+        epoch = self._broker_epoch()
+        request = AlterPartitionRequest(broker_id=self._broker_id, broker_epoch=epoch, topics=list(topics.values()))
+        min_isrs = {tp.topic: item.proposal._min_isr for tp, item in items.items() if item.proposal._min_isr}
+        if min_isrs:
+            told = [TopicMinIsr(topic=topic, min_isr=count) for topic, count in min_isrs.items()]
+            request.unknown_tags = tags_of(Reports(broker_epoch=epoch, topics=told))
+        return request
 
     def _on_response(self, sent: dict[TopicPartition, _Item], response: AlterPartitionResponse) -> None:
         settled: list[tuple[AlterPartitionCallback, LeaderAndIsr | ErrorCode]] = []
@@ -167,12 +172,14 @@ class AlterPartitionManager:
                 except ValueError as error:
                     logger.error("%s: invalid AlterPartition response, retrying: %s", tp, error)
                     continue
+                guidance = carried(partition, Guidance)
                 answers[tp] = LeaderAndIsr(
                     partition.leader_id,
                     partition.leader_epoch,
                     tuple(partition.isr),
                     recovery_state,
                     partition.partition_epoch,
+                    _has_eligible=guidance is not None and guidance.has_eligible,
                 )
         return answers
 

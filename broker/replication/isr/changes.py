@@ -95,6 +95,43 @@ def maybe_shrink_isr(partition: Partition) -> None:
     _submit(partition, pending)
 
 
+def _release_eligible(partition: Partition) -> None:
+    """With enough replicas in sync, propose the same ISR: the controller then drops the eligible leader replicas.
+
+    That happens after `min.insync.replicas` was lowered, or under a new controller that did not know it yet.
+    """
+    if not partition._completeness.has_eligible:
+        return
+    with partition.lock:
+        if partition.leader_log() is None or partition.is_under_min_isr:
+            return
+        pending = propose(partition, IsrEvent.LAGGED, partition.isr_state.isr)
+    if pending is not None:
+        _submit(partition, pending)
+
+
+def _check_front(partition: Partition) -> None:
+    """A leader whose log start is not recorded yields to an ISR member that has earlier records."""
+    log = partition.leader_log()
+    if log is None or log.recorded_start == log.log_start_offset:
+        return
+    with partition.lock:
+        members = (each for broker, each in partition.remote_replicas.items() if broker in partition.isr_state.isr)
+        start = min((each.log_start_offset for each in members if each.log_start_offset >= 0), default=None)
+        if start is None or partition.leader_log() is not log:
+            return
+        log.lower_unrecorded_start(start)
+        own = partition._completeness
+        if max(start, log.recorded_start) >= log.log_start_offset or not own.guidance.is_guarded:
+            return
+        own.lose()
+    logger.error(
+        "%s: the records from offset %d to %d are missing here; resigning as leader",
+        partition.topic_partition, start, log.log_start_offset - 1,
+    )  # fmt: skip
+    partition.environment.report(partition)
+
+
 def _out_of_sync(partition: Partition, log: PartitionLog) -> set[int]:
     environment = partition.environment
     now = environment.clock.wall_ms()
@@ -112,7 +149,8 @@ def _out_of_sync(partition: Partition, log: PartitionLog) -> set[int]:
 def propose(
     partition: Partition, event: IsrEvent, isr: tuple[int, ...], joins: tuple[int, int] | None = None
 ) -> IsrState | None:
-    """Under the partition's lock: what is to be submitted now; None if another change is in flight.
+    """Under the partition's lock: what is to be submitted now; None if another change is in flight, or if the log's
+    directory has failed: the followers then lag because of this broker, and are the ones that have the records.
 
     Only a leader proposes, and it takes in nobody that has no replica here. What the controller has told is not
     asserted: a member without replica may come from it, and be dropped.
@@ -122,8 +160,12 @@ def propose(
     new = set(isr).difference(partition.isr_state.isr)
     assert new <= set(partition.assignment), f"{name}: {isr} has members with no replica here"
     assert local in isr, f"{name}: {isr} does not include the leader"
+    log = partition.log
+    if log is None or log.has_failed:
+        return None
+    min_isr = log.config.min_insync_replicas if partition._completeness.guidance.is_guarded else None
     proposal = LeaderAndIsr(
-        local, partition.leader_epoch, isr, LeaderRecoveryState.RECOVERED, partition.partition_epoch, joins
+        local, partition.leader_epoch, isr, LeaderRecoveryState.RECOVERED, partition.partition_epoch, joins, min_isr
     )
     return None if partition.take(event, proposal) is IsrEffect.NOTHING else partition.isr_state
 
@@ -153,6 +195,9 @@ def _on_answer(partition: Partition, pending: IsrState, answer: LeaderAndIsr | E
     elif effect is not IsrEffect.NOTHING:
         # A member that was dropped or refused is waited for no longer, and the others may have everything already.
         partition.recheck_high_watermark()
+    if effect is IsrEffect.COMMIT:
+        _release_eligible(partition)
+        _check_front(partition)
 
 
 # -- what an answer leads to beyond the state, under the partition's lock ----------------------------------------------
@@ -165,8 +210,10 @@ def _ignore(partition: Partition, _: IsrState, answer: LeaderAndIsr | ErrorCode)
 def _commit(partition: Partition, pending: IsrState, answer: LeaderAndIsr | ErrorCode) -> None:
     assert isinstance(answer, LeaderAndIsr)
     partition.partition_epoch = answer.partition_epoch
+    partition._completeness.has_eligible = answer._has_eligible
     meters = partition.environment.isr_meters
-    (meters.expands if isinstance(pending, PendingExpandIsr) else meters.shrinks).mark()
+    if len(answer.isr) != len(pending.isr):
+        (meters.expands if isinstance(pending, PendingExpandIsr) else meters.shrinks).mark()
     logger.info(
         "%s: ISR is %s, partition epoch %d", partition.topic_partition, list(answer.isr), answer.partition_epoch
     )

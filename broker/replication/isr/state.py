@@ -14,7 +14,7 @@ tests look at the committed one. `machine.py` says what leads from one phase to 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum, IntEnum, auto
 from functools import lru_cache
 from typing import ClassVar
@@ -45,6 +45,10 @@ class LeaderAndIsr:
     joins: tuple[int, int] | None = None
     """Of a proposal: who is to join the ISR, and in which broker epoch it had what it needs for that (KIP-903), -1 if
     that is not known. None if nobody joins."""
+    _min_isr: int | None = field(default=None, compare=False, repr=False)
+    """Of a proposal to a controller that keeps eligible leader replicas: the leader's `min.insync.replicas`."""
+    _has_eligible: bool = field(default=False, compare=False, repr=False)
+    """Of a response: the partition has eligible leader replicas."""
 
 
 @lru_cache(maxsize=1024)

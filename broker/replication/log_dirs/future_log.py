@@ -172,8 +172,11 @@ def _read(log: PartitionLog, offset: int, max_bytes: int) -> bytes:
 
 def _append(partition: Partition, current: PartitionLog, future: PartitionLog, data: bytes) -> None:
     if data:
-        partition.append_as_follower(data, source_start=current.log_start_offset, is_future=True)
+        partition.append_as_follower(data, source_start=current.recorded_start, is_future=True)
     if future.high_watermark != current.high_watermark:
         future.update_high_watermark(current.high_watermark)
-    if current.log_start_offset > future.log_start_offset and current.log_start_offset <= future.high_watermark:
-        future.maybe_increment_log_start_offset(current.log_start_offset, "following the current log's start offset")
+    if future.recorded_start < current.recorded_start <= future.high_watermark:
+        future.maybe_increment_log_start_offset(current.recorded_start, "following the current log's start offset")
+    if future.log_start_offset < current.log_start_offset <= future.high_watermark:
+        with future.lock:
+            future.set_log_start_offset(current.log_start_offset)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Mapping
 from functools import lru_cache
 
@@ -42,6 +43,10 @@ class Znodes:
         """Since when (ns) who has led, by the path of the state."""
         self.topic_ids: dict[str, list[bytes]] = {}
         """By name, the id of each topic that has had it."""
+        self.has_losses = False
+        """Whether a broker may lose flushed data. Then a partition without a leader may elect any replica."""
+        self._eligible: dict[str, list[int]] = {}
+        """By the path of the state. They are written after it, in the same transaction."""
         self._assignments: dict[str, Mapping[int, ReplicaAssignment]] = {}
 
     def check(self) -> None:
@@ -59,6 +64,9 @@ class Znodes:
                 self._controller_epoch = epoch
             elif op.path.rpartition("/")[0] == paths.TOPICS:
                 self._check_assignment(op)
+            elif op.path.endswith("/state/eligible"):
+                stored = [] if isinstance(op, Delete) else json.loads(op.data)["eligible"]
+                self._eligible[op.path.removesuffix("/eligible")] = stored
             elif op.path.endswith("/state"):
                 if isinstance(op, Delete):
                     self.states.pop(op.path, None)
@@ -105,12 +113,15 @@ class Znodes:
             return
         if state.leader_epoch < before.leader_epoch:
             broken(Invariant.LEADER_EPOCH, "the leader's epoch went back")
+        in_sync = set(before.isr)
+        if before.leader == -1 and (self.has_losses or state.leader in self._eligible.get(path, ())):
+            in_sync.add(state.leader)
         if state.leader not in (before.leader, -1):
-            if state.leader not in before.isr:
+            if state.leader not in in_sync:
                 broken(Invariant.CLEAN_ELECTION, "a leader was elected that was not in sync")
             if state.leader_epoch == before.leader_epoch:
                 broken(Invariant.LEADER_EPOCH, "a new leader leads in the epoch of another")
-        if state.leader_epoch > before.leader_epoch and not set(state.isr) <= set(before.isr):
+        if state.leader_epoch > before.leader_epoch and not set(state.isr) <= in_sync:
             broken(Invariant.CLEAN_ELECTION, "an election made somebody a member of the ISR")
         changed_by_leader = state.leader_epoch == before.leader_epoch and set(state.isr) != set(before.isr)
         if changed_by_leader and not self._control.was_proposed(partition_of(path)[1], state):

@@ -1,0 +1,64 @@
+"""Whether a replica can vouch for its log, and what the controller has said about that.
+
+A doubt begins at a start that cannot show the log to be that of the last clean stop, or when the replica gives up
+records. It ends when the replica has left the ISR and joined it again, or has been elected in spite of it.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from odradek.network.protocol._replica_tags import Doubt, Guidance
+
+GUARDED = Guidance()
+UNGUARDED = Guidance(is_guarded=False)
+"""Under Kafka's controller or an earlier release's, beside their replicas, or as the only replica."""
+
+
+class Dispute(NamedTuple):
+    """`leader` lacks committed records that this replica has from `offset` on."""
+
+    leader: int
+    offset: int
+
+
+class Completeness:
+    """Of one partition. Guarded by the partition's lock."""
+
+    __slots__ = ("dispute", "doubt", "guidance", "has_eligible", "is_listed", "led_from", "led_up_to", "was_out")
+
+    def __init__(self) -> None:
+        self.doubt = Doubt.NONE
+        self.guidance = UNGUARDED
+        self.is_listed = False
+        """Whether the ISR had this replica when the controller last told."""
+        self.was_out = False
+        """Whether it has been outside the ISR since the doubt began."""
+        self.has_eligible = False
+        """Of a leader: replicas outside the ISR count as complete, so the high watermark must not move."""
+        self.dispute: Dispute | None = None
+        self.led_from = 0
+        """Of a leader: its log end offset when it took over. An earlier leader may have committed all below it."""
+        self.led_up_to = -1
+        """Of the last leader of a partition that has none: what it may have committed."""
+
+    def note_isr(self, *, is_listed: bool) -> None:
+        """From LeaderAndIsr; and from UpdateMetadata, which alone tells a follower that it has joined."""
+        self.is_listed = is_listed
+        if not is_listed:
+            self.was_out = True
+        elif self.was_out:
+            self.doubt, self.was_out = Doubt.NONE, False
+
+    def lose(self) -> None:
+        """The replica lacks records, or is about to give some up."""
+        self.doubt, self.was_out = Doubt.LOST, not self.is_listed
+
+    @property
+    def resigns(self) -> bool:
+        """Whether the controller counts on this replica, and must not."""
+        return self.doubt is not Doubt.NONE and self.is_listed and self.guidance.is_guarded
+
+    @property
+    def may_lead(self) -> bool:
+        return self.doubt is Doubt.NONE or self.guidance.is_chosen or not self.guidance.is_guarded

@@ -1,0 +1,105 @@
+"""What this broker tells the controller about its replicas: in responses to LeaderAndIsr, and when it cannot wait."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable
+
+from odradek.broker.replication.isr.alter_partition import Channel
+from odradek.broker.replication.partition import Partition
+from odradek.log.errors import LogError
+from odradek.log.files.file_records import parse_batch
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.batch import RecordBatch
+from odradek.network.protocol._replica_tags import Doubt, Report, Reports, TopicMinIsr, tags_of
+from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.messages.alter_partition import AlterPartitionRequest
+
+
+def reports_of(broker_epoch: int, asked: Iterable[tuple[Partition, int]]) -> Reports:
+    """For partitions, each with the leader epoch that the controller knows. A healthy one needs no report."""
+    reports, min_isrs = Reports(broker_epoch=broker_epoch), {}
+    for partition, leader_epoch in asked:
+        log, own = partition.log, partition._completeness
+        if log is not None:
+            min_isrs[partition.topic_partition.topic] = log.config.min_insync_replicas
+        is_leaderless = partition.leader_id is None or partition.leader_id < 0
+        if is_leaderless or own.dispute is not None or own.resigns or (own.doubt and own.guidance.has_eligible):
+            with partition.lock:
+                reports.replicas.append(_report(partition, leader_epoch))
+    reports.topics = [TopicMinIsr(topic=topic, min_isr=count) for topic, count in min_isrs.items()]
+    return reports
+
+
+def _report(partition: Partition, leader_epoch: int) -> Report:
+    log, own, (topic, number) = partition.log, partition._completeness, partition.topic_partition
+    report = Report(topic=topic, partition=number, leader_epoch=leader_epoch, doubt=Doubt.LOST, resigns=own.resigns)
+    if log is None:
+        return report
+    end = log.log_end_offset
+    if log.gap_offset is not None and log.gap_offset >= partition._first_dirty_offset(log):
+        end = log.gap_offset
+    try:
+        report.last_epoch = _epoch_before(log, end)
+    except LogError:
+        return report
+    report.doubt, report.recorded_start, report.led_up_to = own.doubt, log.recorded_start, own.led_up_to
+    report.missing_front = log.log_start_offset - log.recorded_start
+    report.end_offset = end if end > log.log_start_offset else log.recorded_start
+    report.high_watermark = min(log.high_watermark, report.end_offset)
+    if own.dispute is not None:
+        report.disputed_leader, report.dispute_offset = own.dispute
+    return report
+
+
+def _epoch_before(log: PartitionLog, end: int) -> int:
+    """The leader epoch of the record before `end`. Its batch has the last word: the epochs' file has no checksum."""
+    if end > log.local_log_start_offset:
+        records = log.read(end - 1, 0, min_one_message=True).records
+        try:
+            batch = parse_batch(memoryview(records.read())) if records.size else None
+        finally:
+            records.release()
+        if isinstance(batch, RecordBatch):
+            return batch.partition_leader_epoch
+    epoch = log.leader_epoch_cache.epoch_at(end - 1) if end > log.log_start_offset else None
+    return -1 if epoch is None else epoch
+
+
+class Reporter:
+    """Sends reports in an AlterPartition request without partitions, one request at a time. Thread-safe.
+
+    A report that a new controller misses is in the response to its first LeaderAndIsr.
+    """
+
+    def __init__(self, broker_id: int, broker_epoch: Callable[[], int], channel: Channel) -> None:
+        self._broker_id = broker_id
+        self._broker_epoch = broker_epoch
+        self._channel = channel
+        self._lock = threading.Lock()
+        self._due: dict[Partition, None] = {}
+        self._in_flight = False
+
+    def report(self, partition: Partition) -> None:
+        """Does not block. Nothing is sent to a controller that does not act on it."""
+        if partition._completeness.guidance.is_guarded:
+            with self._lock:
+                self._due[partition] = None
+            self._maybe_send()
+
+    def _maybe_send(self) -> None:
+        with self._lock:
+            if self._in_flight or not self._due:
+                return
+            due, self._due, self._in_flight = self._due, {}, True
+        self._channel.send(ApiKey.ALTER_PARTITION, lambda _: self._request(due), lambda _: self._on_response())
+
+    def _request(self, due: Iterable[Partition]) -> AlterPartitionRequest:
+        epoch = self._broker_epoch()
+        reports = reports_of(epoch, [(partition, partition.leader_epoch) for partition in due])
+        return AlterPartitionRequest(broker_id=self._broker_id, broker_epoch=epoch, unknown_tags=tags_of(reports))
+
+    def _on_response(self) -> None:
+        with self._lock:
+            self._in_flight = False
+        self._maybe_send()

@@ -1,0 +1,150 @@
+"""Whether a follower gives up records when its leader's log differs, and whether it keeps their bytes.
+
+| the leader                                                        | the follower                                  |
+|-------------------------------------------------------------------|-----------------------------------------------|
+| lacks records above the follower's high watermark                 | truncates                                     |
+| lacks committed records, and another replica can still take over  | keeps them, stops fetching and reports        |
+| lacks committed records, and that is final                        | sets them aside, truncates and reports        |
+| starts after the follower's end, by retention or DeleteRecords    | starts over                                   |
+| starts after the follower's end without a record of why           | sets its log aside, and starts over           |
+| has records before the follower's unrecorded start                | shows them again, or fetches the log again    |
+
+It is final after an unclean election, under a controller that takes no reports, and once the leader has committed
+other records at those offsets.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from odradek.broker.replication._completeness import Dispute
+from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
+from odradek.broker.replication.follower.truncation_target import truncation_target
+from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.results import EpochEndOffset
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.network.protocol.errors import ApiError
+
+logger = logging.getLogger("broker.replication.follower.fetcher")
+
+
+@dataclass(frozen=True, slots=True)
+class FollowerCuts:
+    """Used under the fetcher's lock. Methods raise what `leader` and the log raise."""
+
+    leader: LeaderEndpoint
+    report: Callable[[Partition], None]
+    on_set_aside: Callable[[int], None]
+    """Gets the number of offsets that were given up although no retention or DeleteRecords asked for it."""
+
+    def truncate(self, partition: Partition, log: PartitionLog, offset: int, leader_high_watermark: int) -> bool:
+        """Cut the log at `offset`; False if it keeps its records and waits for another leader."""
+        tp, high_watermark = partition.topic_partition, log.high_watermark
+        if max(offset, log.log_start_offset) >= high_watermark:
+            if offset < log.log_end_offset:
+                logger.info("%s: truncating from %d to %d", tp, log.log_end_offset, offset)
+            partition.truncate_to(offset)
+            return True
+        if self._disputes(partition, log, offset, leader_high_watermark):
+            return False
+        logger.error(
+            "%s: truncating to %d, below the high watermark %d: leader %s lacks these committed records, so they are "
+            "set aside in .salvaged files in %s",
+            tp, offset, high_watermark, partition.leader_id, log.directory,
+        )  # fmt: skip
+        self._lose(partition)
+        self.on_set_aside(high_watermark - max(offset, log.log_start_offset))
+        partition._truncate(offset, salvages=True)
+        return True
+
+    def _disputes(self, partition: Partition, log: PartitionLog, offset: int, leader_high_watermark: int) -> bool:
+        own = partition._completeness
+        epoch = log.leader_epoch_cache.epoch_at(log.high_watermark - 1) or 0
+        if not own.guidance.is_guarded or own.guidance.unclean_epoch > epoch:
+            return False
+        offset = self.common_end(partition, log, offset)
+        if leader_high_watermark > offset or partition.leader_id is None:
+            return False
+        with partition.lock:
+            is_new, own.dispute = own.dispute is None, Dispute(partition.leader_id, offset)
+        if is_new:
+            logger.error(
+                "%s: leader %d lacks the committed records from offset %d to %d; keeping them, and asking the "
+                "controller for another leader",
+                partition.topic_partition, partition.leader_id, offset, log.high_watermark - 1,
+            )  # fmt: skip
+        self.report(partition)
+        return True
+
+    def common_end(self, partition: Partition, log: PartitionLog, offset: int) -> int:
+        """Where a truncation to `offset` and those that would follow it end, found without cutting anything."""
+        tp = partition.topic_partition
+        while offset > 0 and (epoch := log.leader_epoch_cache.epoch_at(offset - 1)) is not None:
+            answer = self.leader.epoch_end_offsets({tp: (partition.leader_epoch, epoch)})[tp]
+            if not isinstance(answer, EpochEndOffset):
+                raise ApiError(answer)
+            target = truncation_target(log, offset, answer).offset
+            if target >= offset:
+                break
+            offset = target
+        return offset
+
+    def start_over(self, partition: Partition, log: PartitionLog, leader_start: int, recorded_start: int) -> None:
+        """The leader's log starts after this one ends. `recorded_start` is negative unless it differs from that."""
+        tp, end = partition.topic_partition, log.log_end_offset
+        logger.warning(
+            "%s: the leader's log start offset %d is above this replica's log end offset %d", tp, leader_start, end
+        )
+        if recorded_start >= 0 and max(recorded_start, log.local_log_start_offset) < end:
+            logger.error("%s: the leader cannot show that these records were deleted, so they are set aside", tp)
+            self.on_set_aside(end - max(recorded_start, log.local_log_start_offset))
+            partition._start_over(leader_start, salvages=True)
+        else:
+            partition.truncate_fully_and_start_at(leader_start)
+
+    def restore_front(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:
+        """For a log whose start is not recorded. False if it must not fetch yet, since it would then count as whole."""
+        with partition.lock:
+            log.lower_unrecorded_start(leader_start)
+        start = log.log_start_offset
+        if max(leader_start, log.recorded_start) >= start:
+            return True
+        if self._is_expired(partition, log):
+            log.maybe_increment_log_start_offset(start, "the records before it have expired")
+            return True
+        end = self.common_end(partition, log, log.log_end_offset)
+        if max(end, start) < log.high_watermark and self._disputes(partition, log, end, -1):
+            return False
+        own = partition._completeness
+        if own.is_listed and not own.guidance.is_guarded:
+            return True  # it could be elected while it is empty
+        self._lose(partition)
+        if own.is_listed:
+            return False
+        logger.error(
+            "%s: the records from offset %d to %d are missing; setting this log aside in .salvaged files in %s, and "
+            "fetching it again",
+            partition.topic_partition, leader_start, start - 1, log.directory,
+        )  # fmt: skip
+        partition._start_over(leader_start, salvages=True)
+        return True
+
+    def _is_expired(self, partition: Partition, log: PartitionLog) -> bool:
+        """Whether retention would delete the leader's records before this log's start. Kafka records no starts."""
+        config = log.config
+        if not config.delete or config.remote_storage_enable:
+            return False
+        if 0 <= config.retention_bytes <= log.size:
+            return True
+        oldest = log.env.clock.wall_ms() - config.retention_ms
+        if config.retention_ms < 0 or oldest < 0:
+            return False
+        first_kept = self.leader.offset(partition.topic_partition, oldest, partition.leader_epoch)
+        return not 0 <= first_kept < log.log_start_offset
+
+    def _lose(self, partition: Partition) -> None:
+        with partition.lock:
+            partition._completeness.lose()
+        self.report(partition)

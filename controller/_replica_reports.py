@@ -1,0 +1,66 @@
+"""Reports of replicas about their logs: they end the wait for a leader, or take a replica out of its ISR."""
+
+from __future__ import annotations
+
+import logging
+
+from odradek.controller.core import ControllerCore
+from odradek.controller.reassignment import Reassignment
+from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
+from odradek.controller.zk.payloads import NO_LEADER, PartitionState
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Report, Reports
+
+logger = logging.getLogger("controller.broker_changes")
+
+
+def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, reports: Reports | None) -> None:
+    """Runs on the event thread. A report of an earlier broker epoch or leader epoch is ignored: a newer one follows."""
+    context = core.context
+    if reports is None or broker not in context.brokers or context.brokers[broker].epoch != reports.broker_epoch:
+        return
+    context._min_isrs.update((each.topic, each.min_isr) for each in reports.topics if each.topic in context.topics)
+    changed: list[TopicPartition] = []
+    leaving: list[PartitionReplica] = []
+    for report in reports.replicas:
+        partition = TopicPartition(report.topic, report.partition)
+        state = context.leadership.get(partition)
+        if state is None or state.leader_epoch != report.leader_epoch or context.is_queued_for_deletion(report.topic):
+            continue
+        if state.leader == NO_LEADER or broker in state._eligibility.replicas:
+            context._reports.setdefault(partition, {})[broker] = report
+            changed.append(partition)
+        if state.leader != NO_LEADER:
+            leaving += _to_remove(core, partition, state, broker, report)
+    _remove_from_isr(core, leaving)
+    results = core.partitions._elect_waiting(changed)
+    elected = {partition for partition, result in results.items() if isinstance(result, PartitionState)}
+    if unchanged := [partition for partition in changed if partition not in elected]:
+        core.send_update_metadata(unchanged)
+    reassignment.resume(lambda partition, _: partition in elected)
+
+
+def _to_remove(
+    core: ControllerCore, partition: TopicPartition, state: PartitionState, broker: int, report: Report
+) -> list[PartitionReplica]:
+    if report.disputed_leader == state.leader:
+        logger.error(
+            "Deposing leader %d of %s: replica %d has committed records from offset %d on that the leader lacks",
+            state.leader, partition, broker, report.dispute_offset,
+        )  # fmt: skip
+        core.context._disputed.add(partition)
+        return [PartitionReplica(partition, state.leader)]
+    if report.resigns and broker in state.isr:
+        logger.warning("Removing replica %d from the ISR of %s: it may have lost records", broker, partition)
+        return [PartitionReplica(partition, broker)]
+    return []
+
+
+def _remove_from_isr(core: ControllerCore, replicas: list[PartitionReplica]) -> None:
+    """As if each had restarted, except that a leader has no successor until the replicas have reported."""
+    context = core.context
+    led = [each.partition for each in replicas if context.leadership[each.partition].leader == each.replica]
+    core.partitions.change(led, PartitionStatus.OFFLINE)
+    core.replicas.change(replicas, ReplicaStatus.OFFLINE)
+    online = [each for each in replicas if context.is_replica_online(each.replica, each.partition)]
+    core.replicas.change(online, ReplicaStatus.ONLINE)

@@ -1,0 +1,115 @@
+"""What Odradek's controller and brokers tell each other about the completeness of replicas.
+
+It travels in one tagged field of Kafka's messages, which Apache Kafka and earlier releases skip.
+
+| message                              | content                                                        |
+|--------------------------------------|----------------------------------------------------------------|
+| LeaderAndIsr request                 | empty: the controller takes `Reports`                          |
+| its partitions                       | `Guidance`, unless that is the default                         |
+| LeaderAndIsr response                | `Reports`                                                      |
+| AlterPartition request               | `Reports`                                                      |
+| partitions of its response           | `Guidance`, unless that is the default                         |
+| partitions of UpdateMetadata         | `Standing`, if there is no leader or an eligible replica       |
+| Metadata request                     | empty: the client takes `Standing`                             |
+| partitions of its response           | `Standing`, as in UpdateMetadata                               |
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import TypeVar
+
+from odradek.network.protocol.fields import array, boolean, int8, int32, int64, string
+from odradek.network.protocol.message import Message, Struct
+
+TAG = 9_000
+"""Kafka numbers its tags from 0."""
+MARK = {TAG: b""}
+
+T = TypeVar("T", bound=Message)
+
+
+class Doubt(IntEnum):
+    """What a replica knows about the records that it had when it was last in the ISR."""
+
+    NONE = 0
+    UNSURE = 1
+    """It may have lost some: its broker crashed, or its files are not those of the last clean stop."""
+    LOST = 2
+    """It has lost some: its log is missing, or shorter than it was."""
+
+
+class Guidance(Message, flexible=0):
+    """From the controller, about one partition."""
+
+    is_guarded: bool = boolean(default=True)
+    """The controller acts on reports about this partition, so a replica in doubt must not lead."""
+    is_chosen: bool = boolean()
+    """The leader was elected in full knowledge of its doubt."""
+    has_eligible: bool = boolean()
+    """Replicas outside the ISR count as complete, so the leader must not commit without them."""
+    unclean_epoch: int = int32(default=-1)
+    """The leader epoch of an election that gave up committed records of earlier epochs."""
+
+
+class Report(Struct):
+    """From a replica, about its log in the partition's `leader_epoch`."""
+
+    topic: str = string()
+    partition: int = int32()
+    leader_epoch: int = int32()
+    doubt: int = int8()
+    last_epoch: int = int32(default=-1)
+    """The leader epoch of its last record; -1 if it has none."""
+    end_offset: int = int64()
+    high_watermark: int = int64()
+    recorded_start: int = int64()
+    """Retention or DeleteRecords has deleted the records below this offset."""
+    missing_front: int = int64()
+    """The number of offsets between `recorded_start` and its log start offset."""
+    resigns: bool = boolean()
+    """It is in doubt, and must leave the ISR."""
+    dispute_offset: int = int64(default=-1)
+    """`disputed_leader` lacks the committed records that this replica has from this offset on."""
+    disputed_leader: int = int32(default=-1)
+    led_up_to: int = int64(default=-1)
+    """Of the partition's last leader: no record of its log from this offset on has been committed."""
+
+
+class TopicMinIsr(Struct):
+    topic: str = string()
+    min_isr: int = int32()
+
+
+class Reports(Message, flexible=0):
+    broker_epoch: int = int64()
+    replicas: list[Report] = array(Report)
+    topics: list[TopicMinIsr] = array(TopicMinIsr)
+    """`min.insync.replicas` as this broker applies it."""
+
+
+class Standing(Message, flexible=0):
+    """The replicas that could lead a partition apart from its ISR (KIP-966), and what an election waits for."""
+
+    eligible: list[int] = array(int32)
+    last_known: list[int] = array(int32)
+    """They were in the ISR or eligible, and have since reported that they may have lost records."""
+    awaited: list[int] = array(int32)
+    fallback: int = int32(default=-1)
+    """The replica that an unclean election would choose."""
+    fallback_end_offset: int = int64(default=-1)
+
+
+def tags_of(message: Message) -> dict[int, bytes]:
+    """The `unknown_tags` of a struct that carries `message`."""
+    return {TAG: message.encode(0)}
+
+
+def is_tagged(carrier: Struct) -> bool:
+    return carrier.unknown_tags is not None and TAG in carrier.unknown_tags
+
+
+def carried(carrier: Struct, kind: type[T]) -> T | None:
+    """Raises `ProtocolError`."""
+    data = None if carrier.unknown_tags is None else carrier.unknown_tags.get(TAG)
+    return None if data is None else kind.decode(data, 0)
