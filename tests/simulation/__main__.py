@@ -13,6 +13,7 @@ import time
 from collections import Counter
 from dataclasses import replace
 
+from tests.simulation.real import losses
 from tests.simulation.real.churn import KINDS, RECREATION
 from tests.simulation.real.faults import SINGLE
 from tests.simulation.real.run import ONE_BROKER, Plan, freeze_modules, run
@@ -20,7 +21,7 @@ from tests.simulation.real.shares import REPERTOIRE
 from tests.simulation.real.shrink import shrink
 
 SHARES_EVERY = 5
-"""One seed in so many is run a second time, with share groups; another one with churn."""
+"""One seed in so many is run a second time, with share groups; another one with churn; a third with losses."""
 
 
 def main() -> int:
@@ -32,16 +33,21 @@ def main() -> int:
     parser.add_argument("--trace", action="store_true", help="print what happened, failed or not")
     parser.add_argument("--keep-going", action="store_true", help="name a seed that fails, unshrunk, and go on")
     parser.add_argument(
-        "--only", choices=sorted({*SINGLE, *REPERTOIRE.stories, *KINDS}), help="faults of this kind alone"
+        "--only",
+        choices=sorted({*SINGLE, *REPERTOIRE.stories, *KINDS, *losses.KINDS}),
+        help="faults of this kind alone",
     )
     parser.add_argument("--seconds", type=float, help="simulated time under faults (default: 14, one broker 6)")
     scenario = parser.add_mutually_exclusive_group()
     scenario.add_argument("--plain", action="store_true", help="run no seed a second time")
     scenario.add_argument("--shares", action="store_true", help="run every seed with share groups, and only so")
     scenario.add_argument("--churn", action="store_true", help="run every seed with churn, and only so")
+    scenario.add_argument("--losses", action="store_true", help="run every seed with lost data, and only so")
     options = parser.parse_args()
-    if options.shares and options.brokers < 3:
-        parser.error("--shares needs at least three brokers")
+    if (options.shares or options.losses) and options.brokers < 3:
+        parser.error(f"--{'shares' if options.shares else 'losses'} needs at least three brokers")
+    if options.only in losses.KINDS and not options.losses:
+        parser.error(f"--only '{options.only}' needs --losses")
     if options.churn and options.brokers == 2:
         parser.error("--churn needs one broker, or at least three")
     if options.only == RECREATION and not options.churn:
@@ -63,16 +69,18 @@ def main() -> int:
 
 def _plans(seed: int, plan: Plan, options: argparse.Namespace) -> list[Plan]:
     shares, churn = replace(plan, has_shares=True), replace(plan, has_churn=True)
-    if options.shares or options.churn:
-        return [shares if options.shares else churn]
+    lossy = replace(plan, has_losses=True)
+    if options.shares or options.churn or options.losses:
+        return [shares if options.shares else churn if options.churn else lossy]
     if options.plain or options.brokers < 3:
         return [plan]
-    return {SHARES_EVERY - 1: [plan, shares], 1: [plan, churn]}.get(seed % SHARES_EVERY, [plan])
+    return {SHARES_EVERY - 1: [plan, shares], 1: [plan, churn], 2: [plan, lossy]}.get(seed % SHARES_EVERY, [plan])
 
 
 def _passes(seed: int, plan: Plan, options: argparse.Namespace) -> bool:
     outcome = run(seed, plan)
     name = f"seed {seed}{' (--shares)' if plan.has_shares else ''}{' (--churn)' if plan.has_churn else ''}"
+    name += " (--losses)" if plan.has_losses else ""
     if options.trace:
         print("\n".join(outcome.trace))
     if outcome.problem is not None and options.keep_going:
@@ -83,7 +91,7 @@ def _passes(seed: int, plan: Plan, options: argparse.Namespace) -> bool:
         print(f"{name} fails with {len(outcome.faults)} faults: {outcome.problem}")
         print("\n".join(outcome.trace))
         return False
-    counts = outcome.shares + outcome.churn + Counter(replayed=outcome.replayed.total())
+    counts = outcome.shares + outcome.churn + outcome.losses + Counter(replayed=outcome.replayed.total())
     more = "".join(f", {what}: {count}" for what, count in sorted(counts.items()))
     print(
         f"{name}: {outcome.acked} records acknowledged, {outcome.committed} transactions committed, "

@@ -196,14 +196,26 @@ class Disk:
 
     def lose(self, directory: str) -> None:
         """The machine of this directory, which is there itself, loses its power."""
-        parent, name = self._parent(directory)
-        assert parent is not None
-        before = parent.names[name]
-        assert isinstance(before, Directory)
-        self._check(Path(directory), before)
+        before = self._checked(directory)
         after = before.after_power_loss(self._rng)
         self.lost_bytes += max(0, before.size() - after.size())
-        parent.names[name] = parent.durable[name] = after
+        self.put(directory, after)
+
+    def copy(self, directory: str) -> Directory:
+        """What a process reads there now, to be changed and `put` back."""
+        return self._checked(directory).copy()
+
+    def _checked(self, directory: str) -> Directory:
+        node = self._find(os.path.abspath(directory))
+        assert isinstance(node, Directory)
+        self._check(Path(directory), node)
+        return node
+
+    def put(self, directory: str, content: Directory) -> None:
+        """Replace a directory that no process uses, durably."""
+        parent, name = self._parent(directory)
+        assert parent is not None
+        after = parent.names[name] = parent.durable[name] = content.copy()
         self._restoring = True
         try:
             shutil.rmtree(directory)

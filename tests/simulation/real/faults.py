@@ -53,6 +53,13 @@ class Faults:
         elif self._is_planned() and (self._single if kind in SINGLE else self._story)(kind, rng):
             self.happened.append(self._number)
 
+    def first(self, kind: str) -> None:
+        """A story that every seed of a scenario has."""
+        self._number += 1
+        rng = Random(f"{self._cluster.seed} fault {self._number}")
+        if self._is_planned() and self._story(self._only if self._only in self._repertoire.own else kind, rng):
+            self.happened.append(self._number)
+
     def last(self) -> None:
         """With some seeds one more, from which everything has to come back by itself: nobody takes it away again."""
         self._number = 0
@@ -140,6 +147,8 @@ class Faults:
     def _power(self, broker: SimBroker) -> bool:
         """What was acknowledged is safe on others only if they are in sync: else losing it is allowed, and no fault."""
         cluster = self._cluster
+        if self._repertoire.is_losing():
+            return False
         for path, state in self._znodes.states.items():
             safe = [each for each in state.isr if each != broker.id and is_healthy(cluster.brokers[each])]
             if broker.id in state.isr and len(safe) < len(self._znodes.replicas(*partition_of(path))) - 1:

@@ -73,6 +73,13 @@ class Directory:
             left[name] = File(node.after_power_loss(rng)) if isinstance(node, File) else node.after_power_loss(rng)
         return Directory(left)
 
+    def copy(self) -> Directory:
+        """Of the present names and contents, all synced."""
+        names = self.names.items()
+        return Directory(
+            {name: File(bytes(node.content)) if isinstance(node, File) else node.copy() for name, node in names}
+        )
+
     def size(self) -> int:
         """Bytes in all files."""
         return sum(len(node.content) if isinstance(node, File) else node.size() for node in self.names.values())

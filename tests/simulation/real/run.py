@@ -31,6 +31,7 @@ from tests.simulation.real.faults import Faults
 from tests.simulation.real.group_history import GroupHistory
 from tests.simulation.real.history import History
 from tests.simulation.real.known_topics import KnownTopics
+from tests.simulation.real.losses import LOSS, Losses
 from tests.simulation.real.members import Member, Offsets
 from tests.simulation.real.producers import LastStableOffset, Producer, Transactions, WideProducer
 from tests.simulation.real.readers import LastReader, Reader
@@ -71,6 +72,8 @@ class Plan:
     has_shares: bool = False
     has_churn: bool = False
     has_replays: bool = True
+    has_losses: bool = False
+    """Whether brokers lose flushed data: see `losses.py`."""
 
 
 ONE_BROKER = Plan(
@@ -88,6 +91,7 @@ ONE_BROKER = Plan(
 """Alone it keeps what it acknowledged only if it syncs every record."""
 SHARE_GROUPS = Plan(has_shares=True)
 CHURN = Plan(has_churn=True)
+LOSSES = Plan(has_losses=True)
 
 
 @dataclass
@@ -112,6 +116,8 @@ class Outcome:
     """See `ChurnScenario.counts`."""
     replayed: Counter[str] = field(default_factory=Counter)
     """See `Replays.counts`."""
+    losses: Counter[str] = field(default_factory=Counter)
+    """The preludes and damages that happened."""
 
 
 class Run:
@@ -129,6 +135,7 @@ class Run:
         self.readers: list[Reader] = []
         self.shares: shares.ShareScenario | None = None
         self.churn: churn.ChurnScenario | None = None
+        self.losses: Losses | None = None
 
     def go(self) -> None:
         cluster, rng = self.cluster, Random(f"{self.cluster.seed} run")
@@ -149,6 +156,9 @@ class Run:
             cluster.config = churn.CONFIG | cluster.config
             self.churn = churn.ChurnScenario(cluster, self.znodes, self.history)
             repertoire = self.churn.repertoire
+        if self.plan.has_losses:
+            self.losses, self.znodes.has_losses = Losses(cluster, self.znodes), True
+            repertoire = self.losses.repertoire
         self.faults = Faults(cluster, self.znodes, self.plan.faults, self.plan.only, repertoire)
         cluster.start()
         admin = Admin(cluster, "admin", self.history)
@@ -166,6 +176,9 @@ class Run:
         cluster.net.break_probability = rng.choice((0.0, 0.002, 0.01, 0.02))
         cluster.net.slowest_ms = rng.choice((2.0, 10.0, 60.0))
         end = cluster.runtime.now_ms() + self.plan.duration_ms
+        if self.losses is not None:
+            cluster.runtime.run_for(rng.randint(1_000, 3_000))  # so that there are segments to lose
+            self.faults.first(LOSS)
         while cluster.runtime.now_ms() < end:
             self.faults.next()
         self._rest()
@@ -404,4 +417,5 @@ def _run(seed: int, plan: Plan) -> Outcome:
         cluster.runtime.switches, cluster.net.frames, cluster.net.inline_requests, cluster.net.queued_requests, failure,
         cluster.net.grouped_requests, Counter() if one.shares is None else one.shares.counts,
         Counter() if one.churn is None else one.churn.counts, one.replays.counts,
+        Counter() if one.losses is None else one.losses.counts,
     )  # fmt: skip

@@ -49,6 +49,8 @@ class Repertoire(NamedTuple):
     stories: tuple[str, ...] = STORIES
     topics: tuple[str, ...] = ("queue", "queue", "bank", "table", "work", "__consumer_offsets", "__transaction_state")
     own: Mapping[str, Callable[[TakeAway, Random], bool]] = {}
+    is_losing: Callable[[], bool] = lambda: False
+    """Whether one of those has cost a broker data that it does not have again yet."""
 
 
 def is_healthy(broker: SimBroker) -> bool:
