@@ -371,16 +371,10 @@ class Reassignment:
         if not zk.exists(paths.REASSIGN_PARTITIONS):
             return
         try:
-            entries = zk.reassign_partitions()
+            if not zk.remove_reassignments(unwanted, fence):
+                return
         except PayloadError:
             return  # invalid content asks for nothing and stays until somebody removes it
-        left = {item: replicas for item, replicas in entries.items() if not unwanted(item, replicas)}
-        if len(left) == len(entries) and left:
-            return
-        if left:
-            zk.set_reassign_partitions(left, fence)
-            return
-        zk.delete_reassign_partitions(fence)
         # Our own deletion may have used up the watch: look again, which arms it.
         self._core.enqueue(
             "ZkPartitionReassignment",

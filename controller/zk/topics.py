@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from odradek.controller.zk import paths
-from odradek.controller.zk.access import UNFENCED, ZnodeAccess, expect
+from odradek.controller.zk.access import MAX_ATTEMPTS, UNFENCED, ZnodeAccess, expect
 from odradek.controller.zk.ops import Code, Create, Delete, Multi, Response, SetData
 from odradek.controller.zk.payloads import (
     PartitionState,
@@ -197,6 +197,28 @@ class TopicZnodes(ZnodeAccess):
         if response.code is Code.NO_NODE:
             response = self.fenced([Create(paths.REASSIGN_PARTITIONS, data)], fence)[0]
         expect(response, paths.REASSIGN_PARTITIONS)
+
+    def remove_reassignments(self, unwanted: Callable[[TopicPartition, tuple[int, ...]], bool], fence: int) -> bool:
+        """Take entries out of `/admin/reassign_partitions`, keeping those written meanwhile.
+
+        Returns whether the znode went with its last entry. Raises `PayloadError`.
+        """
+        path = paths.REASSIGN_PARTITIONS
+        for _ in range(MAX_ATTEMPTS):
+            if (found := self.read(path)) is None:
+                return False
+            entries, version = decode_reassignment(found[0]), found[1].version
+            left = {item: replicas for item, replicas in entries.items() if not unwanted(item, replicas)}
+            if left and left == entries:
+                return False
+            write = SetData(path, encode_reassignment(left), version) if left else Delete(path, version)
+            response = self.fenced([write], fence)[0]
+            if response.code is Code.NO_NODE:
+                return True
+            if response.code is not Code.BAD_VERSION:
+                expect(response, path)
+                return not left
+        raise ZkError(Code.BAD_VERSION, path)
 
     def delete_reassign_partitions(self, fence: int) -> None:
         self.fenced([Delete(paths.REASSIGN_PARTITIONS)], fence)

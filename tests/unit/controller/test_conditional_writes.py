@@ -153,6 +153,18 @@ def test_a_deposed_controller_writes_no_features(zk):
     assert zk.feature()[0].features == {"kafka4": 1}
 
 
+@pytest.mark.parametrize("others", [{}, {TopicPartition("other", 0): (2,)}])
+def test_a_finished_reassignment_takes_no_new_request_with_it(zk, others):
+    done, new, (_, fence) = TopicPartition("t", 0), TopicPartition("t", 1), zk.controller_epoch()
+    zk.set_reassign_partitions({done: [1], **others}, fence)
+    zk.session.before_write = partial(zk.set_reassign_partitions, {done: [1], new: [2], **others}, fence)
+    assert not zk.remove_reassignments(lambda partition, _: partition == done, fence)
+    assert zk.reassign_partitions() == {new: (2,), **others}
+
+    zk.session.loses_answers = True
+    assert zk.remove_reassignments(lambda *_: True, fence)
+
+
 def test_a_first_offset_whose_answer_is_lost_is_stored(zk):
     zk.session.loses_answers = True
     zk.set_consumer_offset("g", TopicPartition("t", 0), 7)

@@ -81,3 +81,13 @@ def test_what_was_written_before_the_session_ended_is_told_when_it_is_asked_for_
     assert len(zk.children(paths.ACL_CHANGES)) == 1
     store.change(TOPIC, to(DENIED))
     assert len(zk.children(paths.ACL_CHANGES)) == 1, "nothing new to tell"
+
+
+def test_a_change_whose_answer_was_lost_is_not_worked_out_again(make_store, monkeypatch):
+    """A deletion would report that it had matched nothing."""
+    store, zk = make_store()
+    store.change(TOPIC, to(DENIED))
+    submit, seen = zk.session.submit, []
+    monkeypatch.setattr(zk.session, "submit", lambda requests: submit(requests) and submit(requests))
+    store.change(TOPIC, lambda entries: seen.append(entries) or ALLOWED)
+    assert (seen, stored(zk)) == ([DENIED], ALLOWED)
