@@ -136,12 +136,19 @@ class Ballot:
         heard = [each for each in self.candidates if each in reports]
         if not self._may_be_complete(heard):
             return self._best([*heard, *reports])
-        leader = self._best(heard)
+        leader = self._best(each for each in heard if not any(self._lacks_front_of(each, other) for other in heard))
         if len(heard) > 1 and not self._is_empty(leader):
             return leader
         return self._best(
             [leader, *(each for each in reports if reports[each].end_offset > reports[leader].end_offset)]
         )
+
+    def _lacks_front_of(self, broker: int, other: int) -> bool:
+        """Whether `broker` has lost first records that `other` has. A longer log does not make up for that."""
+        lacking, having = self.reports[broker], self.reports[other]
+        other_start = max(having.recorded_start + having.missing_front, lacking.recorded_start)
+        has_more = other_start < lacking.recorded_start + lacking.missing_front
+        return has_more and having.doubt != Doubt.LOST and having.end_offset >= lacking.high_watermark
 
     def _may_be_complete(self, brokers: Iterable[int]) -> bool:
         return any(self.reports[each].doubt != Doubt.LOST for each in brokers)

@@ -203,10 +203,17 @@ class ControllerContext:
         """Too high a guess is safe: a leader that could commit despite eligible replicas asks to drop them first."""
         return self._min_isrs.get(topic, 2)
 
-    def _successor(self, partition: TopicPartition, before: PartitionState, after: PartitionState) -> PartitionState:
-        """`after` as this controller writes it in place of `before`. Every change of a state passes through here."""
+    def _successor(
+        self, partition: TopicPartition, before: PartitionState, after: PartitionState, *, keeps_all: bool = False
+    ) -> PartitionState:
+        """`after` as this controller writes it in place of `before`. Every change of a state passes through here.
+
+        With `keeps_all`, those that leave the ISR stay eligible until the leader asks to drop them.
+        """
         if self._is_guarded(partition):
-            after = with_eligibility(before, after, self.replicas(partition), self._min_isr(partition.topic))
+            replicas = self.replicas(partition)
+            min_isr = len(replicas) if keeps_all else self._min_isr(partition.topic)
+            after = with_eligibility(before, after, replicas, min_isr)
         elif before._eligibility.is_stored or not after._eligibility.is_empty:
             after = replace(after, _eligibility=_Eligibility(is_stored=before._eligibility.is_stored))
         return replace(after, controller_epoch=self.epoch)

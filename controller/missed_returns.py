@@ -41,7 +41,8 @@ def make_up_for(context: ControllerContext, zk: ZkClient, written: Mapping[Topic
             else:
                 changed = without_returned(state, context.replicas(partition), zxid, epochs)
             if changed is not None:
-                changes[partition] = context._successor(partition, state, changed)
+                # After an outage of all brokers, those that seem to have stayed are sessions that have yet to expire.
+                changes[partition] = context._successor(partition, state, changed, keeps_all=True)
         written = _write(context, zk, changes)
 
 
