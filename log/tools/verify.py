@@ -11,7 +11,14 @@ from itertools import pairwise
 from pathlib import Path
 
 from odradek.log.errors import CorruptSnapshotError, LogError
-from odradek.log.files.checkpoint import OFFSET_CHECKPOINTS, START_CHECKPOINT, OffsetCheckpoint, _read_start
+from odradek.log.files.checkpoint import (
+    _RECORDED_START,
+    OFFSET_CHECKPOINTS,
+    START_CHECKPOINT,
+    OffsetCheckpoint,
+    _read_checked,
+    _read_start,
+)
 from odradek.log.files.handles import file_names
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
 from odradek.log.files.names import (
@@ -190,7 +197,7 @@ class Verifier:
 
     def _what_is_no_file_of_it(self, directory: Path, logs: list[Path]) -> Iterator[Finding]:
         own = {log.with_suffix(suffix).name for log in logs for suffix in INDEX_SUFFIXES}
-        own |= {LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA, START_CHECKPOINT}
+        own |= {LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA, START_CHECKPOINT, _RECORDED_START}
         for path in sorted(directory.iterdir()):
             if path.is_dir() and path.name in own:
                 yield Finding(
@@ -370,6 +377,13 @@ class Verifier:
             _read_start(str(directory))
         except LogError as error:
             yield Finding(Severity.ERROR, str(directory / START_CHECKPOINT), str(error))
+        recorded = directory / _RECORDED_START
+        if recorded.is_file() and _read_checked(str(recorded)) is None:
+            yield Finding(
+                Severity.WARNING,
+                str(recorded),
+                "is damaged; the broker ignores it, and keeps more records",
+            )
         metadata = PartitionMetadataFile(directory)
         try:
             metadata.read()

@@ -147,3 +147,20 @@ def test_a_cut_at_or_below_a_gap_ends_it(tmp_path, offset, gap):
     log.gap_offset = 8
     _cuts.cut_tail(log, offset)
     assert log.gap_offset == gap
+
+
+@pytest.mark.parametrize(
+    "cut", [lambda log: _cuts.cut_tail(log, 8, salvages=True), lambda log: _cuts.start_over(log, 2, salvages=True)]
+)
+def test_a_kill_while_records_are_set_aside_loses_none(tmp_path, cut):
+    harness = filled(tmp_path / "log")
+    before = b"".join(data for name, data in sorted(files_of(harness).items()) if name.endswith(".log"))
+    log, size = harness.open(), len(before) // (END // 2)
+
+    _, copies = killed_after_each_disk_call(harness, lambda: cut(log))
+
+    for copy in copies:
+        records = checked_records(copy.open(clean=False))
+        assert records == RECORDS[: len(records)], copy.directory.name
+        kept = [data for name, data in files_of(copy).items() if name.endswith((".log", ".salvaged"))]
+        assert all(any(before[at : at + size] in each for each in kept) for at in range(0, len(before), size))

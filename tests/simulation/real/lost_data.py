@@ -1,0 +1,711 @@
+"""Scripted losses on whole brokers, and for each rule against them a mutant that one of the scripts must catch.
+
+The partition is on brokers 1, 2 and 3, and broker 1 loses data. A script raises `InvariantBroken`.
+"""
+
+from __future__ import annotations
+
+import logging
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+
+from odradek.broker.replication import become_leader_or_follower, replica_manager
+from odradek.broker.replication._completeness import Completeness
+from odradek.broker.replication.follower._cuts import FollowerCuts
+from odradek.broker.replication.isr import changes
+from odradek.broker.replication.log_dirs import _doubts
+from odradek.controller import context
+from odradek.controller._eligibility import Ballot
+from odradek.controller.config import ControllerConfig
+from odradek.controller.zk import paths, topics
+from odradek.controller.zk.ops import Delete, SetData
+from odradek.controller.zk.payloads import _Eligibility, encode_partition_state
+from odradek.log.management import loader
+from odradek.log.partition import _cuts
+from odradek.log.partition.base import LogBase
+from odradek.log.records.record import iter_records
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import MARK, Doubt, Standing, carried
+from odradek.network.protocol.messages.create_topics import (
+    CreatableReplicaAssignment,
+    CreatableTopic,
+    CreatableTopicConfig,
+    CreateTopicsRequest,
+)
+from odradek.network.protocol.messages.delete_records import (
+    DeleteRecordsPartition,
+    DeleteRecordsRequest,
+    DeleteRecordsTopic,
+)
+from odradek.network.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
+from odradek.network.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
+from odradek.network.protocol.messages.metadata import MetadataRequest
+from tests.simulation.invariants import Invariant, InvariantBroken
+from tests.simulation.planted import Mutations
+from tests.simulation.real.brokers import Cluster
+from tests.simulation.real.client import Client
+from tests.simulation.real.files import Directory, File
+from tests.simulation.real.history import History
+from tests.support import wire
+from tests.support.batches import iter_batches
+
+TP = TopicPartition("queue", 0)
+LIMIT_MS = 20_000
+HIGH_WATERMARKS, LOG_STARTS = "replication-offset-checkpoint", "log-start-offset-checkpoint"
+CONFIG = {"auto.leader.rebalance.enable": "false", "log.cleaner.enable": "false", "log.retention.ms": "-1"}
+
+
+class Site:
+    """Broker 4 has no replica. It starts first, so it is the controller until it goes."""
+
+    def __init__(self, cluster, patch):
+        self.cluster, self.patch, self.values, self.first = cluster, patch, [], 0
+
+    def begin(self, records=40, **config):
+        self.start(4, 1, 2, 3)
+        given = {"segment.bytes": "700", **{name.replace("_", "."): str(value) for name, value in config.items()}}
+        topic = CreatableTopic(
+            name=TP.topic,
+            num_partitions=-1,
+            replication_factor=-1,
+            assignments=[CreatableReplicaAssignment(partition_index=0, broker_ids=[1, 2, 3])],
+            configs=[CreatableTopicConfig(name=name, value=value) for name, value in given.items()],
+        )
+        assert self.ask(4, CreateTopicsRequest(topics=[topic], timeout_ms=3_000), 4).topics[0].error_code == 0
+        self.produce(records)
+        self.cluster.runtime.run_for(500)  # until the followers have the high watermark
+
+    def wait(self, condition, invariant=Invariant.REPLICAS_RECOVER):
+        if not self.cluster.runtime.poll(condition, LIMIT_MS):
+            raise InvariantBroken(invariant, f"{TP} stays {self.state}")
+
+    def start(self, *numbers):
+        for broker in map(self.cluster.brokers.get, numbers):
+            broker.start()
+            self.wait(lambda broker=broker: broker.serving)
+
+    def stop(self, *numbers):
+        for broker in map(self.cluster.brokers.get, numbers):
+            broker.stop()
+            self.wait(lambda broker=broker: not broker.up)
+
+    def kill(self, *numbers):
+        brokers = [self.cluster.brokers[number] for number in numbers]
+        for broker in brokers:
+            broker.kill()
+        for broker in brokers:
+            self.cluster.zookeeper.expire(broker.session.session_id)
+
+    def isolate_leader(self):
+        """Broker 1 gets records that no follower has."""
+        for follower in (2, 3):
+            self.cluster.cut(f"broker-{follower}", "broker-1")
+        self.cluster.runtime.run_for(300)  # until the fetches that wait have been answered
+        self.ask(1, wire.produce_request(TP.topic, wire.batch([b"never committed"] * 9), acks=1), 9)
+
+    def run(self, work):
+        client, results = Client(self.cluster, "client", History(self.cluster.note)), []
+        client.work = lambda: results.append(client.until(lambda: work(client)))
+        client.start()
+        self.wait(lambda: client.done, Invariant.GOOD_REPLICAS_LEAD)
+        return results[0]
+
+    def ask(self, broker, request, version):
+        return self.run(lambda client: client.ask(broker, request, version))
+
+    def produce(self, count):
+        for _ in range(count // 2):
+            values = [b"%d" % (len(self.values) + at) for at in range(2)]
+
+            def attempt(client, values=values):
+                request = wire.produce_request(TP.topic, wire.batch(values))
+                answer = client.ask(self.leader(client), request, 9).responses[0].partition_responses[0]
+                return None if answer.error_code else True
+
+            self.run(attempt)
+            self.values += values
+
+    def leader(self, client):
+        return self.state.leader if self.state.leader > 0 else client.leader(*TP)
+
+    @property
+    def state(self):
+        return self.cluster.state_of(TP)
+
+    def standing(self, broker=4):
+        response = self.ask(broker, MetadataRequest(topics=None, unknown_tags=MARK), 12)
+        return carried(response.topics[0].partitions[0], Standing) or Standing()
+
+    def log(self, number):
+        return self.cluster.brokers[number].server.log_manager.get_log(TP)
+
+    def elect(self, election_type, controller=4):
+        wanted = [TopicPartitions(topic=TP.topic, partitions=[0])]
+        request = ElectLeadersRequest(election_type=election_type, topic_partitions=wanted, timeout_ms=2_000)
+        return self.ask(controller, request, 2).replica_election_results[0].partition_result[0].error_code
+
+    def configure(self, name, value):
+        resource = AlterConfigsResource(
+            resource_type=2, resource_name=TP.topic, configs=[AlterableConfig(name=name, value=value)]
+        )
+        assert self.ask(4, IncrementalAlterConfigsRequest(resources=[resource]), 1).responses[0].error_code == 0
+
+    def delete_records(self, offset):
+        wanted = DeleteRecordsTopic(name=TP.topic, partitions=[DeleteRecordsPartition(offset=offset)])
+        response = self.ask(self.state.leader, DeleteRecordsRequest(topics=[wanted], timeout_ms=3_000), 2)
+        assert response.topics[0].partitions[0].low_watermark == offset
+        self.first = offset
+
+    @contextmanager
+    def disk(self, number=1):
+        """The log directory and the partition directory of a broker that is down, to be changed."""
+        directory = self.cluster.brokers[number].directory
+        disk = self.cluster.disk.copy(directory)
+        log_dir = next(each for each in disk.names.values() if str(TP) in each.names)
+        yield log_dir, log_dir.names[str(TP)]
+        self.cluster.disk.put(directory, disk)
+
+    def wipe(self, number=1):
+        self.cluster.disk.put(self.cluster.brokers[number].directory, Directory())
+
+    def lose_segments(self, which, *checkpoints):
+        with self.disk() as (log_dir, log):
+            for base in sorted(name.removesuffix("log") for name in log.names if name.endswith(".log"))[which]:
+                log.names = {name: node for name, node in log.names.items() if not name.startswith(base)}
+            for name in checkpoints:
+                del log_dir.names[name]
+
+    def stored(self, number, pattern):
+        files = sorted(Path(self.cluster.brokers[number].directory).glob(f"*/{TP}/{pattern}"))
+        batches = (batch for file in files for batch in iter_batches(memoryview(file.read_bytes())))
+        return [record.value for batch in batches for record in iter_records(batch) if record.offset >= self.first]
+
+    def settle(self, *numbers):
+        """Until they are in sync and stay so, with time for retention to act."""
+        for _ in range(2):
+            self.cluster.runtime.run_for(2_500)
+            self.wait(lambda: self.state.leader > 0 and set(self.state.isr) == set(numbers))
+
+    def check_whole(self, *numbers):
+        self.settle(*numbers)
+        for number in numbers:
+            found = self.stored(number, "*.log")
+            if found != self.values[self.first :] or self.log(number).log_start_offset != self.first:
+                raise InvariantBroken(Invariant.DURABILITY, f"broker {number} has {len(found)} of {len(self.values)}")
+
+    def check_set_aside(self, values, *numbers):
+        for number in numbers:
+            if not set(values) <= set(self.stored(number, "*.salvaged")):
+                raise InvariantBroken(Invariant.KEPT_COPIES, f"broker {number} has deleted committed records")
+
+
+SCRIPTS = {}
+
+
+def script(function):
+    SCRIPTS[function.__name__] = function
+    return function
+
+
+def play(name, seed, directory):
+    disabled = logging.root.manager.disable
+    logging.disable(logging.CRITICAL)
+    try:
+        with Cluster(seed, directory, 4, CONFIG) as cluster:
+            SCRIPTS[name](Site(cluster, cluster.patch))
+    finally:
+        logging.disable(disabled)
+
+
+# -- elections ---------------------------------------------------------------------------------------------------------
+
+
+@script
+def an_isolated_leader_returns_empty(site):
+    site.begin()
+    site.isolate_leader()
+    site.wait(lambda: site.state.isr == (1,))
+    site.kill(1)
+    site.wipe()
+    site.cluster.heal()
+    site.start(1)
+    site.check_whole(1, 2, 3)
+
+
+@script
+def the_last_in_sync_replica_returns_with_half_its_log(site):
+    site.begin()
+    site.stop(2, 3)
+    site.kill(1)
+    site.lose_segments(slice(1, None), HIGH_WATERMARKS, "recovery-point-offset-checkpoint")
+    site.start(1, 2)
+    site.cluster.runtime.run_for(2_000)
+    if site.state.leader != -1:
+        raise InvariantBroken(Invariant.CLEAN_ELECTION, "neither replica is known to be complete")
+    assert site.standing() == Standing(eligible=[3], last_known=[1], awaited=[3], fallback=2, fallback_end_offset=40)
+    site.start(3)
+    site.check_whole(1, 2, 3)
+    assert site.standing() == Standing()
+    assert paths._eligibility(TP) not in site.cluster.zookeeper.nodes
+
+
+@script
+def the_last_to_stop_returns_with_an_earlier_disk(site):
+    site.begin(20)
+    site.stop(1)
+    earlier = site.cluster.disk.copy(site.cluster.brokers[1].directory)
+    site.start(1)
+    site.produce(20)
+    site.settle(1, 2, 3)
+    site.stop(2, 3, 1, 4)
+    site.cluster.disk.put(site.cluster.brokers[1].directory, earlier)
+    site.start(1, 2)
+    site.cluster.runtime.run_for(2_000)
+    if site.state.leader != -1:
+        raise InvariantBroken(Invariant.CLEAN_ELECTION, "an earlier disk passes for the last clean stop")
+    site.start(3)
+    site.check_whole(1, 2, 3)
+
+
+@script
+def all_are_killed_and_the_empty_one_returns_first(site):
+    site.begin()
+    site.kill(1, 2, 3, 4)
+    site.wipe()
+    for number in (2, 3):
+        with site.disk(number) as (log_dir, _):
+            del log_dir.names[HIGH_WATERMARKS]  # so no follower objects
+    site.start(1)
+    site.cluster.runtime.run_for(2_000)
+    site.start(2)
+    site.check_whole(1, 2)
+
+
+@script
+def two_of_three_return_before_the_last_session_has_expired(site):
+    site.begin()
+    for number in (2, 3):
+        site.cluster.runtime.pause(site.cluster.brokers[number].process)
+    site.kill(4, 1)
+    site.start(1)
+    site.wait(lambda: site.state.isr == (2, 3))
+    site.kill(2)
+    site.start(2)
+    site.kill(3)
+    site.wait(lambda: site.state.leader in (1, 2), Invariant.GOOD_REPLICAS_LEAD)
+    site.check_whole(1, 2)
+
+
+@script
+def a_longer_log_of_an_older_epoch_loses(site):
+    site.begin()
+    site.isolate_leader()
+    site.kill(1)
+    earlier = site.cluster.disk.copy(site.cluster.brokers[1].directory)
+    site.cluster.heal()
+    site.start(1)
+    site.produce(4)
+    site.settle(1, 2, 3)
+    site.kill(1, 2, 3, 4)
+    for number in (2, 3):
+        with site.disk(number) as (log_dir, _):
+            del log_dir.names[HIGH_WATERMARKS]
+    site.cluster.disk.put(site.cluster.brokers[1].directory, earlier)
+    site.start(1, 2)
+    site.check_whole(1, 2)
+
+
+@script
+def the_last_to_stop_stays_away(site):
+    site.begin()
+    site.stop(2, 3, 1, 4)
+    site.start(2, 3)
+    site.wait(lambda: site.state.leader > 0, Invariant.GOOD_REPLICAS_LEAD)
+    site.check_whole(2, 3)
+
+
+@script
+def a_doubt_outlasts_a_clean_stop(site):
+    site.begin()
+    site.stop(2, 3, 1)
+    site.lose_segments(slice(1, None))
+    site.start(1)
+    site.stop(1)
+    site.start(1)
+    site.cluster.runtime.run_for(2_000)
+    if site.state.leader != -1:
+        raise InvariantBroken(Invariant.CLEAN_ELECTION, "a restart has ended the doubt")
+    site.start(3)
+    site.check_whole(1, 3)
+
+
+@script
+def a_controller_misses_that_the_leader_has_restarted(site):
+    """The state is written between the broker's registration and the next controller's start."""
+    site.begin()
+    site.cluster.runtime.pause(site.cluster.brokers[4].process)
+    site.kill(1)
+    site.wipe()
+    site.start(1)
+    site.cluster.zookeeper.apply(0, SetData(paths.partition_state(TP), encode_partition_state(site.state)), watch=False)
+    site.kill(4)
+    partitions = site.cluster.brokers[1].server.replica_manager.partitions
+    if site.cluster.runtime.run(lambda: bool(partitions.leaders()), 3_000):
+        raise InvariantBroken(Invariant.CLEAN_ELECTION, "an empty replica leads")
+    site.check_whole(1, 2, 3)
+
+
+@script
+def an_empty_replica_waits_under_weak_settings(site):
+    site.begin(min_insync_replicas=1, unclean_leader_election_enable="true")
+    site.stop(2, 3, 1)
+    site.wipe()
+    site.start(1)
+    site.cluster.runtime.run_for(2_000)
+    if site.state.leader != -1:
+        raise InvariantBroken(Invariant.CLEAN_ELECTION, "an empty replica leads")
+    assert site.standing().awaited == [2, 3]
+    site.start(3, 2)
+    site.check_whole(1, 2, 3)
+
+
+@script
+def the_only_in_sync_replica_returns_from_a_kill_under_weak_settings(site):
+    site.begin(min_insync_replicas=1)
+    site.stop(2, 3)
+    site.produce(4)
+    site.kill(1)
+    site.start(1)
+    site.check_whole(1)
+
+
+@script
+def a_lower_minimum_ends_eligibility_before_the_next_commit(site):
+    site.begin()
+    site.stop(2, 3)
+    assert site.standing().eligible == [3]
+    site.cluster.cut("broker-1", "broker-4")
+    site.configure("min.insync.replicas", "1")
+    site.wait(lambda: site.log(1).config.min_insync_replicas == 1)
+    site.ask(1, wire.produce_request(TP.topic, wire.batch([b"40"]), acks=1), 9)
+    site.values.append(b"40")
+    if site.log(1).high_watermark > 40:
+        raise InvariantBroken(Invariant.DURABILITY, "an eligible replica lacks a committed record")
+    site.cluster.heal()
+    site.produce(2)
+    assert site.standing().eligible == []
+    site.stop(1)
+    site.start(3)
+    site.cluster.runtime.run_for(2_000)
+    assert site.standing().awaited == [1]
+
+
+@script
+def another_controllers_write_voids_the_eligible_replicas(site):
+    site.begin()
+    site.stop(2, 3, 1, 4)
+    state = replace(site.state, leader_epoch=site.state.leader_epoch + 2)  # broker 1 has led again, and committed alone
+    site.cluster.zookeeper.apply(0, SetData(paths.partition_state(TP), encode_partition_state(state)), watch=False)
+    site.start(3)
+    site.cluster.runtime.run_for(2_000)
+    if site.state.leader != -1:
+        raise InvariantBroken(Invariant.CLEAN_ELECTION, "a replica that is no longer eligible leads")
+    site.start(1)
+    site.check_whole(1, 3)
+
+
+@script
+def a_leader_whose_directory_has_failed_keeps_its_isr(site):
+    site.begin()
+    server = site.cluster.brokers[1].server
+    site.patch(server.log_manager, "_on_dir_failure", lambda directory: None)  # its handling waits for the disk
+    site.isolate_leader()
+    server.log_manager.report_failure(site.log(1).parent_dir, "EIO")
+    site.cluster.runtime.run_for(5_000)
+    if site.state.isr != (1, 2, 3):
+        raise InvariantBroken(Invariant.ISR_PROPOSED, "a leader without a disk has shrunk the ISR")
+
+
+# -- followers ---------------------------------------------------------------------------------------------------------
+
+
+def _lead_with_half_a_log(site):
+    """With min.insync.replicas=1, nothing shows that the only in-sync replica has lost its tail."""
+    site.begin(min_insync_replicas=1)
+    site.stop(2, 3)
+    site.kill(1)
+    site.lose_segments(slice(1, None), HIGH_WATERMARKS, "recovery-point-offset-checkpoint")
+    site.start(1)
+    site.wait(lambda: site.state.leader == 1)
+    return site.log(1).log_end_offset
+
+
+@script
+def a_follower_with_the_committed_records_takes_over(site):
+    _lead_with_half_a_log(site)
+    site.start(2, 3)
+    site.check_whole(1, 2, 3)
+
+
+@script
+def followers_set_aside_what_newer_commits_replace(site):
+    end = _lead_with_half_a_log(site)
+    lost, site.values = site.values[end:], site.values[:end]
+    site.produce(2)
+    site.start(2, 3)
+    site.check_whole(1, 2, 3)
+    site.check_set_aside(lost, 2, 3)
+
+
+@script
+def followers_set_aside_what_an_unclean_election_gives_up(site):
+    site.begin()
+    site.stop(2, 3, 1)
+    site.wipe()
+    site.start(1)
+    site.wait(lambda: site.standing().last_known == [1])
+    assert site.elect(1) == 0
+    site.cluster.zookeeper.apply(0, Delete(paths.CONTROLLER), watch=False)  # the next one knows of it, too
+    site.start(2, 3)
+    site.settle(1, 2, 3)
+    if site.state.leader != 1 or site.log(2).log_end_offset:
+        raise InvariantBroken(Invariant.ADMIN_REQUESTS, "the unclean election was undone")
+    site.check_set_aside(site.values, 2, 3)
+
+
+@script
+def followers_set_aside_under_a_controller_that_takes_no_reports(site):
+    site.patch(ControllerConfig, "_takes_reports", False)
+    site.begin()
+    site.stop(2, 3, 1)
+    site.wipe()
+    site.start(1, 2, 3)
+    site.settle(1, 2, 3)
+    site.check_set_aside(site.values, 2, 3)
+
+
+@script
+def a_false_high_watermark_deposes_nobody_who_has_committed_more(site):
+    site.begin()
+    site.isolate_leader()
+    site.kill(1)
+    site.cluster.heal()
+    site.produce(4)
+    site.stop(2, 3)
+    with site.disk() as (log_dir, _):
+        log_dir.names[HIGH_WATERMARKS] = File(b"0\n1\nqueue 0 49\n")
+    with site.disk(3) as (log_dir, _):
+        del log_dir.names[HIGH_WATERMARKS]  # as after a new leader's first moments: its own says nothing
+    site.start(3, 1)
+    site.check_whole(1, 3)
+
+
+# -- the log start -----------------------------------------------------------------------------------------------------
+
+
+@script
+def a_replica_without_its_first_segment_fetches_it_again(site):
+    site.begin()
+    site.stop(1)
+    site.lose_segments(slice(0, 1))
+    site.start(1)
+    site.settle(1, 2, 3)
+    site.check_whole(1, 2, 3)
+
+
+@script
+def a_leader_without_its_first_segment_deletes_nothing_and_yields(site):
+    site.begin(min_insync_replicas=1)
+    site.stop(2, 3, 1)
+    site.lose_segments(slice(0, 1))
+    site.start(1)
+    site.wait(lambda: site.state.leader == 1)
+    site.start(2, 3)
+    site.check_whole(1, 2, 3)
+
+
+@script
+def a_follower_behind_an_unrecorded_start_keeps_its_records(site):
+    site.begin(4, min_insync_replicas=1)
+    site.stop(2, 3)
+    site.produce(36)
+    site.stop(1)
+    site.lose_segments(slice(0, 1))
+    site.start(1, 2)
+    site.settle(1, 2)
+    site.check_set_aside(site.values[:4], 2)
+
+
+@script
+def a_changed_start_checkpoint_deletes_nothing(site):
+    site.begin(min_insync_replicas=1)
+    site.delete_records(3)
+    site.stop(2, 3, 1)
+    with site.disk() as (log_dir, _):
+        log_dir.names[LOG_STARTS] = File(b"0\n1\nqueue 0 38\n")
+    site.start(1)
+    site.cluster.runtime.run_for(4_000)
+    site.start(2, 3)
+    site.check_whole(1, 2, 3)
+    assert site.stored(1, "*.salvaged") == []
+
+
+@script
+def a_recorded_start_outlasts_the_checkpoint(site):
+    site.begin()
+    site.delete_records(25)
+    site.stop(2, 3, 1)
+    for number in (1, 2, 3):
+        with site.disk(number) as (log_dir, _):
+            del log_dir.names[LOG_STARTS]
+    site.start(1, 2, 3)
+    site.check_whole(1, 2, 3)
+
+
+@script
+def an_earlier_releases_retention_is_no_loss(site):
+    """It recorded no start, and this follower had applied it before the leader did."""
+    site.begin()
+    site.stop(2)
+    with site.disk(2) as (_, log):
+        log.names = {name: node for name, node in log.names.items() if not name.startswith(f"{0:020d}.")}
+    site.cluster.config = CONFIG | {"log.retention.bytes": "1", "log.retention.check.interval.ms": "1000000"}
+    site.cluster.config["log.initial.task.delay.ms"] = "1000000"
+    site.start(2)
+    site.settle(1, 2, 3)
+    assert site.log(2).recorded_start == site.log(2).log_start_offset > site.log(1).log_start_offset
+    assert site.stored(2, "*.salvaged") == []
+
+
+# -- mutants -----------------------------------------------------------------------------------------------------------
+
+MUTATIONS = Mutations()
+CAUGHT_BY = {}
+
+
+def mutation(invariant, caught_by):
+    def add(plant):
+        CAUGHT_BY[plant.__name__] = caught_by.__name__
+        return MUTATIONS.add(invariant)(plant)
+
+    return add
+
+
+@mutation(Invariant.CLEAN_ELECTION, the_last_in_sync_replica_returns_with_half_its_log)
+def a_crash_raises_no_doubt(patch):
+    patch.setattr(_doubts, "_doubt_of", lambda log, stopped, high_watermark: Doubt.NONE)
+
+
+@mutation(Invariant.CLEAN_ELECTION, the_last_to_stop_returns_with_an_earlier_disk)
+def a_clean_stop_of_any_broker_epoch_counts(patch):
+    real = _doubts.read_clean_stop
+
+    def read(directory, broker_epoch):
+        file = Path(directory, ".odradek_cleanshutdown")
+        return real(directory, int(file.read_text().split()[1]) if file.exists() else None)
+
+    patch.setattr(_doubts, "read_clean_stop", read)
+
+
+@mutation(Invariant.CLEAN_ELECTION, a_doubt_outlasts_a_clean_stop)
+def a_clean_stop_ends_a_doubt(patch):
+    patch.setattr(_doubts.Doubts, "_doubt_now", lambda self, tp: Doubt.NONE)
+
+
+@mutation(Invariant.GOOD_REPLICAS_LEAD, the_last_to_stop_stays_away)
+def no_replica_is_eligible(patch):
+    patch.setattr(context, "with_eligibility", lambda before, after, replicas, min_isr: after)
+
+
+@mutation(Invariant.DURABILITY, all_are_killed_and_the_empty_one_returns_first)
+def the_first_to_return_is_elected(patch):
+    real = Ballot._awaited
+    patch.setattr(Ballot, "_awaited", lambda self: () if self.reports else real(self))
+
+
+@mutation(Invariant.DURABILITY, a_longer_log_of_an_older_epoch_loses)
+def the_longest_log_is_elected(patch):
+    patch.setattr(Ballot, "_best", lambda self, brokers: max(brokers, key=lambda each: self.reports[each].end_offset))
+
+
+@mutation(Invariant.CLEAN_ELECTION, an_empty_replica_waits_under_weak_settings)
+def an_unclean_election_takes_an_empty_log(patch):
+    patch.setattr(Ballot, "_is_empty", lambda self, broker: False)
+
+
+@mutation(Invariant.CLEAN_ELECTION, a_controller_misses_that_the_leader_has_restarted)
+def a_replica_in_doubt_leads_when_it_is_told_to(patch):
+    patch.setattr(Completeness, "may_lead", property(lambda self: True))
+
+
+@mutation(Invariant.DURABILITY, a_lower_minimum_ends_eligibility_before_the_next_commit)
+def a_leader_commits_without_the_eligible_replicas(patch):
+    patch.setattr(become_leader_or_follower, "carried", lambda state, kind: None)
+
+
+@mutation(Invariant.CLEAN_ELECTION, another_controllers_write_voids_the_eligible_replicas)
+def eligible_replicas_are_never_void(patch):
+    patch.setattr(topics, "_decode_eligibility", lambda data, state: _Eligibility((3,), is_stored=True))
+
+
+@mutation(Invariant.ISR_PROPOSED, a_leader_whose_directory_has_failed_keeps_its_isr)
+def a_leader_ignores_that_its_directory_has_failed(patch):
+    patch.setattr(LogBase, "has_failed", property(lambda self: False))
+
+
+@mutation(Invariant.DURABILITY, a_follower_with_the_committed_records_takes_over)
+def followers_obey_any_leader(patch):
+    patch.setattr(FollowerCuts, "_disputes", lambda self, partition, log, offset, leader_high_watermark: False)
+
+
+@mutation(Invariant.DURABILITY, a_false_high_watermark_deposes_nobody_who_has_committed_more)
+def every_dispute_is_won(patch):
+    def holders(self, dispute):
+        return [broker for broker, report in self.reports.items() if report is dispute]
+
+    patch.setattr(Ballot, "_holders", holders)
+
+
+@mutation(Invariant.KEPT_COPIES, followers_set_aside_what_newer_commits_replace)
+def nothing_is_set_aside(patch):
+    patch.setattr(_cuts, "_salvage", lambda log, segments: None)
+
+
+@mutation(Invariant.ADMIN_REQUESTS, followers_set_aside_what_an_unclean_election_gives_up)
+def unclean_elections_are_not_stored(patch):
+    real = topics._decode_eligibility
+    patch.setattr(topics, "_decode_eligibility", lambda data, state: replace(real(data, state), unclean_epoch=-1))
+
+
+@mutation(Invariant.DURABILITY, a_leader_without_its_first_segment_deletes_nothing_and_yields)
+def any_log_start_counts_as_recorded(patch):
+    patch.setattr(loader, "_read_recorded_start", lambda directory: 2**62)
+
+
+@mutation(Invariant.DURABILITY, a_recorded_start_outlasts_the_checkpoint)
+def no_log_start_is_recorded(patch):
+    patch.setattr(loader, "_read_recorded_start", lambda directory: 0)
+
+
+@mutation(Invariant.DURABILITY, a_replica_without_its_first_segment_fetches_it_again)
+def missing_first_segments_stay_missing(patch):
+    patch.setattr(FollowerCuts, "restore_front", lambda self, partition, log, leader_start: True)
+
+
+@mutation(Invariant.DURABILITY, a_leader_without_its_first_segment_deletes_nothing_and_yields)
+def a_leader_without_its_first_segment_leads_on(patch):
+    for module in (changes, replica_manager):
+        patch.setattr(module, "_check_front", lambda partition: None)
+
+
+@mutation(Invariant.KEPT_COPIES, a_follower_behind_an_unrecorded_start_keeps_its_records)
+def a_follower_starts_over_at_any_start(patch):
+    def start_over(self, partition, log, leader_start, recorded_start):
+        partition.truncate_fully_and_start_at(leader_start)
+
+    patch.setattr(FollowerCuts, "start_over", start_over)

@@ -1,0 +1,25 @@
+"""A replica that loses data never costs the others theirs, and each rule that sees to it is needed."""
+
+import pytest
+
+from odradek.broker.assembly.handlers import import_handlers
+from tests.simulation.real.lost_data import CAUGHT_BY, MUTATIONS, SCRIPTS, play
+from tests.simulation.real.test_real_brokers import acknowledged, simulate
+
+
+@pytest.mark.parametrize("name", SCRIPTS)
+def test_script(name, tmp_path):
+    play(name, 0, tmp_path)
+
+
+@pytest.mark.parametrize("name", MUTATIONS)
+def test_the_mutant_is_caught(name, tmp_path):
+    import_handlers()  # one that is imported later would keep what is planted
+    _, violation = MUTATIONS[name].find(lambda seed: play(CAUGHT_BY[name], seed, tmp_path), [0])
+    assert violation.invariant is MUTATIONS[name].invariant
+
+
+def test_drawn_losses_cost_no_acknowledged_record():
+    lines = simulate("0", "2", "--losses").splitlines()
+    assert len(lines) == 2
+    assert acknowledged(lines) > 200, lines

@@ -1,0 +1,89 @@
+"""Only retention and DeleteRecords move the start below which a broker deletes records."""
+
+import pytest
+
+from odradek.log.partition import _cuts
+from odradek.log.partition.retention import delete_old_segments
+from odradek.log.tools.verify import Severity, Verifier
+from tests.unit.log.harness import contents, files_of
+from tests.unit.log.test_cuts import END, RECORDS, filled, killed_after_each_disk_call
+
+
+def opened(harness, **options):
+    """As a broker opens it."""
+    harness.env._records_starts = True
+    log = harness.open(**options)
+    log.update_high_watermark(log.log_end_offset)
+    return log
+
+
+def trimmed(directory, offset):
+    harness = filled(directory)
+    log = opened(harness)
+    log.maybe_increment_log_start_offset(offset, "DeleteRecords")
+    delete_old_segments(log)
+    harness.stop(log)
+    return harness
+
+
+def test_the_start_is_recorded_before_a_segment_goes(tmp_path):
+    harness = filled(tmp_path / "log")
+    log = opened(harness)
+    log.maybe_increment_log_start_offset(13, "DeleteRecords")
+
+    deleted, copies = killed_after_each_disk_call(harness, lambda: delete_old_segments(log))
+
+    assert deleted == 2
+    starts = {
+        (found.recorded_start, found.log_start_offset) for found in (opened(each, clean=False) for each in copies)
+    }
+    assert starts == {(0, 0), (13, 13)}
+
+
+def test_a_checkpointed_start_hides_records_and_deletes_none(tmp_path):
+    log = opened(filled(tmp_path), log_start_offset=20)
+    assert (log.recorded_start, log.log_start_offset, delete_old_segments(log)) == (0, 20, 0)
+    log.lower_unrecorded_start(2)
+    assert contents(log, log.log_start_offset) == RECORDS[2:]
+    assert log.leader_epoch_cache.epoch_at(2) == 0
+
+
+def test_deleting_up_to_a_start_that_is_not_recorded_records_it(tmp_path):
+    log = opened(filled(tmp_path), log_start_offset=20)
+    assert not log.maybe_increment_log_start_offset(20, "DeleteRecords")
+    assert (log.recorded_start, delete_old_segments(log)) == (20, 3)
+
+
+def test_a_recorded_start_is_never_lowered_for_another_replica(tmp_path):
+    log = opened(trimmed(tmp_path, 8))
+    log.lower_unrecorded_start(0)
+    assert log.log_start_offset == 8
+
+
+def test_a_record_with_any_byte_changed_is_ignored_and_reported(tmp_path):
+    harness = trimmed(tmp_path, 8)
+    path, data = harness.partition_dir / "recorded-log-start", files_of(harness)["recorded-log-start"]
+    for at in range(len(data)):
+        path.write_bytes(data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :])
+        log = opened(harness)
+        assert (log.recorded_start, log.log_start_offset) == (0, 6)
+        harness.stop(log)
+    found = [each for each in Verifier().verify(harness.partition_dir) if each.path == str(path)]
+    assert [each.severity for each in found] == [Severity.WARNING]
+
+
+@pytest.mark.parametrize("cut", [_cuts.cut_tail, _cuts.start_over])
+@pytest.mark.parametrize("offset", [2, 6])
+def test_a_cut_below_the_recorded_start_lowers_it(tmp_path, cut, offset):
+    harness = trimmed(tmp_path, 8)
+    cut(opened(harness), offset)
+    assert opened(harness, clean=False)._stored_start == offset
+
+
+def test_a_log_that_ends_within_a_batch_after_a_clean_stop_is_recovered(tmp_path):
+    harness = filled(tmp_path)
+    last = harness.partition_dir / f"{18:020d}.log"
+    last.write_bytes(last.read_bytes()[:-5])
+    log = opened(harness, recovery_point=END)
+    assert (log.is_shortened, log.log_end_offset) == (True, END - 2)
+    assert log.active_segment.size == (last.with_name(f"{12:020d}.log").stat().st_size // 3) * 2
