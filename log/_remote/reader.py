@@ -14,7 +14,7 @@ from odradek.log._remote.layout import INDEX_FILE, SNAPSHOT_FILE, Place, part_fi
 from odradek.log._remote.manifest import NO_ABORT, Manifest, Segment
 from odradek.log._remote.segment_index import Chunk, SegmentIndex, decode_index
 from odradek.log._remote.store import Damaged, Store
-from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.files.txn_index import AbortedTxn, _ends_search
 from odradek.log.partition.offset_lookup import _first_record
 from odradek.log.partition.offset_metadata import TimestampAndOffset
 from odradek.log.records.checksum import crc32c
@@ -99,8 +99,7 @@ class Reader:
                 for txn in islice(aborted, bisect_left(aborted, start, key=attrgetter("last_offset")), None):
                     if txn.first_offset < end:
                         found.append(txn)
-                    # Followers of Kafka and of earlier releases may have stored an offset beyond the marker.
-                    if min(txn.last_stable_offset, txn.last_offset + 1) >= end:
+                    if _ends_search(txn, end):
                         return found
             if segment.stable_offset >= end:
                 break

@@ -76,9 +76,7 @@ class TransactionIndex(MovableFile):
                 os.ftruncate(file.fd, end)
                 raise OSError(f"{self.path}: only {written} of {ENTRY_SIZE} bytes could be written")
             self._last_offset = txn.last_offset
-            if txn.last_stable_offset > txn.last_offset + 1:
-                self._is_ordered = False
-            elif last is None:
+            if last is None:
                 self._is_ordered = True
 
     def entries(self) -> list[AbortedTxn]:
@@ -96,7 +94,7 @@ class TransactionIndex(MovableFile):
             for _, txn in self._iterate(fetch_offset if fetch_offset < upper_bound else None):
                 if txn.last_offset >= fetch_offset and txn.first_offset < upper_bound:
                     found.append(txn)
-                if txn.last_stable_offset >= upper_bound:
+                if _ends_search(txn, upper_bound):
                     return found, True
         return found, False
 
@@ -205,10 +203,19 @@ class TransactionIndex(MovableFile):
         os.truncate(self.path, size)
 
 
+def _ends_search(txn: AbortedTxn, end: int) -> bool:
+    """Whether every transaction with a later marker begins at or after `end`.
+
+    Followers of Kafka and of earlier releases may have stored a last stable offset beyond the marker. Transactions can
+    begin between the two, so it counts only up to the marker.
+    """
+    return txn.last_stable_offset >= end and txn.last_offset + 1 >= end
+
+
 def _are_ordered(entries: Iterator[AbortedTxn]) -> bool:
     previous = -1
     for txn in entries:
-        if txn.last_offset <= previous or txn.last_stable_offset > txn.last_offset + 1:
+        if txn.last_offset <= previous:
             return False
         previous = txn.last_offset
     return True

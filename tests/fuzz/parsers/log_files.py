@@ -84,7 +84,9 @@ def read_transaction_index(data):
     with written("txnindex", body) as path:
         index = TransactionIndex(path, BASE_OFFSET)
         index.check()
-        return [index.collect(probe, probe + 5) for probe in probes]
+        searches = [index.collect(probe, probe + 5) for probe in probes]
+    # A last stable offset counts only up to the marker. Kafka's search gets a file in which it is limited likewise.
+    return [([(*txn[:3], min(txn[3], txn.last_offset + 1)) for txn in found], is_last) for found, is_last in searches]
 
 
 def leader_epochs(draw):

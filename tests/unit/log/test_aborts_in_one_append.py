@@ -51,10 +51,10 @@ def test_a_follower_that_catches_up_writes_its_leaders_transaction_index(tmp_pat
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_stored_last_stable_offset_beyond_the_marker_hides_no_uploaded_abort(tmp_path, seed):
+def test_a_stored_last_stable_offset_beyond_the_marker_hides_no_abort(tmp_path, seed):
     """Followers of Kafka and of earlier releases have stored the first offset of a later transaction."""
     leader = leader_of_short_transactions(tmp_path, seed)
-    index = leader.log.active_segment.txn_index
+    log, index = leader.log, leader.log.active_segment.txn_index
     entries = index.entries()
     stored = [
         txn._replace(last_stable_offset=LATER_FIRST_OFFSET) if txn.last_stable_offset > txn.last_offset else txn
@@ -68,4 +68,5 @@ def test_a_stored_last_stable_offset_beyond_the_marker_hides_no_uploaded_abort(t
     for start in range(0, END, 3):
         for end in range(start + 1, END, 5):
             expected = spans(txn for txn in entries if txn.last_offset >= start and txn.first_offset < end)
+            assert spans(log.local.collect_aborted(start, end, log.segments[0])) == expected
             assert spans(leader.logs.reader.aborted(leader.place, manifest, start, end)) == expected

@@ -1,4 +1,5 @@
 import java.io.File;
+import java.nio.ByteBuffer;
 import java.util.*;
 import org.apache.kafka.metadata.properties.*;
 import org.apache.kafka.storage.internals.checkpoint.*;
@@ -36,8 +37,18 @@ class LogFiles extends Reference {
         }
     }
 
+    /** Limits the last stable offset of each entry to the offset after its marker. */
+    static byte[] stableUpToMarkers(byte[] index) {
+        var entries = ByteBuffer.wrap(index);
+        for (int at = 0; at + 34 <= index.length; at += 34) {
+            long marker = entries.getLong(at + 18);
+            if (entries.getLong(at + 26) > marker) entries.putLong(at + 26, marker + 1);
+        }
+        return index;
+    }
+
     static Object transactionIndex(byte[] data) throws Exception {
-        try (var index = new TransactionIndex(BASE_OFFSET, file(body(data)))) {
+        try (var index = new TransactionIndex(BASE_OFFSET, file(stableUpToMarkers(body(data))))) {
             index.sanityCheck();
             var found = list();
             for (long probe : probes(data)) {
