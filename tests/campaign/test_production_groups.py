@@ -11,6 +11,7 @@ from tests.campaign.checker import History
 from tests.campaign.production import groups
 from tests.campaign.production.plan import Topic, record_id
 from tests.support.cluster import CLOCK
+from tests.support.polling import eventually
 
 TOPIC = Topic("app-0", 1, ("librdkafka", "none"), {})
 PLACE = TOPIC.places[0]
@@ -61,6 +62,9 @@ def test_a_silent_consumer_is_replaced_and_its_group_reads_every_record(cluster,
     assert has_committed(readers, 2)
     assert sorted(row.offset for row in readers.consumed) == [0, 1]
     assert readers.errors["deadlocked"] == 1
+    assert readers.excess_deadlocks() == []
+    spy_on_consumer(readers).consume.return_value = []
+    assert "app-group-0': 2" in eventually(readers.excess_deadlocks)[0]
 
 
 def test_a_consumer_of_a_frozen_broker_is_kept(cluster, readers):

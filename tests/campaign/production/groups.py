@@ -34,6 +34,8 @@ _SETTINGS = {
     "statistics.interval.ms": 10_000,
 }
 _SILENT_POLLS = 60
+MAX_DEADLOCKS = 3
+"""In a run, and one in a group. librdkafka's deadlock is a rare race, so more point to a fault of the brokers."""
 
 
 class _Member:
@@ -105,6 +107,7 @@ class Groups(ClientLoop):
         super().__init__(1.0)
         self.consumed: set[Row] = set()
         self.errors: Counter[str] = Counter()
+        self._deadlocks: Counter[str] = Counter()
         self._deployment = deployment
         self._history = history
         settings = deployment.librdkafka_settings(READER) | _SETTINGS
@@ -115,7 +118,7 @@ class Groups(ClientLoop):
         self._thread.start()
 
     def _step(self) -> None:
-        for member in self._members.values():
+        for group, member in self._members.items():
             for message in member.poll():
                 if error := message.error():
                     self.errors[error.name()] += 1
@@ -127,7 +130,13 @@ class Groups(ClientLoop):
             member.commit()
             if member.is_deadlocked:
                 self.errors["deadlocked"] += 1
+                self._deadlocks[group] += 1
                 member.replace_consumer()
+
+    def excess_deadlocks(self) -> list[str]:
+        """A problem, if more consumers were replaced than the limits allow."""
+        is_rare = self._deadlocks.total() <= MAX_DEADLOCKS and max(self._deadlocks.values(), default=0) <= 1
+        return [] if is_rare else [f"too many consumers stopped responding: {dict(self._deadlocks)}"]
 
     def behind(self, ends: dict[Place, int]) -> list[Place]:
         """Partitions whose group has not committed these offsets yet."""

@@ -119,6 +119,7 @@ def _verify(
     groups.close()
     report(f"groups read {len(groups.consumed)} records, committed {len(history.commits)} offsets")
     report(f"consumer errors: {dict(groups.errors)}")
+    problems += groups.excess_deadlocks()
 
     rows = read_with_spark(deployment)
     compacted = {topic.name for topic in topics if topic.compacted}

@@ -14,13 +14,21 @@ def reassignment(topic, number, replicas):
     return AlterPartitionReassignmentsRequest(topics=topics, timeout_ms=3_000)
 
 
-def remove_leftovers(cluster, topic):
-    """Add each such broker to the partition and remove it again. Returns the number of leftover directories."""
-    count = 0
+def leftovers(cluster, topic):
+    """The ids of the brokers that have a partition's directory without being its replica, by partition."""
+    found = {}
     for number, (_, replicas, _) in partitions_of(cluster.brokers[0], topic).items():
         holders = {each.broker_id for each in cluster.brokers if (each.data / f"{topic}-{number}").exists()}
-        if leftovers := holders - replicas:
-            cluster.reassign(topic, number, sorted(replicas | leftovers))
-            cluster.reassign(topic, number, sorted(replicas))
-            count += len(leftovers)
-    return count
+        if holders - replicas:
+            found[number] = holders - replicas
+    return found
+
+
+def remove_leftovers(cluster, topic):
+    """Add each such broker to the partition and remove it again. Returns the number of leftover directories."""
+    found = leftovers(cluster, topic)
+    for number, holders in found.items():
+        _, replicas, _ = partitions_of(cluster.brokers[0], topic)[number]
+        cluster.reassign(topic, number, sorted(replicas | holders))
+        cluster.reassign(topic, number, sorted(replicas))
+    return sum(map(len, found.values()))

@@ -86,10 +86,6 @@ class Run:
         self.is_alone = is_alone = rng.random() < 1 / 8
         is_lossy = is_alone or rng.random() < 0.4
         config = CONFIG | {name: rng.choice(values) for name, values in VARIED.items()}
-        if is_lossy and not is_alone:
-            # As in Kafka, a crash can bring back deleted records without their leader epochs. If an unclean election
-            # has replaced them, the follower cannot find where to truncate.
-            config["log.flush.start.offset.checkpoint.interval.ms"] = "150"
         self.cluster = cluster = Cluster(seed, directory, 1 if is_alone else 3, config)
         self.counts: Counter[str] = Counter()
         self.server = Server(cluster, self.counts)
