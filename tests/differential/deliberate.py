@@ -53,14 +53,28 @@ def _refused_join_or_reset_changes_nothing(scenes):
 
 
 def _refused_commit_creates_no_group(scenes):
-    """Kafka creates one in memory, and later requests find it. Descriptions show it, and members that join it, only
-    after the next write to its partition of the offsets topic. The states agree again once both show the group."""
+    """Kafka creates an empty classic group in memory, and later requests find it. Descriptions show it, and members
+    that join it, only after the next write to its partition of the offsets topic. Nothing else may differ."""
+    now = scenes[-1]
 
-    def is_missing(scene):
-        return any(state["group"].get("error_code") == "GROUP_ID_NOT_FOUND" for state in (scene.ours, scene.kafka))
+    def is_missing(state):
+        return state["group"].get("error_code") == "GROUP_ID_NOT_FOUND"
 
-    responses = [each.kafka["responses"] for each in takewhile(is_missing, reversed(scenes))]
-    return "METADATA_TOO_LARGE" in json.dumps(responses)
+    def responds(state, *codes):
+        return any(f'"{code}"' in json.dumps(state["responses"]) for code in codes)
+
+    since = [now, *takewhile(lambda each: is_missing(each.ours), reversed(scenes[:-1]))]
+    if not any(is_missing(each.ours) and responds(each.kafka, "OFFSET_METADATA_TOO_LARGE") for each in since):
+        return False
+    if not is_missing(now.kafka) and now.kafka["group"].get("group_state") != "Empty":
+        return False
+    differing = {key for key in now.ours | now.kafka if now.ours.get(key) != now.kafka.get(key)}
+    if is_missing(now.ours):
+        has_looked = responds(now.ours, "GROUP_ID_NOT_FOUND", "ILLEGAL_GENERATION")
+        return differing <= ({"group", "responses"} if has_looked else {"group"})
+    if now.step in ("share_join", "alter_share_offsets") and responds(now.kafka, "GROUP_ID_NOT_FOUND"):
+        return differing <= {"group", "responses", "share_offsets"}  # the name is taken by a group of another type
+    return "join" in now.step and is_missing(now.kafka) and differing == {"group"}
 
 
 def _only_subscribers_get_partitions(scenes):

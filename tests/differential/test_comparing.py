@@ -39,6 +39,29 @@ def test_a_step_that_finishes_on_neither_broker_is_a_difference():
     assert compare(Sequence("classic", [["rebalance", {}]]), stuck, stuck).difference
 
 
+MISSING, EMPTY = {"group": {"error_code": "GROUP_ID_NOT_FOUND"}}, {"group": {"group_state": "Empty"}}
+
+
+@pytest.mark.parametrize(
+    ("step", "ours", "kafka", "is_excused"),
+    [
+        ("fetch_offsets", {}, EMPTY, True),
+        ("delete_group", {"responses": [{"error_code": "GROUP_ID_NOT_FOUND"}]}, {}, True),
+        ("classic_join", {"group": {"group_state": "Stable"}}, {}, True),
+        ("fetch_offsets", EMPTY, {}, False),
+        ("fetch_offsets", {"offsets": {"committed_offset": 7}}, EMPTY, False),
+        ("list_groups", {"responses": [{"error_code": "NOT_COORDINATOR"}]}, EMPTY, False),
+        ("classic_join", {}, {"group": {"group_state": "Stable"}}, False),
+        ("classic_join", {"group": {"group_state": "Stable"}, "responses": [{"generation_id": 2}]}, {}, False),
+    ],
+)
+def test_a_refused_commit_excuses_only_the_group_that_kafka_keeps(step, ours, kafka, is_excused):
+    refused = {"responses": [{"error_code": "OFFSET_METADATA_TOO_LARGE"}], **MISSING}
+    transcripts = ([refused, {"responses": [], **each}] for each in (ours, kafka))
+    outcome = compare(Sequence("classic", [["commit", {}], [step, {}]]), *transcripts)
+    assert (outcome.difference is None) == is_excused
+
+
 def test_shrinking_keeps_only_the_steps_that_matter():
     def differs(sequence):
         names = [name for name, _ in sequence.steps]
