@@ -61,6 +61,7 @@ SYSTEM_OR_LONG = {
     "cluster/": LONG,
     "cluster/test_consume_protocols.py": SYSTEM,
     "cluster/test_features.py": SYSTEM,
+    "cluster/test_lost_data.py::test_all_are_killed_and_the_empty_one_returns_first": SYSTEM,
     "cluster/test_plans_during_reassignment.py": SYSTEM,
     "cluster/test_pytest_markers.py": SYSTEM,
     "cluster/test_rolling_replacement.py": SYSTEM,

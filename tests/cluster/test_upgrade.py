@@ -35,6 +35,7 @@ from tests.support.releases import (
     TIERED_RELEASE,
     checksums,
     data_of,
+    run_from,
     serving,
     since,
     source_of,
@@ -165,11 +166,6 @@ def container_log_dirs(volume, **environment):
     entrypoint = runpy.run_path(str(ROOT / "docker" / "entrypoint.py"))
     entrypoint["DEFAULTS"]["log.dirs"] = str(volume)
     return parse_properties(entrypoint["with_log_directory"](entrypoint["properties"](environment, "")))["log.dirs"]
-
-
-def run_from(broker, source):
-    broker.prefix = ["sh", "-c", 'cd "$0" && exec "$@"', str(source)]
-    broker.environment = {"PYTHONPATH": str(source)}
 
 
 def test_compose_volumes_open_whole(tmp_path):

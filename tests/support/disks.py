@@ -1,10 +1,11 @@
-"""Small file systems that can be filled."""
+"""Small file systems that can be filled, and disks that hang and fail."""
 
 from __future__ import annotations
 
 import contextlib
 import errno
 import os
+import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -41,3 +42,28 @@ def fill(path: Path, leave: int = 0) -> Path:
     finally:
         os.close(fd)
     return ballast
+
+
+class FailingDisk:
+    """A log directory of a broker that has not started yet. Reads keep working, as they do from the page cache."""
+
+    def __init__(self, path: Path, environment: dict[str, str]) -> None:
+        self._path = path
+        path.parent.mkdir(parents=True, exist_ok=True)
+        library, source = path.with_suffix(".so"), Path(__file__).with_name("native") / "failing_disk.c"
+        subprocess.run([require("cc", "gcc"), "-shared", "-fPIC", "-o", library, source], check=True, timeout=120)
+        environment |= {"LD_PRELOAD": str(library), "FAILING_DISK": str(path)}
+
+    def hang(self) -> None:
+        """Writes and syncs wait."""
+        self._path.with_suffix(".hangs").touch()
+
+    def fail(self) -> None:
+        """Writes and syncs give EIO, also those that have been waiting."""
+        self._path.with_suffix(".fails").touch()
+        self._path.with_suffix(".hangs").unlink(missing_ok=True)
+
+    def replace(self) -> None:
+        """An empty disk that works."""
+        self._path.with_suffix(".fails").unlink()
+        shutil.rmtree(self._path)

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from odradek.dev.polling import wait_until
 from odradek.dev.processes import ManagedProcess
-from tests.support.cluster import CLOCK, START_TIMEOUT_MS, STOP_TIMEOUT_S
+from tests.support.cluster import CLOCK, START_TIMEOUT_MS, STOP_TIMEOUT_S, Broker
 from tests.support.paths import GOLDEN, ROOT
 from tests.support.prerequisites import require, unavailable
 
@@ -42,6 +42,11 @@ def source_of(release: str, directory: Path) -> Path:
     with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
         archive.extractall(directory)
     return directory
+
+
+def run_from(broker: Broker, source: Path) -> None:
+    """The broker runs this source tree from its next start on."""
+    broker.tree, broker.environment["PYTHONPATH"] = source, str(source)
 
 
 def data_of(release: str, directory: Path) -> Path:
