@@ -19,6 +19,7 @@ services:
     ports: ["127.0.0.1:${PROMETHEUS_PORT}:9090"]
     volumes:
       - ./monitoring/prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ./monitoring/alerts.yml:/etc/prometheus/alerts.yml:ro
       - prometheus-data:/prometheus
 
   grafana:

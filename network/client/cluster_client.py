@@ -21,6 +21,7 @@ from odradek.network.client.connection import (
     SocketWrapper,
 )
 from odradek.network.client.connection_pool import ConnectionPool, UnsupportedVersion, Versions
+from odradek.network.protocol._replica_tags import MARK
 from odradek.network.protocol.api import API
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
@@ -157,7 +158,7 @@ class ClusterClient:
     def metadata(self, topics: Iterable[str] | None = None, timeout_ms: int | None = None) -> ClusterMetadata:
         """Ask a broker for these topics (None: all), and remember what it says. Creates no topic."""
         wanted = None if topics is None else [MetadataRequestTopic(name=name) for name in topics]
-        request = MetadataRequest(topics=wanted, allow_auto_topic_creation=False)
+        request = MetadataRequest(topics=wanted, allow_auto_topic_creation=False, unknown_tags=MARK)
         result = ClusterMetadata.of(self.call_any(request, timeout_ms))
         now = self._clock.monotonic_ms()
         with self._condition:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from odradek.network.protocol._replica_tags import Standing, carried
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.uuids import ZERO_UUID
 
@@ -36,6 +37,8 @@ class PartitionMetadata:
     isr: list[int]
     offline_replicas: list[int]
     error: ErrorCode
+    standing: Standing | None = None
+    """Only from Odradek's brokers, and only for a partition with eligible replicas or without a leader."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +87,7 @@ def _topic(name: str, topic: MetadataResponseTopic) -> TopicMetadata:
             each.isr_nodes,
             each.offline_replicas,
             ErrorCode.of(each.error_code),
+            carried(each, Standing),
         )
         for each in sorted(topic.partitions, key=lambda each: each.partition_index)
     ]

@@ -15,6 +15,7 @@ from odradek.cli.health import Finding, Limits, Picture, Severity, findings, loo
 from odradek.cli.option_types import Milliseconds
 from odradek.cli.output import document
 from odradek.cli.table import escaped, print_table
+from odradek.client._waits import waits
 from odradek.client.errors import CommandError
 from odradek.dev.polling import wait_until
 from odradek.network.client.cluster_client import ClusterClient
@@ -222,6 +223,17 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
         "behind_brokers": picture.behind,
         "partitions": len(picture.partitions),
         "offline": list(map(str, picture.offline)),
+        "waiting": [
+            {
+                "partition": str(tp),
+                "awaited": standing.awaited,
+                "last_known_replicas": standing.last_known,
+                "fallback": None if standing.fallback < 0 else standing.fallback,
+                "fallback_end_offset": None if standing.fallback_end_offset < 0 else standing.fallback_end_offset,
+                "text": text,
+            }
+            for tp, standing, text in waits(picture.metadata)
+        ],
         "under_replicated": list(map(str, picture.under_replicated)),
         "under_min_isr": list(map(str, picture.under_min_isr)),
         "not_preferred": list(map(str, picture.not_preferred)),

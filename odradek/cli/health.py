@@ -16,6 +16,7 @@ from odradek.cli.log_dirs import directories_of
 from odradek.cli.reassignments import ongoing
 from odradek.client._configs import describe_configs
 from odradek.client._offsets import DEBUGGING_REPLICA, LATEST, ask_broker
+from odradek.client._waits import summary, waits
 from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
@@ -200,6 +201,8 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         tell(Severity.CRITICAL, "no controller")
     if picture.offline:
         tell(Severity.CRITICAL, f"{counted(len(picture.offline), 'partition')} without a leader", picture.offline)
+    for line in summary(waits(picture.metadata)):
+        tell(Severity.CRITICAL, line)
     if picture.silent:
         tell(Severity.CRITICAL, "brokers that do not respond", picture.silent)
     offline = set(picture.offline)

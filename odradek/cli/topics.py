@@ -103,6 +103,9 @@ def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: 
     """Describe topics and their partitions. Default: all topics.
 
     Partitions of tiered topics also show their bytes on the leader's disk, in the store, and waiting for upload.
+
+    Where too few replicas are in sync, Elr lists the eligible leader replicas: they are outside the ISR, but have every
+    committed record. LastKnownElr lists those that were in sync or eligible, and may have lost records since.
     """
     with cluster(bootstrap_server) as client:
         every = client.metadata(topics or None).topics
@@ -130,7 +133,9 @@ def describe_(topics: tuple[str, ...], bootstrap_server: str, under_replicated: 
             continue
         own = configs.get(name, {})
         lines = [] if filtered else [_headline(topic, own, running)]
-        lines += [_line(name, p) + _sizes_text(tiers.get(TopicPartition(name, p.partition))) for p in shown]
+        lines += [
+            _line(name, p) + _sizes_text(tiers.get(TopicPartition(name, p.partition))) + _elr_text(p) for p in shown
+        ]
         say("\n".join(lines), **_facts(topic, own, shown, tiers))
     if missing:
         raise CommandError(no_topics(missing))
@@ -155,6 +160,7 @@ def _facts(
                 "isr": each.isr,
                 "offline_replicas": each.offline_replicas,
                 **(sizes._asdict() if (sizes := tiers.get(TopicPartition(topic.name, each.partition))) else {}),
+                **_elr_facts(each),
             }
             for each in partitions
         ],
@@ -179,6 +185,21 @@ def _line(name: str, partition: PartitionMetadata) -> str:
         f"\tTopic: {name}\tPartition: {partition.partition}\tLeader: {leader}\t"
         f"Replicas: {','.join(map(str, partition.replicas))}\tIsr: {','.join(map(str, partition.isr))}"
     )
+
+
+def _elr_facts(partition: PartitionMetadata) -> dict[str, list[int]]:
+    """Empty where the broker does not tell, which Apache Kafka never does in Metadata."""
+    standing = partition.standing
+    if standing is None:
+        return {}
+    return {"eligible_replicas": standing.eligible, "last_known_replicas": standing.last_known}
+
+
+def _elr_text(partition: PartitionMetadata) -> str:
+    standing = partition.standing
+    if standing is None:
+        return ""
+    return f"\tElr: {','.join(map(str, standing.eligible))}\tLastKnownElr: {','.join(map(str, standing.last_known))}"
 
 
 @command.command("alter")

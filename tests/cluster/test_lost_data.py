@@ -297,21 +297,61 @@ def test_a_follower_with_committed_records_deposes_a_leader_that_lacks_them(orde
     assert set_aside(orders.brokers[2]) == ([], 0)
 
 
-def test_an_unclean_election_ends_a_wait_and_the_records_given_up_are_set_aside(orders):
+def test_an_unclean_election_ends_a_wait_and_the_records_given_up_are_set_aside(orders, tmp_path):
     orders.begin()
     orders.write(20)
     orders.stop_in_order(2)
     orders.write(12)
     orders.stop_in_order(0, 1)
     orders.bring_back(2)
-    orders.wait_led({-1})
-    done = run("elect-leaders", "--type", "unclean", "--topic", TOPIC, "-b", orders.brokers[2].address)
+    server = ("-b", orders.brokers[2].address)
+
+    def reported():
+        found = run("cluster", "health", "--json", *server).json["waiting"]
+        return [each for each in found if each["fallback_end_offset"] is not None]
+
+    (wait,) = eventually(reported)
+    assert (sorted(wait["awaited"]), wait["fallback"], wait["fallback_end_offset"]) == ([0, 1], 2, 20)
+    told = f"CRITICAL: {wait['text']}"
+    assert told in run("cluster", "health", *server).out.splitlines()
+    assert told in (ROOT / "docs" / "operations" / "unclean-shutdown.md").read_text().replace("\n", " ")
+    assert run("topics", "describe", TOPIC, *server).out.endswith("\tIsr: 1\tElr: 0\tLastKnownElr: \n")
+    done = run(*wait["text"].split("`")[1].split()[1:], *server)
     assert done.code == 0, done
     orders.wait_led({2})
     orders.acknowledged, given_up = orders.acknowledged[:20], orders.acknowledged[20:]
     orders.bring_back(0, 1)
     orders.check()
     assert [set_aside(broker) for broker in orders.brokers] == [(given_up, 12), (given_up, 12), ([], 0)]
+    (file,) = orders.brokers[0].replica(TOPIC, 0).glob("*.salvaged")
+    copy = shutil.copy(file, tmp_path / f"{file.name.split('-')[1]}.log")
+    dumped = run("log", "dump", "--print-data-log", str(copy))
+    assert (dumped.code, re.findall(rb"payload: (\d+)", dumped.out.encode())) == (0, given_up)
+
+
+def test_a_restored_log_of_another_topic_id_is_left_to_the_operator(orders, tmp_path):
+    restored = orders.brokers[1]
+    orders.begin()
+    orders.write(20)
+    orders.stop_in_order(1)
+    shutil.copytree(restored.data, tmp_path / "backup")
+    orders.bring_back(1)
+    orders.delete_topic(TOPIC)
+    orders.create_topic(TOPIC, [(1, 2, 0)], min_isr=2)
+    earlier, orders.acknowledged = orders.acknowledged, []
+    orders.write(8)
+    orders.stop_in_order(1)
+    orders.wipe(1)
+    (tmp_path / "backup").rename(restored.data)
+    orders.bring_back(1)
+    eventually(lambda: re.search("orders-0: .*topic id", restored.log_tail()))
+    orders.write(8)
+    orders.wait_led({2}, isr={0, 2})
+    orders.stop_in_order(1)
+    assert values_in(log_content(restored, TOPIC, 0)) == earlier
+    restored.replica(TOPIC, 0).rename(tmp_path / "moved")
+    orders.bring_back(1)
+    orders.check()
 
 
 @pytest.mark.without_kafka4

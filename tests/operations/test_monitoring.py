@@ -151,6 +151,35 @@ def test_every_panel_shows_something(prometheus: str) -> None:
     assert brokers["value"][1] == "3"
 
 
+@pytest.mark.parametrize(
+    ("counts", "started_s", "firing"),
+    [
+        ("0x200", 0, []),
+        ("0x99 12x100", 0, [120]),
+        ("_x100 12x100", 6000, [120]),  # before the first scrape of a broker that was away for long
+    ],
+)
+def test_the_alert_fires_for_an_hour(tmp_path: Path, counts: str, started_s: int, firing: list[int]) -> None:
+    assert yaml.safe_load((MONITORING / "prometheus.yml").read_text())["rule_files"] == ["alerts.yml"]
+    alert = {"labels": 'ALERTS{alertname="OdradekRecordsSetAside",alertstate="firing",severity="critical"}', "value": 1}
+    case = {
+        "interval": "1m",
+        "input_series": [
+            {"series": "kafka_server_replicamanager_recordssetaside_total", "values": counts},
+            {"series": "process_start_time_seconds", "values": f"{started_s}x200"},
+        ],
+        "promql_expr_test": [
+            {"expr": "ALERTS", "eval_time": f"{minute}m", "exp_samples": [alert] if minute in firing else []}
+            for minute in (90, 120, 180)
+        ],
+    }
+    file = tmp_path / "test.yml"
+    file.write_text(yaml.safe_dump({"rule_files": [str(MONITORING / "alerts.yml")], "tests": [case]}))
+    command = [require("promtool", "prometheus"), "test", "rules", str(file)]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
 def test_compose_takes_the_files(tmp_path: Path) -> None:
     """Names of images and ports are in docker/.env, and every file that is mounted is there."""
     environment = dict(

@@ -58,8 +58,9 @@ Set `odradek.http.port` to serve Prometheus metrics at `/metrics`, and the [heal
 Names and labels follow the JMX exporter's example rules for Kafka (`kafka-2_0_0.yml`); `...Percent` metrics also have
 Strimzi's names (`..._percent`). Histograms are summaries with a `_sum` and the quantiles 0.5, 0.75, 0.95, 0.98,
 0.99 and 0.999. There are also series for the process (`process_*`), the garbage collector (`python_gc_*`),
-[quotas, replica lag and consumer lag](dashboards.md), [share groups](#share-groups), and
-[client metrics](client-telemetry.md).
+[quotas, replica lag and consumer lag](dashboards.md), [share groups](#share-groups),
+[client metrics](client-telemetry.md), and [`RecordsSetAsidePerSec`](dashboards.md#records-set-aside), which counts
+the committed records that replicas have given up.
 
 The table maps the MBeans that Apache Kafka 3.9.1 registers in ZooKeeper mode under a small load to Odradek's series.
 `tests/contract/test_metrics.py` generates it from both brokers.

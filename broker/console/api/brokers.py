@@ -9,6 +9,7 @@ from odradek.broker.admin.configs import BROKER_RESOURCE
 from odradek.broker.console.api.configs import configs
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import log_dirs
+from odradek.client._waits import summary, waits
 from odradek.network.client.cluster_client import ClusterClient
 
 
@@ -52,6 +53,7 @@ def overview(client: ClusterClient, _question: Question) -> Any:
         "partitions": partitions,
         "under_replicated": under_replicated,
         "offline": offline,
+        "waits": summary(waits(seen)),
         "brokers": rows,
     }
 

@@ -11,6 +11,7 @@ from odradek.broker.console.api.configs import configs
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import EARLIEST, LATEST, log_dirs, offsets, replica_sizes
 from odradek.client._tier_sizes import tier_sizes
+from odradek.client._waits import summary, waits
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata, TopicMetadata
@@ -113,6 +114,7 @@ def topic(client: ClusterClient, question: Question) -> Any:
             }
             for each in found.partitions.values()
         ],
+        "waits": summary(waits(seen)),
         "silent": silent,
         "configs": configs(client, TOPIC_RESOURCE, name),
     }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import cast
 
@@ -15,9 +16,15 @@ from odradek.client.errors import CommandError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import BrokerAddress, ClusterMetadata, PartitionMetadata, TopicMetadata
+from odradek.network.protocol._replica_tags import Standing
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 LIMITS = Limits(disk_warning=85, disk_critical=95, skew_warning=10)
+WAY_OUT = (
+    "Start the awaited brokers, or end the wait with `odradek elect-leaders --type unclean --topic t --partition 3`. "
+    "That elects {}. Later records that only the awaited brokers have are given up, and set aside in .salvaged files "
+    "when those return."
+)
 
 
 def partition(number: int, leader: int, replicas: list[int], isr: list[int]) -> PartitionMetadata:
@@ -51,6 +58,44 @@ def test_the_worst_comes_first() -> None:
         Finding(Severity.CRITICAL, "1 partition under min.insync.replicas: t-1"),
         Finding(Severity.WARNING, "brokers that hold replicas and are not running: 2"),
         Finding(Severity.WARNING, "3 partitions under-replicated: t-0, t-1, t-2"),
+    ]
+
+
+def waiting(number, offline, **standing):
+    return replace(partition(number, -1, [0, 1, 2], [1]), offline_replicas=offline, standing=Standing(**standing))
+
+
+def texts_of_waits(*partitions):
+    return [each.text for each in findings(picture(*partitions), LIMITS) if "wait" in each.text]
+
+
+@pytest.mark.parametrize(
+    ("offline", "standing", "text"),
+    [
+        ([0, 1, 2], {"awaited": [1, 0]}, "brokers 0, 1: no replica is online."),
+        (
+            [0],
+            {"awaited": [0], "last_known": [1], "fallback": 2, "fallback_end_offset": 0},
+            "broker 0: broker 1 may have lost records; broker 2 fell out of sync and may lack committed records. "
+            + WAY_OUT.format("broker 2, whose log ends at offset 0"),
+        ),
+        (
+            [2],
+            {"awaited": [1], "eligible": [0], "fallback": 1},
+            "broker 1: broker 0 must first be compared with the other replicas; broker 1 must first report to the "
+            "controller. " + WAY_OUT.format("broker 1, whose log is of unknown length"),
+        ),
+    ],
+)
+def test_a_wait_is_explained(offline, standing, text):
+    assert texts_of_waits(waiting(3, offline, **standing)) == [f"t-3 waits for {text}"]
+
+
+def test_only_the_first_waits_are_explained():
+    texts = texts_of_waits(*(waiting(number, [0, 1, 2], awaited=[1]) for number in range(7)))
+    assert texts[4:] == [
+        "t-4 waits for broker 1: no replica is online.",
+        "`odradek cluster health --json` explains 2 more waiting partitions.",
     ]
 
 

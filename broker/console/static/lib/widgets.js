@@ -59,7 +59,12 @@ export class Notices {
     if (text === this.text) return;
     this.text = text;
     this.element.hidden = found.length === 0;
-    replace(this.element, found.map(([kind, line]) => note(kind, line)));
+    replace(this.element, found.map(([kind, ...parts]) => note(kind, ...parts.map((part, index) => (index % 2 ? h("code", null, part) : part)))));
+  }
+
+  // Partitions that wait for a replica. Every second part of a line is a command.
+  waits(texts) {
+    return texts.map((text) => ["bad", ...text.split("`")]);
   }
 
   // A question that failed is told of, unless the view has ended; that a login is wanted is not the view's to say.

@@ -36,6 +36,7 @@ export async function show({ page, life, facts }) {
       notices.show([
         away.length ? ["bad", `${away.length === 1 ? "Broker" : "Brokers"} ${away.join(", ")} ${away.length === 1 ? "is" : "are"} offline. Leadership has moved to other brokers where an in-sync replica was available.`] : null,
         seen.controller < 0 ? ["bad", "The cluster has no controller at the moment."] : null,
+        ...notices.waits(seen.waits),
       ]);
       sub.textContent = `Cluster ${seen.cluster_id}`;
       replace(numbers, stats([

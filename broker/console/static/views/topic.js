@@ -76,7 +76,7 @@ export async function show({ page, life, args, facts }) {
     const sized = partitions.filter((row) => (row.remote_size ?? null) !== null);
     const behind = partitions.filter((row) => row.isr.length < row.replicas.length).length;
     sub.textContent = latest.internal ? "internal topic" : "";
-    notices.show([notices.silent(latest.silent, "sizes and lags")]);
+    notices.show([...notices.waits(latest.waits), notices.silent(latest.silent, "sizes and lags")]);
     replace(numbers, stats([
       ["Partitions", count(partitions.length), plural(Math.max(0, ...partitions.map((row) => row.replicas.length)), "replica") + " each"],
       ["Offsets held", known.length ? count(total(known.map((row) => minus(row.end, row.first)))) : NONE, known.length < partitions.length ? `of ${plural(known.length, "partition")}` : "from first to end"],
