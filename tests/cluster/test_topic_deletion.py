@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import pytest
-from confluent_kafka import KafkaException
 
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.cluster.test_controller import eventually, everywhere
 from tests.reference import kafka
 from tests.support.cluster import Cluster
@@ -54,8 +55,10 @@ def test_deletion_waits_for_a_dead_replica(kinds: list[str], make_cluster: Calla
         cluster.wait_ready()
         assert client.exists(f"/brokers/topics/{TOPIC}") is not None
         assert client.get_children("/admin/delete_topics") == [TOPIC]
-        with pytest.raises(KafkaException, match="TOPIC_ALREADY_EXISTS"):
-            cluster.create_topic(TOPIC, ASSIGNMENT, min_isr=2)
+        again = CreatableTopic(name=TOPIC, num_partitions=1, replication_factor=1)
+        with cluster.client() as admin:
+            (refused,) = admin.call_controller(CreateTopicsRequest(topics=[again], timeout_ms=30_000), 60_000).topics
+        assert refused.error_code == ErrorCode.TOPIC_ALREADY_EXISTS
 
         dead.start()
         cluster.wait_ready()

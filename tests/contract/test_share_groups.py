@@ -14,9 +14,7 @@ from odradek.client import group_view
 from odradek.network.protocol.errors import ErrorCode as E
 from odradek.network.protocol.messages import incremental_alter_configs as configs
 from odradek.network.protocol.messages import offset_commit, offset_delete, offset_fetch
-from odradek.network.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.network.protocol.messages.delete_groups import DeleteGroupsRequest
-from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.network.protocol.messages.describe_groups import DescribeGroupsRequest
 from odradek.network.protocol.messages.heartbeat import HeartbeatRequest
@@ -156,14 +154,13 @@ def test_invalid_joins(wire, group, fields):
 def test_new_partitions_start_at_0_and_a_recreated_topic_starts_anew(kafka4, wire, group):
     name = kafka4.create_topic()
     member = RawShareMember(wire, group, name).wait_for(1)
-    more = CreatePartitionsTopic(name=name, count=2, assignments=None)
-    assert not ask(wire, CreatePartitionsRequest(topics=[more], timeout_ms=TIMEOUT_MS), 3).results[0].error_code
+    kafka4.add_partitions(name, 2)
     old = member.wait_for(2).owned
     assert offsets(wire, group, version=0) == {(name, 0): NOT_STARTED, (name, 1): (0, -1)}
-    ask(wire, DeleteTopicsRequest(topic_names=[name], timeout_ms=TIMEOUT_MS), 5)
+    kafka4.delete_topic(name)
     member.wait_for(0)
     assert offsets(wire, group) == {}
-    eventually(lambda: kafka4.create_topic(name, partitions=2), "the end of the deletion", ignoring=[AssertionError])
+    kafka4.create_topic(name, partitions=2)
     assert member.wait_for(2).owned.isdisjoint(old)
     assert offsets(wire, group) == {(name, 0): NOT_STARTED, (name, 1): NOT_STARTED}
 
