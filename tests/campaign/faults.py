@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import re
+import shutil
 import socket
 from collections import Counter
 from collections.abc import Callable
@@ -17,7 +18,7 @@ from tests.campaign.churn_load import ChurnLoad
 from tests.campaign.clocks import WallClocks
 from tests.campaign.disks import SmallDisks
 from tests.campaign.network import HUB, Direction, Network
-from tests.campaign.orders import Orders
+from tests.campaign.orders import PASSING, Orders
 from tests.campaign.schedule import Fault, Schedule
 from tests.campaign.share_load import SHARE_TOPICS, ShareLoad
 from tests.campaign.workloads import QUEUES
@@ -71,6 +72,11 @@ class Faults:
             (1, self._restart),
             (1, self._zookeeper_away),
         ]
+        # Beside Apache Kafka, elections trust the ISR, so a disk is lost only while nothing else happens.
+        self._is_guarded = all(broker.kind == "odradek" for broker in cluster.brokers)
+        self._is_wiped = False
+        if self._is_guarded:
+            kinds.append((2, self._wipe))
         if tools.network is not None:
             kinds += [(3, self._cut), (3, self._part), (2, self._cut_zookeeper), (1, self._slow), (1, self._lossy)]
         if tools.clocks is not None:
@@ -95,7 +101,12 @@ class Faults:
                 self._go_on(self._rng.expovariate(1 / GAP_S))
             if self._rng.random() < 0.1:
                 self._roll()
-            self.heal()
+            self._recover()
+            if self._is_guarded:
+                self._wipe_last_in_sync()
+            else:
+                self._wipe_alone()
+            self._recover()
             at_rest()
 
     def heal(self) -> None:
@@ -364,6 +375,49 @@ class Faults:
         self.happened["clock"] += 1
         self._schedule.begin("clock", {("clock", broker.broker_id)}, steps(broker))
         return True
+
+    def _wipe(self) -> bool:
+        """A broker returns with empty disks, beside other faults. The next one does only after `_recover`."""
+        broker = None if self._is_wiped else self._to_take_away()
+        return broker is not None and self._begin("wipe", broker, self._wiped(broker, self._some(0, 3)))
+
+    def _wipe_alone(self) -> None:
+        broker = self._rng.choice(self._cluster.brokers)
+        broker.kill()
+        broker.wait_forgotten()
+        self._begin("lost disk", broker, self._wiped(broker))
+
+    def _wipe_last_in_sync(self) -> None:
+        """The others stop one by one, which leaves it alone in its ISRs. It returns empty before they do."""
+        last, *others = self._rng.sample(self._cluster.brokers, len(self._cluster.brokers))
+        for broker in others:
+            broker.stop()
+        self._begin("wipe last in sync", last, self._wiped(last))
+
+        def later(broker: Broker) -> Fault:
+            yield lambda: ("broker", last.broker_id) not in self._schedule.taken
+            yield self._some(1, 3)
+            yield from self._bring_back(broker)
+
+        for broker in others:
+            self._schedule.begin("return", {("broker", broker.broker_id)}, later(broker))
+
+    def _wiped(self, broker: Broker, away_s: float = 0) -> Fault:
+        self._is_wiped = True
+        broker.kill()
+        for directory in broker.log_dirs:
+            shutil.rmtree(directory)
+        yield away_s
+        yield from self._bring_back(broker)
+
+    def _recover(self) -> None:
+        """Heal, and wait until a broker that was wiped has every topic again."""
+        self.heal()
+        with self._cluster.client() as client:
+            topics = [name for name in client.metadata().topics if not name.startswith(PASSING)]
+        for topic in topics:
+            wait_in_sync(self._cluster, topic)
+        self._is_wiped = False
 
     def _disk(self) -> bool:
         """One of two log directories is full, and goes offline; then there is room, and the broker starts anew.

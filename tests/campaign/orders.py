@@ -20,6 +20,7 @@ from tests.campaign.workloads import PARTITIONS, QUEUES
 from tests.support.cluster import Cluster
 
 AT_ONCE = 2
+PASSING = "passing-"
 
 
 class Orders:
@@ -80,7 +81,7 @@ class Orders:
     def _topic(self) -> tuple[str, Callable[[], None]]:
         """One that comes and goes."""
         self._topics += 1
-        name = f"passing-{self._topics}"
+        name = f"{PASSING}{self._topics}"
 
         def topic() -> None:
             made = CreatableTopic(name=name, num_partitions=3, replication_factor=2)

@@ -36,5 +36,6 @@ def test_nothing_is_lost_doubled_or_reordered() -> None:
     assert churned
     churn = ast.literal_eval(churned[1])
     assert all(churn[name] > 0 for name in ("transfers", "recreations", "classic starts", "consumer starts"))
+    assert "'wipe last in sync'" in told
     assert re.search(r"'kill share leader", told)
     assert re.search(r"'kill share (leader and )?coordinator'", told)

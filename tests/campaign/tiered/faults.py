@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import shutil
 import signal
 from collections.abc import Callable
 
@@ -79,11 +78,7 @@ class TieredFaults(Faults):
             self.orders.give()
             self._go_on(self._rng.expovariate(1 / GAP_S))
         self.heal()
-        broker = self._rng.choice(self._cluster.brokers)
-        broker.kill()
-        broker.wait_forgotten()
-        shutil.rmtree(broker.data)
-        self._begin("lost disk", broker, self._bring_back(broker))
+        self._wipe_alone()
         self.heal()
 
     def heal(self) -> None:
