@@ -7,7 +7,7 @@ from rich.filesize import decimal
 
 from odradek.cli import reassignment_throttles as throttles
 from odradek.cli.client import bootstrap_option, cluster
-from odradek.cli.output import is_for_people, rows, say
+from odradek.cli.output import is_for_people, rows, say, warn
 from odradek.cli.reassign import start, throttle_option, watch
 from odradek.cli.reassignment_files import names, to_json
 from odradek.cli.reassignments import Ongoing, Replicas, ongoing, replicas_of
@@ -26,7 +26,7 @@ _ROUNDS = 10
 
 @click.group("brokers")
 def command() -> None:
-    """List brokers, or move all replicas off one."""
+    """List brokers, or move all replicas off some."""
 
 
 @command.command("list")
@@ -65,34 +65,46 @@ def _total(sizes: Sizes | None) -> str | int | None:
 
 
 @command.command("decommission")
-@click.argument("broker_id", type=click.IntRange(0))
+@click.argument("broker_ids", metavar="BROKER_ID...", nargs=-1, required=True, type=click.IntRange(0))
 @bootstrap_option
 @throttle_option
 @click.option(
     "--at-once", default=50, show_default=True, type=click.IntRange(1), help="Number of partitions to move at a time."
 )
 @click.option("--dry-run", is_flag=True, help="Only print the plan, in the format that `reassign execute` reads.")
-def decommission(broker_id: int, bootstrap_server: str, throttle: int | None, at_once: int, dry_run: bool) -> None:
-    """Move every replica off BROKER_ID, and report when it is safe to stop the broker.
+@click.option("--fill-empty", is_flag=True, help="Also move replicas to brokers that have none, such as a new one.")
+def decommission(
+    broker_ids: tuple[int, ...],
+    bootstrap_server: str,
+    throttle: int | None,
+    at_once: int,
+    dry_run: bool,
+    fill_empty: bool,
+) -> None:
+    """Move every replica off each BROKER_ID, and report when it is safe to stop these brokers.
 
-    The replicas go to the brokers with the least data and stay spread across racks; no other replica moves. If the
-    command is interrupted, the moves in progress continue, and running it again resumes with the rest. The broker may
-    be offline.
+    The replicas go to the brokers with the least data and stay spread across racks; no other replica moves. A broker
+    without replicas may have been decommissioned, so it gets some only with --fill-empty, or with a warning if the
+    replication factor or the racks need it. If the command is interrupted, the moves in progress continue, and running
+    it again resumes with the rest. The brokers may be offline.
     """
+    drained, subject = set(broker_ids), _named(set(broker_ids))
     moved: set[str] = set()
     ended: Replicas = {}
     with cluster(bootstrap_server) as client:
-        for _ in range(_ROUNDS):
+        for attempt in range(_ROUNDS):
             metadata, running, after = read_placements(client, ended=ended)
             ended = {tp: each.target for tp, each in running.items()}
-            leaving = [tp for tp, each in running.items() if broker_id in each.removing]
-            if not leaving and not any(broker_id in replicas for replicas in after.values()):
-                if broker_id not in metadata.brokers and not moved:
-                    raise CommandError(
-                        f"broker {broker_id} is not running and has no replicas; see `odradek brokers list`"
-                    )
+            leaving = [tp for tp, each in running.items() if drained.intersection(each.removing)]
+            holders = {each for replicas in after.values() for each in replicas}
+            holders.update(each for tp in leaving for each in running[tp].removing)
+            if not attempt and drained.isdisjoint({*holders, *metadata.brokers}):
+                raise CommandError(
+                    f"broker {min(drained)} is not running and has no replicas; see `odradek brokers list`"
+                )
+            if drained.isdisjoint(holders):
                 break
-            plan = _drain(client, metadata, after, broker_id)
+            plan = _drain(client, metadata, after, drained, fill_empty=fill_empty)
             if dry_run:
                 click.echo(to_json({TopicPartition(p.topic, p.partition): p.replicas for p in plan.changed}))
                 return
@@ -102,53 +114,66 @@ def decommission(broker_id: int, bootstrap_server: str, throttle: int | None, at
                 continue  # they may have been cancelled or replaced, and the plan with them
             for first in range(0, len(plan.changed), at_once):
                 batch = plan.changed[first : first + at_once]
-                _move(client, {TopicPartition(p.topic, p.partition): p.replicas for p in batch}, throttle, broker_id)
+                _move(client, {TopicPartition(p.topic, p.partition): p.replicas for p in batch}, throttle, subject)
             moved.update(p.topic for p in plan.changed)
             ended |= {TopicPartition(p.topic, p.partition): p.replicas for p in plan.changed}
         else:
-            raise CommandError(f"broker {broker_id} keeps getting new replicas; check which topics are being created")
+            raise CommandError(f"new replicas keep arriving on {subject}; check which topics are being created")
         if throttle is not None and not ongoing(client):
             throttles.clear_brokers(client)
             throttles.clear_topics(client, moved)
-        if broker_id not in metadata.brokers:
-            say(
-                f"Broker {broker_id} is not running and has no replicas.",
-                broker=broker_id,
-                running=False,
-                moved_topics=sorted(moved),
-            )
-            return
-    say(
-        f"Broker {broker_id} no longer has any replicas. It is safe to stop; new topics may use it until then.",
-        broker=broker_id,
-        running=True,
-        moved_topics=sorted(moved),
-    )
+    for broker_id in sorted(drained):
+        is_running = broker_id in metadata.brokers
+        state = (
+            "no longer has any replicas. It is safe to stop; new topics may use it until then"
+            if is_running
+            else "is not running and has no replicas"
+        )
+        say(f"Broker {broker_id} {state}.", broker=broker_id, running=is_running, moved_topics=sorted(moved))
 
 
-def _drain(client: ClusterClient, metadata: ClusterMetadata, after: Replicas, broker_id: int) -> Plan:
+def _named(broker_ids: set[int]) -> str:
+    return f"broker{'s' if len(broker_ids) > 1 else ''} {', '.join(map(str, sorted(broker_ids)))}"
+
+
+def _drain(
+    client: ClusterClient, metadata: ClusterMetadata, after: Replicas, drained: set[int], *, fill_empty: bool
+) -> Plan:
     leaderless = [
         TopicPartition(name, number)
         for name, topic in metadata.topics.items()
         for number, partition in topic.partitions.items()
-        if partition.leader < 0 and broker_id in after[TopicPartition(name, number)]
+        if partition.leader < 0 and drained.intersection(after[TopicPartition(name, number)])
     ]
     if leaderless:
         raise CommandError(
             f"cannot move partitions that have no leader: {names(leaderless)}; start their brokers first"
         )
-    if not metadata.brokers.keys() - {broker_id}:
-        raise CommandError(f"cannot decommission broker {broker_id}: no other broker is running to take its replicas")
+    brokers = [Broker(each.id, each.rack) for each in metadata.brokers.values() if each.id not in drained]
+    if not brokers:
+        raise CommandError(f"cannot decommission {_named(drained)}: no other broker is running to take its replicas")
     sizes = largest_sizes(client)
-    brokers = [Broker(each.id, each.rack) for each in metadata.brokers.values()]
     placements = [Placement(*tp, list(replicas), sizes.get(tp, 0)) for tp, replicas in sorted(after.items())]
+    empty = set() if fill_empty else {each.id for each in brokers}.difference(*after.values())
+    racks = {each.rack for each in brokers if each.id not in empty}
     try:
-        return drain_plan(brokers, placements, {broker_id})
-    except PlanError as error:
-        raise CommandError(f"cannot decommission broker {broker_id}: {error}") from None
+        plan = drain_plan(
+            [each for each in brokers if each.id not in empty or each.rack not in racks], placements, drained
+        )
+    except PlanError:
+        try:
+            plan = drain_plan(brokers, placements, drained)
+        except PlanError as error:
+            raise CommandError(f"cannot decommission {_named(drained)}: {error}") from None
+    filled = {each for placement in plan.changed for each in placement.replicas if each in empty}
+    if filled:
+        warn(f"replicas move to the empty {_named(filled)}, because the replication factor or the racks need that")
+    if empty - filled:
+        warn(f"no replica moves to the empty {_named(empty - filled)}; --fill-empty changes that")
+    return plan
 
 
-def _move(client: ClusterClient, wanted: Replicas, throttle: int | None, broker_id: int) -> None:
+def _move(client: ClusterClient, wanted: Replicas, throttle: int | None, subject: str) -> None:
     running: dict[TopicPartition, Ongoing] = ongoing(client)
     current = replicas_of(client.metadata(sorted({tp.topic for tp in wanted})))
     there = {tp: target for tp, target in wanted.items() if tp in current}  # topics may be deleted meanwhile
@@ -157,5 +182,5 @@ def _move(client: ClusterClient, wanted: Replicas, throttle: int | None, broker_
     watch(
         client,
         {tp: move.destinations for tp, move in moves.items()},
-        f"broker {broker_id}: {counted(len(there), 'partition')}",
+        f"{subject}: {counted(len(there), 'partition')}",
     )

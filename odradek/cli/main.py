@@ -17,7 +17,7 @@ COMMANDS = {
     "acls": ("odradek.cli.acls", "List, add and remove access control lists."),
     "api-versions": ("odradek.cli.api_versions", "Show the APIs and versions that the brokers support."),
     "bench": ("odradek.cli.bench", "Measure produce and consume throughput and latency."),
-    "brokers": ("odradek.cli.brokers", "List brokers, or move all replicas off one."),
+    "brokers": ("odradek.cli.brokers", "List brokers, or move all replicas off some."),
     "cluster": ("odradek.cli.cluster", "Describe the cluster and check its health."),
     "completion": ("odradek.cli.completion", "Print the completion script of a shell."),
     "configs": ("odradek.cli.configs", "Show and change broker, topic and group configs and quotas."),
