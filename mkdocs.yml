@@ -60,6 +60,7 @@ nav:
       - Python: start/python.md
       - Command line: start/command-line.md
       - pytest: start/pytest.md
+      - Testing error handling: start/faults.md
       - Schemas: start/schemas.md
       - A work queue: start/work-queue.md
       - Docker Compose: start/compose.md

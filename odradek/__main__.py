@@ -19,7 +19,10 @@ def main() -> None:
         sys.exit(f"odradek: {problem}")
     from odradek.dev.parent import end_with_parent
 
-    end_with_parent()
+    if end_with_parent() and sys.argv[1:2] == ["_dev-server"]:
+        from odradek.cli.server import _run_for_dev
+
+        sys.exit(_run_for_dev(*sys.argv[2:]))
     from odradek.cli.main import main as run
 
     run()

@@ -24,7 +24,7 @@ from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import TopicMetadata
 from odradek.network.client.security import client_security
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.timer.clock import SystemClock, pause
+from odradek.timer.clock import UnfrozenClock, pause
 from odradek.timer.plurals import counted
 
 T = TypeVar("T")
@@ -43,7 +43,7 @@ class Exchange:
     def __init__(self, settings: Mapping[str, str], topic: str, timeout_s: float) -> None:
         if not isinstance(topic, str):
             raise TypeError(f"the topic must be a str, not {type(topic).__name__}")
-        self._clock = SystemClock()
+        self._clock = UnfrozenClock()
         self._topic = topic
         self._timeout_s = timeout_s
         timeout_ms = int(min(timeout_s, 1e9) * 1000)

@@ -5,19 +5,22 @@ from __future__ import annotations
 import contextlib
 import os
 import warnings
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from math import isfinite
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
+from odradek._fault import Fault
 from odradek._values import Record, SchemaRegistry, config_of
-from odradek.errors import ClusterConfigWarning, ClusterError
+from odradek.errors import ClusterConfigWarning, ClusterError, InvalidFaultError
 from odradek.supervisor import Connection, SupervisorProcess
 
 if TYPE_CHECKING:
     from odradek._records import Exchange
 
-__all__ = ["Cluster", "ClusterError", "Record", "SchemaRegistry"]
+__all__ = ["Cluster", "ClusterError", "Fault", "Record", "SchemaRegistry"]
 
 
 _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
@@ -88,6 +91,8 @@ class Cluster:
         self._process: SupervisorProcess | None = None
         self._connection: Connection | None = None
         self._description: dict[str, Any] = {}
+        self._on_change: Callable[[Fault | Callable[[], object]], None] = lambda _: None
+        """Is given each fault, and what undoes each outage."""
 
     # ------------------------------------------------------------------ from start to stop
 
@@ -212,6 +217,13 @@ class Cluster:
         self._registry = SchemaRegistry(self._ask("start_registry"))
         return self._registry
 
+    def stop_schema_registry(self) -> None:
+        """Stop the schema registry. Its connections are closed unanswered until `start_schema_registry`."""
+        if not self._ask("describe")["has_registry"]:
+            raise ClusterError("the cluster has no schema registry; pass schema_registry=True")
+        self._on_change(self.start_schema_registry)
+        self._ask("stop_registry")
+
     def create_topic(
         self,
         name: str,
@@ -272,7 +284,8 @@ class Cluster:
         """Remove all topics except Kafka's internal ones, and all groups, quotas, ACLs and schemas.
 
         "alice" and "bob" get their initial ACLs back. Users, transactional ids, and broker and group configs stay.
-        It removes nothing and raises ClusterError while a broker is down or paused, or a group has members.
+        It removes nothing and raises ClusterError while a broker is down or paused, or a consumer is connected to its
+        group. The members of processes that have ended are removed.
         The schema registry keeps its URL and assigns ids from 1 again, so replace clients that have cached ids.
         """
         self._ask("reset")
@@ -286,11 +299,11 @@ class Cluster:
 
     def kill(self, broker: int) -> None:
         """Send SIGKILL. Other brokers notice after `zookeeper.session.timeout.ms` (6 s unless configured)."""
-        self._ask("kill", broker=self._check(broker))
+        self._disturb("kill", broker)
 
     def pause(self, broker: int) -> None:
         """Send SIGSTOP. Connections stay open."""
-        self._ask("pause", broker=self._check(broker))
+        self._disturb("pause", broker)
 
     def resume(self, broker: int) -> None:
         """Send SIGCONT."""
@@ -298,7 +311,83 @@ class Cluster:
 
     def restart(self, broker: int) -> None:
         """Shut a broker down if it is running, start it, and wait until it is ready."""
-        self._ask("restart", broker=self._check(broker))
+        self._disturb("restart", broker)
+
+    def stop_broker(self, broker: int) -> None:
+        """Shut a broker down cleanly, and wait until the others have taken over. It stays down until `start_broker`."""
+        self._disturb("stop_broker", broker)
+
+    def start_broker(self, broker: int) -> None:
+        """Start a stopped or killed broker, or resume a paused one, and wait until it is ready."""
+        self._ask("start_broker", broker=self._check(broker))
+
+    def _disturb(self, do: str, broker: int) -> None:
+        self._on_change(partial(self.start_broker, self._check(broker)))
+        self._ask(do, broker=broker)
+
+    def leader(self, topic: str, partition: int = 0) -> int:
+        """The id of a partition's leader. During a failover, it waits for the new one."""
+        return int(self._ask("leader", arguments=[topic, partition]))
+
+    def move_leader(self, topic: str, partition: int = 0, to: int | None = None) -> int:
+        """Make the replica on broker ``to``, or any other, the leader and the preferred leader. Returns its id when
+        every broker knows it."""
+        return int(self._ask("move_leader", arguments=[topic, partition, None if to is None else self._check(to)]))
+
+    def coordinator(self, group: str) -> int:
+        """The id of the broker that coordinates a group."""
+        return int(self._ask("coordinator", arguments=[group]))
+
+    def rebalance(self, group: str) -> None:
+        """Start a rebalance, of which the members learn with their next heartbeat. In a share group or a group of
+        the consumer protocol, they lose their partitions and join again."""
+        self._ask("rebalance", arguments=[group])
+
+    def fence(self, transactional_id: str) -> None:
+        """Fence the producer that has this id, and abort its open transaction."""
+        self._ask("fence", arguments=[transactional_id])
+
+    def inject(
+        self,
+        api: str,
+        *,
+        error: str | None = None,
+        delay: float | None = None,
+        disconnect: bool = False,
+        applied: bool = False,
+        times: int | None = 1,
+        topic: str | None = None,
+        partition: int | None = None,
+        group: str | None = None,
+        transactional_id: str | None = None,
+        client_id: str | None = None,
+        broker: int | None = None,
+    ) -> Fault:
+        """Make the next ``times`` requests of an API, such as "Produce", fail; with None, all until it is removed.
+
+        ``error`` is the name of a Kafka error, ``delay`` is in seconds, and ``disconnect`` closes the connection. With
+        ``applied``, the request is carried out and only its response fails. The other arguments select requests and
+        their parts. A fault that cannot fire raises `odradek.errors.InvalidFaultError`.
+        """
+        rule = {
+            "api": api,
+            "error": error,
+            "delay": delay,
+            "disconnect": disconnect,
+            "applied": applied,
+            "times": times,
+        }
+        rule |= {"topic": topic, "partition": partition, "group": group, "transactional_id": transactional_id}
+        rule |= {"client_id": client_id, "broker": broker}
+        for name, value in rule.items():
+            if not isinstance(value, str | int | float | None) or (isinstance(value, float) and not isfinite(value)):
+                raise InvalidFaultError(f"{name} must be a string or a finite number, not {value!r}")
+        added = self._ask("inject", rule=rule)
+        if "refused" in added:
+            raise InvalidFaultError(added["refused"])
+        fault = Fault(self._ask, added)
+        self._on_change(fault)
+        return fault
 
     def _ask(self, do: str, **arguments: Any) -> Any:
         connection, process = self._connection, self._process

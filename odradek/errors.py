@@ -10,7 +10,15 @@ class ClusterError(Exception):
 
 
 class ClusterTimeoutError(ClusterError, TimeoutError):
-    """`produce` or `consume` did not finish in time; the message says how far it got."""
+    """`produce`, `consume` or `Fault.wait` did not finish in time; the message says how far it got."""
+
+
+class InvalidFaultError(ClusterError, ValueError):
+    """`inject` was given a fault that cannot fire."""
+
+
+class FaultNotFiredError(AssertionError):
+    """The block of a fault has ended, and no request has matched it."""
 
 
 class ClusterConfigWarning(UserWarning):

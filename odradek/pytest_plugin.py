@@ -14,14 +14,14 @@ from __future__ import annotations
 import contextlib
 import re
 import secrets
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
 if TYPE_CHECKING:
-    from odradek.cluster import Cluster, SchemaRegistry
+    from odradek.cluster import Cluster, Fault, SchemaRegistry
     from odradek.shared import SharedCluster
 
 # name of the option and of the ini key -> (default, help)
@@ -34,6 +34,7 @@ _OPTIONS = {
     "kafka_log_level": ("INFO", "log level of the brokers: DEBUG, INFO, WARNING or ERROR"),
     "kafka_containers": ("", "let containers reach the fixtures' clusters: docker, or an IPv4 address of this machine"),
     "kafka_workers": ("shared", "whether pytest-xdist's workers share the `kafka` clusters: shared or separate"),
+    "kafka_chaos": ("", "a seed: run each test under drawn faults that a correct application survives"),
 }
 _SECURITY = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _MARKER = (
@@ -48,6 +49,9 @@ _DEFAULT_CLUSTER: pytest.StashKey[Cluster] = pytest.StashKey()
 _USERS: pytest.StashKey[_FixtureUsers] = pytest.StashKey()
 # What the markers of the current test asked for when its setup began.
 _CHOICE: pytest.StashKey[Settings | str] = pytest.StashKey()
+_CHANGES: pytest.StashKey[_Changes] = pytest.StashKey()
+_DRAWN: pytest.StashKey[list[Fault]] = pytest.StashKey()
+_FAULTS_BEFORE_CALL: pytest.StashKey[list[Fault]] = pytest.StashKey()
 
 
 class Settings(NamedTuple):
@@ -86,6 +90,34 @@ class _Watched(NamedTuple):
 
     cluster: Cluster
     starts: dict[Path, int]
+
+
+class _Changes:
+    """The faults and outages that a test or a fixture has caused, each with its cluster."""
+
+    def __init__(self) -> None:
+        self.made: list[tuple[Cluster, Fault | Callable[[], object]]] = []
+
+    def follow(self, cluster: Cluster, *, outages: bool) -> None:
+        cluster._on_change = lambda each: self.made.append((cluster, each)) if outages or not callable(each) else None
+
+    @property
+    def faults(self) -> list[Fault]:
+        """Those that have not been removed."""
+        found = [each for cluster, each in self.made if _is_running(cluster)]
+        return [each for each in found if not callable(each) and each._final_hits is None]
+
+    def undo(self) -> None:
+        """Try all, also after one fails."""
+        made, self.made = self.made, []
+        with contextlib.ExitStack() as stack:
+            for cluster, change in made:
+                if _is_running(cluster):
+                    stack.callback(change if callable(change) else change.remove)
+
+
+def _is_running(cluster: Cluster) -> bool:
+    return cluster._connection is not None
 
 
 class _FixtureUsers:
@@ -136,6 +168,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", _MARKER)
     config.stash[_CLUSTERS] = {}
+    config.stash[_CHANGES] = _Changes()
     if (workers := _option(config, "kafka_workers")) not in ("shared", "separate"):
         raise pytest.UsageError(f"kafka_workers must be shared or separate, not {workers!r}")
 
@@ -174,14 +207,19 @@ def pytest_runtest_call(item: pytest.Item) -> None:
     is_for_kafka = "kafka" in names or (isinstance(choice, Settings) and "kafka_cluster" not in names)
     if is_for_kafka and item.config.stash.get(_CHOICE, choice) != choice:
         pytest.fail("@pytest.mark.kafka was added during the test's setup, which is too late", pytrace=False)
+    item.stash[_FAULTS_BEFORE_CALL] = item.config.stash[_CHANGES].faults
+    if seed := _option(item.config, "kafka_chaos"):
+        _draw_faults(item, seed)
 
 
 def _select(item: pytest.Item) -> None:
-    """pytest caches `kafka` for the session, so it is ended before a test that asks for another cluster."""
+    """pytest caches `kafka` for the session, so it is ended before a test that asks for another cluster, and after
+    one that has stopped it."""
     stash, choice = item.config.stash, _choice(item)
     is_other = choice != stash.get(_CHOICE, choice)
+    is_stopped = not all(_is_running(each.cluster) for each in stash[_CLUSTERS].values())
     stash[_CHOICE] = choice
-    if is_other and _USERS in stash:
+    if (is_other or is_stopped) and _USERS in stash:
         stash[_USERS].finish()
 
 
@@ -229,7 +267,7 @@ def kafka(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
     with contextlib.ExitStack() as stack:
         cluster = stash.get(_DEFAULT_CLUSTER, None) if settings == Settings() else None
         was_running = True
-        if cluster is None:
+        if cluster is None or not _is_running(cluster):
             cluster = shared = _session_cluster(request.config, tmp_path_factory.getbasetemp(), settings)
             shared.start()
             was_running = shared.was_running
@@ -238,6 +276,7 @@ def kafka(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
                 request.session.addfinalizer(cluster.stop)
             else:
                 stack.callback(cluster.stop)
+        stash[_CHANGES].follow(cluster, outages=True)
         with _Reported(request.config, cluster, from_now=was_running):
             yield cluster
 
@@ -248,7 +287,7 @@ def _session_cluster(config: pytest.Config, directory: Path, settings: Settings)
     name, kind = _name_of(settings), SharedCluster
     if (worker := getattr(config, "workerinput", None)) is not None:
         directory = directory.parent  # of all of xdist's workers
-        if _option(config, "kafka_workers") == "separate":
+        if _option(config, "kafka_workers") == "separate" or _option(config, "kafka_chaos"):
             name += f"-{worker['workerid']}"
         elif worker["workercount"] > 1:
             kind = _WorkersCluster
@@ -282,7 +321,8 @@ def kafka_topic(request: pytest.FixtureRequest, kafka: Cluster) -> Iterator[str]
     kafka.create_topic(name, -1)  # as many partitions as num.partitions of the marker's config says
     yield name
     try:
-        kafka.delete_topic(name)
+        if _is_running(kafka):
+            kafka.delete_topic(name)
     except ClusterError as error:
         if "UNKNOWN_TOPIC_OR_PARTITION" not in str(error):  # the test has deleted it itself
             raise
@@ -297,6 +337,7 @@ def kafka_cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     settings = _settings(request.node, 3)
     options = _cluster_options(request.config)
     cluster = Cluster(settings.brokers, dict(settings.config), security=settings.security, **options)
+    request.config.stash[_CHANGES].follow(cluster, outages=False)
     with cluster, _Reported(request.config, cluster, from_now=False):
         yield cluster
 
@@ -326,6 +367,59 @@ def _name_of(settings: Settings) -> str:
     return "kafka-" + hashlib.sha256(repr(tuple(settings)).encode()).hexdigest()[:12]
 
 
+# ---------------------------------------------------------------------- faults and outages
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, None, None]:
+    """What a fixture does that outlives a test lasts as long as that fixture."""
+    if request.scope == "function":
+        yield
+        return
+    changes, own = request.config.stash[_CHANGES], _Changes()
+    request.addfinalizer(own.undo)
+    others, changes.made = changes.made, []
+    yield
+    own.made, changes.made = changes.made, others
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_teardown(item: pytest.Item) -> None:
+    """The last finalizer runs first, so the teardown of every fixture finds a working cluster."""
+    if (changes := item.config.stash[_CHANGES]).made:
+        item.addfinalizer(changes.undo)
+
+
+def pytest_report_header(config: pytest.Config) -> list[str]:
+    return [f"kafka chaos: seed {seed}"] if (seed := _option(config, "kafka_chaos")) else []
+
+
+def _draw_faults(item: pytest.Item, seed: str) -> None:
+    """A test gets the same faults whichever others run."""
+    from odradek.cluster import Fault
+
+    drawn = item.stash[_DRAWN] = []
+    for cluster, _ in item.config.stash[_CLUSTERS].values():
+        for rule in cluster._ask("chaos", seed=f"{seed} {item.nodeid}") if _is_running(cluster) else ():
+            drawn.append(Fault(cluster._ask, rule))
+            cluster._on_change(drawn[-1])
+
+
+def _report_faults(item: pytest.Item, report: pytest.TestReport) -> None:
+    """Fail a test with a fault of its own that never fired, and list the drawn ones that did."""
+    from odradek.errors import ClusterError
+
+    drawn, before = item.stash.get(_DRAWN, []), item.stash.get(_FAULTS_BEFORE_CALL, [])
+    with contextlib.suppress(ClusterError):  # a cluster that has failed says so in the teardown
+        own = [each for each in item.config.stash[_CHANGES].faults if each not in drawn + before]
+        if report.passed and (idle := [each._never_fired() for each in own if not each.hits]):
+            report.outcome, report.longrepr = "failed", "\n".join(idle)
+        if report.failed and drawn:
+            fired = [f"{each!r}: hit {each.hits}" for each in drawn if each.hits]
+            title = f"faults of --kafka-chaos={_option(item.config, 'kafka_chaos')} that fired"
+            report.sections.append((title, "\n".join(fired) or "none"))
+
+
 # ---------------------------------------------------------------------- reports
 
 
@@ -349,6 +443,7 @@ class _Reported:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
+    item.config.stash[_CHANGES].undo()  # what the previous teardown has done
     _select(item)
     for watched in item.config.stash[_CLUSTERS].values():
         _begin(watched)
@@ -358,6 +453,8 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
     outcome: Any = yield
     report = outcome.get_result()
+    if report.when == "call":
+        _report_faults(item, report)
     if report.failed:
         for watched in item.config.stash[_CLUSTERS].values():
             for name, path in _logs(watched.cluster).items():
@@ -375,6 +472,8 @@ def _begin(watched: _Watched) -> None:
 def _logs(cluster: Cluster) -> dict[str, Path]:
     from odradek.dev._registry_note import registry_log
 
+    if not _is_running(cluster):
+        return {}
     brokers = {f"Kafka broker {broker}": cluster.log_file(broker) for broker in range(cluster.brokers)}
     return brokers | {"the schema registry": registry_log(cluster.log_file(0).parent.parent)}
 

@@ -9,9 +9,10 @@ import os
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict
 from pathlib import Path
+from typing import Any
 
-from odradek.cluster import Cluster
-from odradek.errors import ClusterError
+from odradek.cluster import Cluster, Fault
+from odradek.errors import ClusterError, InvalidFaultError
 from odradek.supervisor import Address, Connection
 
 _MAX_BYTES = 65_536
@@ -110,3 +111,12 @@ class _WorkersCluster(SharedCluster):
         raise ClusterError(
             "nothing was reset: pytest-xdist's workers share this cluster; run pytest with --kafka-workers=separate"
         )
+
+    def inject(self, api: str, **arguments: Any) -> Fault:
+        """Refused unless it is aimed at something of the test's own."""
+        if all(arguments.get(name) is None for name in ("topic", "group", "transactional_id", "client_id")):
+            raise InvalidFaultError(
+                "pytest-xdist's workers share this cluster, so a fault needs a topic, group, transactional_id or "
+                "client_id; or run pytest with --kafka-workers=separate"
+            )
+        return super().inject(api, **arguments)

@@ -47,41 +47,59 @@ class Connection:
     def __init__(self, address: Address) -> None:
         """Raises ClusterError."""
         self._lock = threading.Lock()
+        self._owner = os.getpid()
         try:
             self._socket = socket.create_connection((_HOST, address.port), _CONNECT_TIMEOUT_S)
             self._socket.settimeout(_ANSWER_TIMEOUT_S)
             self._socket.sendall(address.token.encode() + b"\n")
         except OSError as error:
             raise ClusterError(f"the cluster's supervisor does not respond: {error}") from error
-        self._answers = self._socket.makefile("rb")
+        self._unsent = bytearray()
+        self._received = bytearray()
 
     def ask(self, do: str, **arguments: Any) -> Any:
-        """One request and its answer. Raises ClusterError with what went wrong."""
-        request = json.dumps({"do": do, **arguments}).encode() + b"\n"
+        """One request and its answer. Raises ClusterError with what went wrong.
+
+        A signal handler may raise at any point, as pytest-timeout's does. The next call then sends the rest of this
+        request and skips its answer.
+        """
+        call = secrets.token_hex(8)  # no counter, which a forked process would repeat
+        request = json.dumps({"call": call, "do": do, **arguments}).encode() + b"\n"
         try:
             with self._lock:
-                self._socket.sendall(request)
-                line = self._answers.readline()
+                self._unsent += request
+                while self._unsent:
+                    del self._unsent[: self._socket.send(self._unsent)]
+                line = self._answer_to(call)
         except (OSError, ValueError) as error:
             raise ClusterError(f"the cluster's supervisor does not respond: {error}") from error
-        if not line:
-            raise ClusterError("the cluster has exited")
         answer = json.loads(line)
         if "error" in answer:
             raise ClusterError(answer["error"])
         return answer["ok"]
 
+    def _answer_to(self, call: str) -> bytearray:
+        head = json.dumps({"call": call}).encode()[:-1]
+        while (start := self._received.find(head)) < 0 or (end := self._received.find(b"\n", start)) < 0:
+            if not (chunk := self._socket.recv(65_536)):
+                raise ClusterError("the cluster has exited")
+            self._received += chunk
+        line, self._received = self._received[start:end], self._received[end + 1 :]
+        return line
+
     def leave(self) -> None:
-        """Let go of the cluster; if nobody else is connected, it has ended when this returns."""
+        """Let go of the cluster; if nobody else is connected, it has ended when this returns.
+
+        A forked process shares the connection with its parent, and so only closes its copy.
+        """
         with contextlib.suppress(ClusterError, OSError):
-            if self.ask("leave"):
-                self._answers.read()
+            if os.getpid() == self._owner and self.ask("leave"):
+                self._socket.recv(1)  # until the supervisor closes it
         self.close()
 
     def close(self) -> None:
         """Let go of the cluster."""
         with contextlib.suppress(OSError):
-            self._answers.close()
             self._socket.close()
 
 
@@ -93,6 +111,7 @@ class SupervisorProcess:
         if problem := unsupported_platform():
             raise ClusterError(problem)
         token = secrets.token_hex(16)
+        self._owner = os.getpid()
         self._errors = tempfile.TemporaryFile()  # noqa: SIM115 (for as long as the process)
         self._process = subprocess.Popen(
             [sys.executable, "-P", _MAIN, "dev", "--control", *arguments],
@@ -123,7 +142,9 @@ class SupervisorProcess:
         return self._errors.read().decode("utf-8", "replace").strip()
 
     def stop(self) -> None:
-        """End the cluster; everything has ended when this returns."""
+        """End the cluster; everything has ended when this returns. A forked process leaves it to its parent."""
+        if os.getpid() != self._owner:
+            return
         with contextlib.suppress(ProcessLookupError):
             self._process.send_signal(signal.SIGTERM)
         try:

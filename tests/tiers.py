@@ -31,6 +31,7 @@ BY_PATH = {
     "cluster/test_controller.py": DEFAULT,
     "cluster/test_dev_detached.py": DEFAULT,
     "cluster/test_followers_paused.py": DEFAULT,
+    "cluster/test_injected_faults.py": DEFAULT,
     "cluster/test_kafka_container.py": DEFAULT,
     "cluster/test_readme.py": DEFAULT,
     "console/": SYSTEM,

@@ -58,6 +58,17 @@ class SystemClock:
         return condition.wait(None if timeout_ms is None else max(timeout_ms, 0.0) / 1000.0)
 
 
+class UnfrozenClock(SystemClock):
+    """For deadlines in a user's process, where a library such as freezegun may have stopped `time.monotonic`."""
+
+    def monotonic_ms(self) -> int:
+        return self.monotonic_ns() // 1_000_000
+
+    @staticmethod
+    def monotonic_ns() -> int:
+        return time.clock_gettime_ns(time.CLOCK_MONOTONIC)
+
+
 class ManualClock:
     """A clock that stands still until `advance` is called. Safe for use by many threads.
 

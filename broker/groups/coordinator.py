@@ -324,6 +324,10 @@ class GroupCoordinator:
             return self._classic_members.heartbeat(consumer, request)
         return self._classic.heartbeat(request)
 
+    def rebalance(self, group_id: str) -> bool:
+        """Make the members of a classic group join again. False for any other group. No request leads here."""
+        return self._classic.rebalance(group_id)
+
     def leave_group(self, group_id: str, members: list[LeavingMember]) -> LeaveResult:
         """Take members out; a batch starts one rebalance."""
         error = self.owned.status_error(group_id)

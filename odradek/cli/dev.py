@@ -13,6 +13,7 @@ from typing import Any
 import click
 
 from odradek.broker.config.honoured import unknown_keys
+from odradek.cli._dev_faults import faults
 from odradek.cli.dev_running import logs, status, stop
 from odradek.cli.option_types import Milliseconds
 from odradek.cli.output import warn
@@ -112,7 +113,7 @@ def command(context: click.Context, /, detach: bool, **options: Any) -> None:
         _start(**options)
 
 
-for _each in (status, logs, stop):
+for _each in (status, logs, stop, faults):
     command.add_command(_each)
 
 

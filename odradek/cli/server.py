@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import gc
 import sys
+from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import click
@@ -32,12 +35,26 @@ def command(config_file: Path, override: tuple[str, ...], log_level: str | None)
 
     Logs go to standard error, or to files in odradek.log.dir.
     """
-    # Nothing of what is imported is garbage: collecting among it is a twentieth of the start, and later ones skip it.
+    with _imports_for_a_broker():
+        from odradek.broker.server_process import run_server
+    sys.exit(run_server(config_file, list(override), None if log_level is None else log_level.upper()))
+
+
+def _run_for_dev(config_file: str, log_level: str, cluster: str, control_fd: str) -> int:
+    """The broker of a development cluster. It is no command, so that nobody starts it by mistake."""
+    with _imports_for_a_broker():
+        from odradek.broker.server_process import run_server
+        from odradek.dev._faults.server import DevServer
+    return run_server(Path(config_file), (), log_level, partial(DevServer, Path(cluster), int(control_fd)))
+
+
+@contextlib.contextmanager
+def _imports_for_a_broker() -> Iterator[None]:
+    """Nothing that is imported is garbage: collecting among it is a twentieth of the start, and later ones skip it."""
     gc.disable()
     from odradek.broker.assembly.handlers import import_handlers
-    from odradek.broker.server_process import run_server
 
+    yield
     import_handlers()
     gc.freeze()
     gc.enable()
-    sys.exit(run_server(config_file, list(override), None if log_level is None else log_level.upper()))

@@ -116,6 +116,7 @@ class DevRegistry:
         self._state = IDLE
         self._output = LogTail(registry_log(plan.directory))
         self._is_ready = False
+        self._is_stopped = False
         self._authority = plan.security.authority if plan.security else None
         sockets, scheme = plan.sockets, "https" if self._authority else "http"
         self.url = f"{scheme}://{HOST}:{sockets.port}"
@@ -154,11 +155,14 @@ class DevRegistry:
             self._tell(self._on_exit(self._process))
         may_start = not self._restarts.is_waiting or self._restarts.is_due(self._clock.monotonic_ms())
         self._watch(self._state == IDLE and may_start)
-        if self._is_watching and self._with_clients():
+        if self._is_stopped:
+            self._turn_away()
+        elif self._is_watching and self._with_clients():
             self._launch()
 
     def start(self) -> None:
         """Start the process unless it is running, and wait until it serves. Raises CommandError."""
+        self._is_stopped = False
         if self._process is not None and not self._process.is_running:
             self._tell(self._on_exit(self._process))
         process = self._process or self._launch()
@@ -179,6 +183,11 @@ class DevRegistry:
         self._restarts = Restarts()
         self._enter(IDLE)
 
+    def stop(self) -> None:
+        """End the process, and close every connection until `start`. The port stays ours."""
+        self.suspend()
+        self._is_stopped = True
+
     def close(self) -> None:
         """End the process and refuse connections."""
         self._kill()
@@ -194,7 +203,7 @@ class DevRegistry:
     def _launch(self) -> ManagedProcess:
         plan, security = self._plan, self._plan.security
         settings = {} if security is None else security.access(security.brokers_user, plan.bootstrap).java()
-        # Also without settings, so that a client file that the environment names is not used.
+        settings["client.id"] = "odradek-registry"  # which no fault hits
         config = registry_directory(plan.directory) / "client.properties"
         write_private(config, format_properties(settings, "of odradek dev").encode("latin-1"))
         descriptors = [each.fileno() for each in plan.sockets.all]

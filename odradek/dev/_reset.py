@@ -8,6 +8,8 @@ from typing import Any
 from odradek.broker.security.acls import ANY
 from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
+from odradek.client.group_view import view
+from odradek.dev._events import remove_members
 from odradek.dev._registry import DevRegistry
 from odradek.dev.cluster import DevCluster
 from odradek.dev.polling import wait_until
@@ -27,6 +29,8 @@ from odradek.timer.clock import Clock
 
 _TIMEOUT_MS = 30_000
 _LOOK_MS = 10
+_EXIT_MS = 1_000
+"""For a consumer's process that has just been told to end."""
 _WITHOUT_MEMBERS = ("Empty", "Dead")
 _EVERY_ACL: dict[str, Any] = {
     "resource_type_filter": ANY,
@@ -44,7 +48,7 @@ def reset(cluster: DevCluster, security: DevSecurity | None, clock: Clock, regis
     if down := [str(each.broker_id) for each in cluster.brokers if not each.is_active]:
         raise CommandError(f"nothing was reset: restart or resume broker {', '.join(down)} first")
     with cluster.client(cluster.brokers, _TIMEOUT_MS) as client:
-        _delete_groups(client, clock)
+        _delete_groups(cluster, client, clock)
         if registry is not None:
             registry.suspend()  # its topic is deleted with the others, and its next process creates an empty one
         _delete_quotas(client)
@@ -53,14 +57,21 @@ def reset(cluster: DevCluster, security: DevSecurity | None, clock: Clock, regis
     delete_topics(cluster, clock, names)
 
 
-def _delete_groups(client: ClusterClient, clock: Clock) -> None:
+def _delete_groups(cluster: DevCluster, client: ClusterClient, clock: Clock) -> None:
     def listings() -> list[Any]:
         return [client.call_broker(each, ListGroupsRequest()) for each in client.brokers()]
 
     _wait(lambda: not any(each.error_code for each in listings()), clock, "the group coordinators did not load")
     groups = [group for each in listings() for group in each.groups]
-    if active := sorted(each.group_id for each in groups if each.group_state not in _WITHOUT_MEMBERS):
+    with_members = sorted(each.group_id for each in groups if each.group_state not in _WITHOUT_MEMBERS)
+
+    def connected() -> list[str]:
+        return [name for name in with_members if cluster.broker(client.coordinator(name).id)._ask("is_connected", name)]
+
+    if not wait_until(lambda: not connected(), clock, _EXIT_MS, _LOOK_MS) and (active := connected()):
         raise CommandError(f"nothing was reset: close the consumers of group {', '.join(active)} first")
+    for name in with_members:
+        remove_members(client, view(client, name))
     for name in {each.group_id for each in groups}:
         (result,) = client.call_coordinator(name, GROUP_COORDINATOR, DeleteGroupsRequest(groups_names=[name])).results
         if result.error_code != ErrorCode.GROUP_ID_NOT_FOUND:

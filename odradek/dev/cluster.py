@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import socket
@@ -27,6 +28,7 @@ READY_TIMEOUT_MS = 60_000
 REPLICATION_FACTOR = 3
 HOST = "127.0.0.1"
 _STOPPED = {"T", "Z"}
+_ANSWER_TIMEOUT_S = 30.0
 
 
 class DevBroker:
@@ -43,8 +45,16 @@ class DevBroker:
         security: DevSecurity | None = None,
         console: socket.socket | None = None,
         containers: ContainerListeners | None = None,
+        *,
+        faults: Path | None = None,
     ) -> None:
-        """The first process inherits `console`; one that is started again binds the same port itself."""
+        """The first process inherits `console`; one that is started again binds the same port itself.
+
+        With `faults`, the broker obeys the fault rules in that directory.
+        """
+        self._faults = faults
+        self._control: socket.socket | None = None
+        self._questions = 0
         self._console = console
         self.broker_id = broker_id
         self.port = port
@@ -85,19 +95,40 @@ class DevBroker:
     def start(self) -> None:
         """Start the process, which ends with this one; it serves when the cluster says so."""
         self.is_paused = False
-        command = [*ODRADEK, "server", "--config", str(self._config), "--log-level", self._log_level]
+        command = ["server", "--config", str(self._config), "--log-level", self._log_level]
         console, self._console = self._console, None
-        descriptors = [] if console is None else [console.fileno()]
+        inherited = [] if console is None else [console]
+        if self._faults is not None:
+            self._close_control()
+            self._control, theirs = socket.socketpair()
+            self._control.settimeout(_ANSWER_TIMEOUT_S)
+            command = ["_dev-server", str(self._config), self._log_level, str(self._faults), str(theirs.fileno())]
+            inherited.append(theirs)
         self.process = ManagedProcess(
             f"broker {self.broker_id}",
-            command,
+            [*ODRADEK, *command],
             self.log_file,
-            environment={LISTENER_FD: str(descriptors[0])} if descriptors else None,
+            environment=None if console is None else {LISTENER_FD: str(console.fileno())},
             tied=True,
-            descriptors=descriptors,
+            descriptors=[each.fileno() for each in inherited],
         )
-        if console is not None:
-            console.close()
+        for each in inherited:
+            each.close()
+
+    def _ask(self, question: str, group: str) -> bool:
+        """A question to `odradek.dev._faults.server.DevServer`. Raises OSError."""
+        assert self._control is not None
+        self._questions += 1
+        self._control.sendall(json.dumps([self._questions, question, group]).encode() + b"\n")
+        with self._control.makefile("rb") as lines:
+            for number, answer in map(json.loads, lines):
+                if number == self._questions:  # an earlier answer may come after its timeout
+                    return bool(answer)
+        raise ConnectionError(f"broker {self.broker_id} has exited")
+
+    def _close_control(self) -> None:
+        if self._control is not None:
+            self._control.close()
 
     def pause(self) -> None:
         """SIGSTOP; on Linux every thread stands still when this returns."""
@@ -184,6 +215,7 @@ class DevCluster:
         console_ports: Sequence[int] = (),
         consoles: Sequence[socket.socket] = (),
         containers: ContainerListeners | None = None,
+        faults: Path | None = None,
     ) -> None:
         """Each broker serves HTTP on its port in `console_ports` or its socket in `consoles`, if either is given."""
         console_ports = [each.getsockname()[1] for each in consoles] or console_ports
@@ -206,6 +238,7 @@ class DevCluster:
                 security,
                 consoles[number] if consoles else None,
                 containers,
+                faults=faults,
             )
             for number, port in enumerate(ports)
         ]
@@ -282,3 +315,5 @@ class DevCluster:
             process.terminate()
         for process in running:
             process.stop()
+        for broker in self.brokers:
+            broker._close_control()

@@ -1,8 +1,9 @@
 """How a program steers its cluster: lines of JSON over a connection on the loopback interface.
 
 A client's first line is the token that the supervisor was started with. Then it sends ``{"do": NAME, ...}`` and waits
-for ``{"ok": ANSWER}`` or ``{"error": TEXT}``. A connection is also what keeps the cluster alive: when the last one
-has gone, its owners have ended, however they ended, and the cluster ends too.
+for ``{"ok": ANSWER}`` or ``{"error": TEXT}``, which begins with the request's ``"call"`` if it has one. A connection is
+also what keeps the cluster alive: when the last one has gone, its owners have ended, however they ended, and the
+cluster ends too.
 """
 
 from __future__ import annotations
@@ -75,8 +76,9 @@ class ControlServer:
             connection, request = self._requests.popleft()
             if connection.sock.fileno() < 0:
                 continue
+            call = {"call": request["call"]} if "call" in request else {}
             try:
-                connection.sock.sendall(json.dumps(answer(request, connection.leave)).encode() + b"\n")
+                connection.sock.sendall(json.dumps(call | answer(request, connection.leave)).encode() + b"\n")
             except OSError:
                 self._drop(connection)
 

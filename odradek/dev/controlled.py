@@ -10,7 +10,9 @@ import click
 
 from odradek.broker.config.honoured import unknown_keys
 from odradek.client.errors import CommandError
-from odradek.dev import topics
+from odradek.dev import _events, topics
+from odradek.dev._faults.chaos import draw
+from odradek.dev._faults.rules import Rule
 from odradek.dev.control import FIRST_CONNECTION_MS, ControlServer
 from odradek.dev.stop_request import StopRequest
 from odradek.dev.supervisor import Plan, Supervisor
@@ -118,8 +120,30 @@ class ControlledCluster:
                 return supervisor.resume(request["broker"])
             case "restart":
                 return supervisor.restart(request["broker"])
+            case "stop_broker":
+                return supervisor._stop_broker(request["broker"])
+            case "start_broker":
+                return supervisor._revive(request["broker"])
+            case "stop_registry":
+                return None if supervisor.registry is None else supervisor.registry.stop()
+            case "leader" | "move_leader" | "coordinator" | "rebalance" | "fence" as event:
+                return getattr(_events, event)(supervisor.cluster, self._clock, *request["arguments"])
+            case "inject":
+                try:
+                    return self._add(Rule(**request["rule"]).checked(len(self._plan.ports)))
+                except CommandError as error:
+                    return {"refused": str(error)}
+            case "chaos":
+                return [self._add(rule) for rule in draw(request["seed"])]
+            case "hits":
+                return sum(rule.hits for rule in supervisor._faults.rules() if rule.id == request["id"])
+            case "remove_fault":
+                return sum(rule.hits for rule in supervisor._faults.remove([request["id"]]))
             case other:
                 raise CommandError(f"unknown request {other!r} to the dev cluster's supervisor")
+
+    def _add(self, rule: Rule) -> dict[str, Any]:
+        return {"id": self._supervisor._faults.add(rule).id, "text": str(rule)}
 
     def _describe(self) -> dict[str, Any]:
         """What the cluster is; answered once it serves."""
@@ -132,6 +156,7 @@ class ControlledCluster:
             "clients": self._clients(),
             "own_client": self._own_client(),
             "containers": self._plan.containers.bootstrap if self._plan.containers else "",
+            "has_registry": self._supervisor.registry is not None,
             "warnings": list(unknown_keys(self._plan.settings)),
             "running": [broker.broker_id for broker in cluster.brokers if broker.is_running],
         }

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from odradek.client.errors import CommandError
 from odradek.controller.feature_levels import TIERED_STORAGE
+from odradek.dev._faults.rules import RuleFile
 from odradek.dev._registry import DevRegistry, RegistryPlan, RegistrySockets
 from odradek.dev.cluster import HOST, READY_TIMEOUT_MS, DevBroker, DevCluster
 from odradek.dev.data_directory import prepare_directory
@@ -80,6 +81,7 @@ class Supervisor:
         self._selector = selector
         self.registry: DevRegistry | None = None
         self._plan = plan
+        self._faults = RuleFile(plan.directory)
         self._clock = clock
         self._tell = tell
         self._zookeeper: DevZooKeeper | None = None
@@ -121,6 +123,7 @@ class Supervisor:
         plan = self._plan
         deadline_ms = self._clock.monotonic_ms() + plan.ready_timeout_ms
         prepare_directory(plan.directory, len(plan.ports))
+        self._faults.create()
         # Brokers would refuse to start without it if an earlier run has left tiered topics.
         is_tiered = plan.tiered_storage or (plan.directory / _STORE_FOLDER).is_dir()
         settings = _with_tiering(plan.directory, plan.settings) if is_tiered else plan.settings
@@ -141,6 +144,7 @@ class Supervisor:
             console_ports=plan.console_ports,
             consoles=plan.consoles,
             containers=plan.containers,
+            faults=plan.directory.absolute(),
         )
         if not goes_on():
             return False
@@ -310,8 +314,9 @@ class Supervisor:
     def pause(self, broker_id: int) -> None:
         """SIGSTOP; it stands still when this returns. Raises CommandError when it does not run."""
         broker = self.cluster.broker(broker_id)
-        broker.pause()
-        wait_until(broker.stands_still, self._clock, 5_000, 1)
+        with self._faults.locked():  # or the broker could keep this lock from all others
+            broker.pause()
+            wait_until(broker.stands_still, self._clock, 5_000, 1)
 
     def resume(self, broker_id: int) -> None:
         """SIGCONT."""
@@ -325,7 +330,27 @@ class Supervisor:
         broker = self.cluster.broker(broker_id)
         self._down.add(broker_id)
         broker.stop()
-        self._start(broker)
+        self._revive(broker_id)
+
+    def _stop_broker(self, broker_id: int) -> None:
+        """A controlled shutdown; the others know of it when this returns. Raises CommandError."""
+        cluster = self.cluster
+        self._down.add(broker_id)
+        cluster.broker(broker_id).stop()
+        if any(each.is_active for each in cluster.brokers) and not wait_until(
+            cluster.serves, self._clock, RESTART_TIMEOUT_MS, _LOOK_MS
+        ):
+            raise CommandError(
+                f"the others still list broker {broker_id} {RESTART_TIMEOUT_MS // 1000} s after its stop"
+            )
+
+    def _revive(self, broker_id: int) -> None:
+        """Resume or start the broker as needed; it serves with the others when this returns. Raises CommandError."""
+        broker = self.cluster.broker(broker_id)
+        if broker.is_running:
+            broker.resume()
+        else:
+            self._start(broker)
 
         def ready() -> bool:
             failure = broker.failure()

@@ -186,3 +186,15 @@ def test_the_server_warns_of_a_mistyped_override_whatever_the_log_level(tmp_path
         eventually(lambda: "did you mean log.retention.hours?" in server.errors.read_text())
     finally:
         server.end(signal.SIGTERM)
+
+
+def test_faults_are_added_listed_and_cleared() -> None:
+    assert detach(*SMALL, "--topic", "orders", "--no-registry").code == 0
+    fault = ["dev", "faults", "add", "produce", "--topic", "orders", "--error", "invalid_record"]
+    assert run(*fault, "--group", "g").code == 2
+    assert run(*fault, "--always").out == "Added fault 1: Produce, error='INVALID_RECORD', times=None, topic='orders'\n"
+    assert run("produce", "orders", stdin=b"a\n").code == 1
+    assert [(each["id"], each["hits"]) for each in run("dev", "faults", "list", "--json").json] == [(1, 1)]
+    assert run("dev", "faults", "clear", "2").code == 1
+    assert run("dev", "faults", "clear").out == "Removed 1 fault.\n"
+    assert run("produce", "orders", stdin=b"a\n").code == 0

@@ -27,13 +27,20 @@ def programs() -> list[str]:
 def test_a_cluster_in_a_program(tmp_path: Path) -> None:
     pytest.importorskip("confluent_kafka")
     environment = {**os.environ, **python_environment()}
-    program = programs()[0] + "    print(*producer.list_topics(timeout=30).topics)\n"
-    printed = subprocess.check_output([sys.executable, "-c", program], timeout=150, cwd=tmp_path, env=environment)
-    assert printed.split() == [b"greetings"]
+    command = [sys.executable, "-c", programs()[0]]
+    printed = subprocess.check_output(command, stderr=subprocess.STDOUT, timeout=150, cwd=tmp_path, env=environment)
+    assert printed == b"b'hello'\n"
 
 
 def test_a_fixture_in_a_test(tmp_path: Path) -> None:
-    assert "1 passed" in run_pytest(tmp_path, "from confluent_kafka import Producer\n" + programs()[1])
+    example = programs()[1]
+    rejected = '@pytest.mark.kafka(config={"message.max.bytes": 10})\n' + example.replace(
+        "test_orders", "test_rejected"
+    )
+    source = f"import pytest\nfrom confluent_kafka import Producer\n{example}\n{rejected}"
+    shown = run_pytest(tmp_path, source, passes=False)
+    assert "FAILED test_it.py::test_rejected - AssertionError" in shown
+    assert "1 failed, 1 passed" in shown
 
 
 def test_the_tour(make_cluster: Callable[..., Cluster], tmp_path: Path) -> None:

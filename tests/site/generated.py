@@ -103,6 +103,10 @@ from odradek import Cluster, ClusterError
 
 {_class(cluster.Cluster)}
 
+## `odradek.cluster.Fault`
+
+{_class(cluster.Fault)}
+
 ## `odradek.cluster.SchemaRegistry`
 
 {_class(cluster.SchemaRegistry)}

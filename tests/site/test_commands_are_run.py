@@ -43,6 +43,7 @@ RUN = {
     "docs/security/sasl.md": SECURITY,
     "docs/spark/cluster.md": "tests/site/test_commands_are_run.py::test_the_zip_of_the_spark_source",
     "docs/start/command-line.md": "tests/cluster/test_readme.py::test_the_tour",
+    "docs/start/faults.md": "tests/cluster/test_dev_detached.py::test_faults_are_added_listed_and_cleared",
     "docs/start/schemas.md": "tests/site/test_start.py::test_schemas",
     "docs/registry/command-line.md": "tests/registry/test_schemas_command.py::test_the_page",
     "docs/start/spark.md": "tests/site/test_start.py::test_spark",

@@ -89,7 +89,7 @@ CHANCE = {
     "timer/chance.py": 1,
     # In a user's process: names of topics, the token of a control connection.
     "odradek/pytest_plugin.py": 1,
-    "odradek/supervisor.py": 1,
+    "odradek/supervisor.py": 2,
     # What nobody may foresee, whatever is handed in.
     "network/sasl/nonces.py": 2,
 }
@@ -102,6 +102,7 @@ SOURCES = {
     "odradek/cli/sender.py": 1,  # the first partition for records without a key
     "odradek/cli/_remote/command.py": 1,  # the names of restored segments
     "odradek/dev/processes.py": 1,  # free ports
+    "odradek/dev/_faults/chaos.py": 1,
     "controller/zk/embedded/service.py": 1,
     "spark_jobs/sink.py": 1,  # an executor's task
     # A sequence of its own, so that a sample disturbs nobody's draws.

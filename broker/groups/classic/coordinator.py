@@ -155,6 +155,16 @@ class ClassicGroupCoordinator:
             is_called_back = group.is_in(GroupState.PREPARING_REBALANCE)
             return ErrorCode.REBALANCE_IN_PROGRESS if is_called_back else ErrorCode.NONE
 
+    def rebalance(self, group_id: str) -> bool:
+        """Make the members join again. False if there is no such classic group."""
+        group = self._owned.find_as(group_id, ClassicGroup)
+        if group is None:
+            return False
+        with group.lock:
+            if group.members:
+                self._rebalancer.rebalance(group, "a test has asked for it")
+        return True
+
     def leave_group(self, group_id: str, members: list[LeavingMember]) -> LeaveResult:
         """Take members out; a batch starts one rebalance."""
         group = self._owned.find_as(group_id, ClassicGroup)

@@ -1,0 +1,269 @@
+"""Applies fault rules to the requests of a broker, between its socket server and its dispatcher.
+
+While a rule waits for an API, that API's requests leave the event loop for the handler pool. One that is hit is served
+as a copy, without its failing parts unless the fault is `applied`, and the copy's response comes back here.
+"""
+
+from __future__ import annotations
+
+import copy
+import logging
+import re
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any, Final
+
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.registry import HANDLERS, Call
+from odradek.dev._faults.parts import Selection
+from odradek.dev._faults.rules import Rule, RuleFile
+from odradek.network.protocol._file_range import release_parts
+from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.errors import ErrorCode, ProtocolError
+from odradek.network.protocol.header import decode_response
+from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsResult
+from odradek.network.protocol.messages.fetch import FetchResponse
+from odradek.network.protocol.messages.metadata import MetadataRequestTopic
+from odradek.network.protocol.primitives import as_buffer
+from odradek.network.server.inline import GroupHandler, InlineRule, Predicate
+from odradek.network.server.request import CLOSE_CONNECTION, RESUME, SEND, START_THROTTLING, Request
+
+logger = logging.getLogger("dev.faults")
+
+_OWN_CLIENTS: Final = re.compile(
+    r"odradek-(dev|cluster|console|registry|registry-login|group-lag|share-group-lag)|AddPartitionsManager-\d+"
+    r"|broker-\d+-(fetcher-\d+|dead-letters|share-persister|txn-marker-sender|to-controller-.*)"
+    r"|Controller-\d+-to-broker-\d+-send-thread"
+)
+"""The client ids of brokers, the fixtures, the console and the schema registry."""
+_TO_THE_CONTROLLER: Final = (ApiKey.API_VERSIONS, ApiKey.CREATE_TOPICS)
+"""The client APIs that a broker sends with its bare id as the client id."""
+_OF_THE_REQUEST: Final = {
+    ApiKey.FETCH: ("FETCH_SESSION_ID_NOT_FOUND", "INVALID_FETCH_SESSION_EPOCH", "FETCH_SESSION_TOPIC_ID_ERROR"),
+    ApiKey.METADATA: ("REBOOTSTRAP_REQUIRED",),
+}
+"""In these APIs, all other errors belong to partitions or topics, although the response has a code of its own."""
+_WITH_SESSIONS: Final = (ApiKey.SHARE_FETCH, ApiKey.SHARE_ACKNOWLEDGE)
+_NO_SESSION: Final = -1
+
+Later = Callable[[Callable[[], None], int], object]
+"""Runs a function after so many milliseconds."""
+
+
+class Gate:
+    """`handle` and `inline` take the place of the dispatcher's in the socket server."""
+
+    def __init__(self, rules: RuleFile, broker: BrokerContext, serve: Callable[[Request], None], later: Later) -> None:
+        self._rules = rules
+        self._armed = rules.armed()
+        self._broker = broker
+        self._serve = serve
+        self._later = later
+
+    def inline(self, rule: InlineRule) -> InlineRule:
+        """`rule`, except for the APIs that a fault waits for."""
+        armed = self._armed
+
+        def allows(key: int, predicate: Predicate | None, request: Request) -> bool:
+            return not armed[key] and (predicate is None or predicate(request))
+
+        def handle(key: int, handler: GroupHandler, requests: list[Request]) -> Sequence[Request]:
+            return requests if armed[key] else handler(requests)
+
+        return InlineRule(
+            {key: partial(allows, key, each) for key, each in rule.apis.items()},
+            {key: partial(handle, key, each) for key, each in rule.groups.items()},
+        )
+
+    def handle(self, request: Request) -> None:
+        if not (self._armed[request.header.api_key] and self._is_of_a_client(request) and self._intercepts(request)):
+            self._serve(request)
+
+    def _is_of_a_client(self, request: Request) -> bool:
+        """False also for what the dispatcher refuses."""
+        header = request.header
+        lowest, highest = self._broker.served_versions.get(header.api_key, (0, -1))
+        if _OWN_CLIENTS.fullmatch(header.client_id or "") or not lowest <= header.api_version <= highest:
+            return False
+        if header.api_key in _TO_THE_CONTROLLER and header.client_id in map(
+            str, self._broker.metadata_cache.snapshot.brokers
+        ):
+            return False
+        try:
+            return request.message is not None
+        except ProtocolError:
+            return False
+
+    def _intercepts(self, request: Request) -> bool:
+        rules = [
+            rule
+            for rule in sorted(self._rules.rules(), key=lambda rule: rule.is_drawn)
+            if rule.is_active
+            and rule.api == request.spec.name
+            and rule.client_id in (None, request.header.client_id)
+            and rule.broker in (None, self._broker.broker_id)
+        ]
+        if not rules:
+            return False
+        header = request.header
+        # The frame's buffer is used again when this thread returns.
+        message: Any = request.spec.request.decode_from(bytes(request.body), 0, header.api_version)[0]
+        if header.api_key == ApiKey.FETCH and message.session_epoch > 0:
+            # An incremental fetch does not name its partitions. This makes the client send a full one.
+            request.respond(FetchResponse(error_code=ErrorCode.FETCH_SESSION_ID_NOT_FOUND))
+            return True
+        if header.api_key == ApiKey.FETCH:
+            message.session_epoch = _NO_SESSION
+        named = self._with_all_topics(message, header.api_version) if header.api_key == ApiKey.METADATA else message
+        for rule in rules:
+            name_of = self._broker.metadata_cache.topic_name
+            selection = Selection(request.spec, header.api_version, named, rule.wanted, name_of)
+            hit = _Hit(request, message, rule, selection, self._broker, self._serve, self._later)
+            if hit.is_possible() and self._rules.hit(rule.id):
+                logger.info("fault %d (%s) hits %r", rule.id, rule, request)
+                hit.begin()
+                return True
+        if header.api_key == ApiKey.FETCH:
+            self._serve(_copy(request, message, _Relay(request)))
+        return header.api_key == ApiKey.FETCH
+
+    def _with_all_topics(self, message: Any, version: int) -> Any:
+        if message.topics is None or (version == 0 and not message.topics):
+            message = copy.copy(message)
+            message.topics = [MetadataRequestTopic(name=name) for name in self._broker.metadata_cache.snapshot.topics]
+        return message
+
+
+def _copy(request: Request, message: Any, responder: _Relay) -> Request:
+    header, offset = request.header, len(responder.head)
+    frame = responder.head + message.encode(header.api_version)
+    made = Request(
+        header, request.spec, frame, offset, request.connection, responder, request.link, request.received_ns
+    )
+    made.dequeued_ns = responder.now_ns()
+    return made
+
+
+class _Relay:
+    """The responder of a request's copy. It answers the original with the copy's response."""
+
+    def __init__(self, request: Request) -> None:
+        self._request = request
+        self.head = bytes(request.frame[: request.body_offset])
+        self.now_ns = request.responder.now_ns
+
+    def respond(self, request: Request, kind: int, payload: Any) -> None:
+        original = self._request
+        if kind == START_THROTTLING:
+            original.start_throttle(payload)
+        elif kind == RESUME:
+            original.resume_on_loop(payload)
+        elif kind == CLOSE_CONNECTION:
+            original.close_connection()
+        elif kind == SEND:
+            try:
+                frame = b"".join(map(as_buffer, payload))
+            finally:
+                release_parts(payload)
+            self._on_response(decode_response(original.header, frame[4:]))
+        else:
+            self._on_response(None)
+
+    def respond_group(self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...]) -> None:
+        """The handler pool serves each request alone, so the group is the copy."""
+        self.respond(requests[0], SEND, frames)
+
+    def is_gone(self, request: Request) -> bool:
+        return self._request.is_gone
+
+    def _on_response(self, response: Any | None) -> None:
+        self._request.respond(response)
+
+
+class _Hit(_Relay):
+    """One request under one rule."""
+
+    def __init__(
+        self,
+        request: Request,
+        message: Any,
+        rule: Rule,
+        selection: Selection,
+        broker: BrokerContext,
+        serve: Callable[[Request], None],
+        later: Later,
+    ) -> None:
+        super().__init__(request)
+        self._message, self._rule, self._selection = message, rule, selection
+        self._broker, self._serve, self._later = broker, serve, later
+        self._key = request.header.api_key
+        self._code = ErrorCode[rule.error or "NONE"]
+        self._is_unanswered = self._key == ApiKey.PRODUCE and message.acks == 0
+        self._failure = self._whole_failure() if selection.is_hit and selection.is_whole and self._code else None
+
+    def _whole_failure(self) -> Any | None:
+        """The broker's own response to a request that fails as a whole, if that is the place for the error."""
+        request, code = self._request, self._code
+        if (
+            self._key in _OF_THE_REQUEST
+            and self._selection.parts
+            and code.name not in _OF_THE_REQUEST[ApiKey(self._key)]
+        ):
+            return None
+        response = HANDLERS[self._key].error_form(Call(request, self._message, self._broker), code, code.message)
+        if response is None:
+            return None
+        version = request.header.api_version
+        if any(each.name == "error_code" and version in each.versions for each in response.FIELDS):
+            response.error_code = code
+            return response
+        if self._key == ApiKey.DESCRIBE_LOG_DIRS:
+            directories = self._broker.config.log_dirs
+            response.results = [DescribeLogDirsResult(error_code=code, log_dir=str(each)) for each in directories]
+            return response
+        return response if code in request.spec.error_codes(response) else None
+
+    def is_possible(self) -> bool:
+        """Whether the rule selects the request, and the response has a place for the rule's error."""
+        return self._selection.is_hit and bool(not self._code or self._failure is not None or self._selection.parts)
+
+    def begin(self) -> None:
+        if self._rule.applied:
+            self._serve(_copy(self._request, self._message, self))
+        else:
+            self._after_delay(self._refuse)
+
+    def _after_delay(self, work: Callable[[], None]) -> None:
+        if self._rule.delay:
+            self._later(work, round(self._rule.delay * 1000))
+        else:
+            work()
+
+    def _refuse(self) -> None:
+        selection, rest = self._selection, self._selection.rest
+        if self._rule.disconnect or self._failure is not None:
+            self._finish(None)
+        elif not self._code or self._key == ApiKey.SHARE_FETCH:  # its session must learn of every partition
+            self._serve(_copy(self._request, self._message, self))
+        elif selection.leaves_nothing and self._key not in (ApiKey.METADATA, *_WITH_SESSIONS):
+            self._finish(self._request.spec.response())
+        else:
+            if self._key == ApiKey.FETCH:
+                rest.max_wait_ms = 0  # an error ends the wait
+            self._serve(_copy(self._request, rest, self))
+
+    def _on_response(self, response: Any | None) -> None:
+        if self._rule.applied:
+            self._after_delay(partial(self._finish, response))
+        else:
+            self._finish(response)
+
+    def _finish(self, response: Any | None) -> None:
+        if self._rule.disconnect or (self._code and self._is_unanswered):
+            self._request.close_connection()
+            return
+        if self._failure is not None:
+            response = self._failure
+        elif self._code:
+            self._selection.fail_in(response, self._code, self._broker.metadata_cache.topic_id)
+        self._request.respond(response)
