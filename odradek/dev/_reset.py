@@ -15,7 +15,7 @@ from odradek.dev.cluster import DevCluster
 from odradek.dev.polling import wait_until
 from odradek.dev.security import DevSecurity
 from odradek.dev.topics import delete_topics
-from odradek.dev.users import initial_acls
+from odradek.dev.users import _registry_denials, initial_acls
 from odradek.network.client.cluster_client import GROUP_COORDINATOR, ClusterClient
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages import alter_client_quotas as quotas
@@ -52,7 +52,8 @@ def reset(cluster: DevCluster, security: DevSecurity | None, clock: Clock, regis
         if registry is not None:
             registry.suspend()  # its topic is deleted with the others, and its next process creates an empty one
         _delete_quotas(client)
-        _replace_acls(client, clock, initial_acls() if security is not None and security.has_users else [])
+        has_users = security is not None and security.has_users
+        _replace_acls(client, clock, _registry_denials() + initial_acls() if has_users else [])
         names = [name for name, topic in client.metadata().topics.items() if not topic.internal]
     delete_topics(cluster, clock, names)
 

@@ -2,14 +2,14 @@
 
 A user who has no credential, or one for a password that is lost, gets the password of the cluster's files, and the ACLs
 that go with the name. Others have been there before: what was changed since, by `odradek users` and `odradek acls`, is
-left as it is.
+left as it is. Only the denials that protect the schema registry's topic are made again at every start.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from odradek.broker.security.acls import ALLOW, ANY, LITERAL, WILDCARD
+from odradek.broker.security.acls import ALL_OPERATIONS, ALLOW, ANY, DENY, LITERAL, WILDCARD
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.client._refusals import check_code
 from odradek.client.errors import CommandError
@@ -65,6 +65,8 @@ def make_missing(client: ClusterClient, security: DevSecurity) -> list[str]:
     _check([(answer.error_code, answer.error_message)])
     there = {result.user for result in answer.results}
     missing = [user for user in USERS if user not in there or user in security.new]
+    results = client.call_any(CreateAclsRequest(creations=_registry_denials())).results
+    _check((result.error_code, result.error_message) for result in results)
     if missing:
         _make(client, missing, security)
     return missing
@@ -84,6 +86,23 @@ def initial_acls(users: Iterable[str] = USERS) -> list[AclCreation]:
         )
         for user in users
         for resource, operation in PERMISSIONS.get(user, ())
+    ]
+
+
+def _registry_denials() -> list[AclCreation]:
+    """Only super users may touch the registry's topic or fence its writer: a record there can erase any schema."""
+    resources = (ResourceType.TOPIC, "_schemas"), (ResourceType.TRANSACTIONAL_ID, "odradek-registry-_schemas")
+    return [
+        AclCreation(
+            resource_type=resource,
+            resource_name=name,
+            resource_pattern_type=LITERAL,
+            principal=f"User:{WILDCARD}",
+            host=WILDCARD,
+            operation=ALL_OPERATIONS,
+            permission_type=DENY,
+        )
+        for resource, name in resources
     ]
 
 

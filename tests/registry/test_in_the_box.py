@@ -113,6 +113,9 @@ def test_with_secure_each_user_may_do_what_the_acls_say():
     assert run(*produce, str(files / "alice.properties"), stdin=b"{}\n").code == 0
     assert run("schemas", "list", "--registry-user=bob").out == "orders-value\n"
     assert "User 'alice' needs Delete" in run("schemas", "delete", "orders-value", "--registry-user=alice").err
+    erase = ["produce", "_schemas", "--key-separator=|", "--null-marker=NULL", "-F", str(files / "alice.properties")]
+    refused = run(*erase, stdin=b'{"keytype":"SCHEMA","subject":"orders-value","version":1,"magic":1}|NULL\n')
+    assert (refused.code, "authoriz" in refused.err.lower()) == (1, True), refused.err
     assert run("schemas", "delete", "orders-value").code == 0
     assert run("consume", "orders", "--from-beginning", "-e", "--decode=value").out == '{"id": 0}\n'
 
