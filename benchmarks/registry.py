@@ -69,7 +69,7 @@ def look_up(address: str, count: int, seconds: float) -> int:
         while time.perf_counter() < end:
             ids = [chance.randint(1, count) for _ in connections]
             for each, schema_id in zip(connections, ids, strict=True):
-                each.sock.sendall(b"GET /schemas/ids/%d HTTP/1.1\r\nHost: registry\r\n\r\n" % schema_id)
+                each.sock.sendall(b"GET /schemas/ids/%d HTTP/1.1\r\nHost: localhost\r\n\r\n" % schema_id)
             for stream, schema_id in zip(streams, ids, strict=True):
                 length = 0
                 while (line := stream.readline()).strip():

@@ -106,6 +106,7 @@ services:
       - registry
       - --bootstrap-server=broker-0:19092,broker-1:19092,broker-2:19092
       - --host=0.0.0.0
+      - --allowed-host=registry
       - --replication-factor=${REPLICATION_FACTOR}
     environment:
       HEALTH_URL: http://127.0.0.1:8081/health

@@ -13,6 +13,8 @@ from collections.abc import Iterable
 from http import HTTPStatus
 
 from odradek.broker.http.messages import HttpRequest
+from odradek.network._hosts import address_of, is_own_host
+from odradek.network._hosts import host_name as name_in
 
 OFF, LOOPBACK, ANYBODY = "off", "loopback", "any"
 TOKEN_HEADER = "x-odradek-token"
@@ -45,7 +47,7 @@ class Doorkeeper:
     def __init__(self, access: str, hosts: Iterable[str]) -> None:
         """`access` is one of the three above, `hosts` names besides `localhost` and addresses."""
         self._access = access
-        self._hosts = {"localhost", *(host.lower() for host in hosts)}
+        self._hosts = {host.lower() for host in hosts}
 
     def check(self, request: HttpRequest) -> None:
         """Raises `Problem` for a request that has to stay outside."""
@@ -58,29 +60,18 @@ class Doorkeeper:
             raise Problem(HTTPStatus.MISDIRECTED_REQUEST, "host", text)
 
     def knows(self, host: str) -> bool:
-        """Whether a Host header is ours. An address cannot be rebound, so all of them are."""
-        name = host_name(host)
-        return name is not None and (name in self._hosts or _address(name) is not None)
+        """Whether a Host header is ours."""
+        return is_own_host(host, self._hosts)
 
 
 def host_name(host: str) -> str | None:
     """The name in a Host header, in lower case, without port and brackets; None if it cannot be read."""
-    name, port = host.strip().lower(), ""
-    if name.startswith("["):
-        name, bracket, port = name[1:].partition("]")
-        if not bracket or (port and not port.startswith(":")):
-            return None
-        port = port[1:]
-    elif ":" in name:
-        name, _, port = name.partition(":")
-    if port and not (port.isascii() and port.isdigit()):
-        return None
-    return name.rstrip(".") or None
+    return name_in(host)
 
 
 def is_loopback(peer: str) -> bool:
     """Whether an address is this machine's own, also as an IPv4 one within IPv6."""
-    address = _address(peer)
+    address = address_of(peer)
     if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped is not None:
         return address.ipv4_mapped.is_loopback
     return address is not None and address.is_loopback
@@ -94,10 +85,3 @@ def check_post(request: HttpRequest, token: str) -> None:
     given = request.headers.get(TOKEN_HEADER, "")
     if foreign or site != "same-origin" or not hmac.compare_digest(given.encode(), token.encode()):
         raise Problem(HTTPStatus.FORBIDDEN, "token", "The page has expired or comes from another site: reload it.")
-
-
-def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
-    try:
-        return ipaddress.ip_address(text)
-    except ValueError:
-        return None

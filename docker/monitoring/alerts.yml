@@ -12,3 +12,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has given up committed records"
           description: They are in .salvaged files, which the broker's log names. See "Storage recovery" in the manual.
+  - name: odradek-registry
+    rules:
+      - alert: SchemaRegistryDown
+        expr: up{job="odradek-registry"} == 0
+        for: 2m
+        annotations:
+          summary: "The schema registry at {{ $labels.instance }} does not respond."
+      - alert: SchemaRegistryTopicUnhealthy
+        expr: odradek_registry_topic_healthy == 0
+        for: 1m
+        annotations:
+          summary: "The topic of {{ $labels.instance }} is lost, unreadable or not compacted. Read its log before a restart."
+      - alert: SchemaRegistryFailing
+        expr: sum by (instance) (rate(odradek_registry_requests_total{status=~"5.."}[2m])) > 0
+        for: 5m
+        annotations:
+          summary: "The schema registry at {{ $labels.instance }} keeps responding with server errors."

@@ -163,6 +163,21 @@ ROWS: dict[str, list[Panel]] = {
             ("sum(kafka_controller_controllerchannelmanager_totalqueuesize)", "requests to brokers"),
         ),
     ],
+    "The schema registry": [
+        graph("Registry requests", "reqps", rate("odradek_registry_requests_total", "status")),
+        graph(
+            "Registry contents",
+            "short",
+            ("max(odradek_registry_subjects)", "subjects"),
+            ("max(odradek_registry_versions)", "versions"),
+        ),
+        graph(
+            "Registry state",
+            "short",
+            ("odradek_registry_topic_healthy", "healthy {{instance}}"),
+            ("odradek_registry_writer", "writer {{instance}}"),
+        ),
+    ],
     "The processes": [
         graph("CPU", "percentunit", ("rate(process_cpu_seconds_total[$__rate_interval])", "{{instance}}")),
         graph("Memory", "bytes", ("process_resident_memory_bytes", "{{instance}}")),

@@ -8,14 +8,17 @@ from typing import Any, NamedTuple
 
 from odradek._registry import rules, settings
 from odradek._registry.access import Operation
-from odradek._registry.calls import Call, integer
-from odradek._registry.comparisons import Comparisons
+from odradek._registry.calls import Call, integer, unsupported
+from odradek._registry.comparisons import Comparisons, Verdict
 from odradek._registry.errors import Code, RestError
-from odradek._registry.formats.values import KINDS
+from odradek._registry.formats.values import KINDS, InvalidSchemaError, SchemaTooLargeError, TooExpensiveError
 from odradek._registry.names import DEFAULT_CONTEXT, check_subject, context_of, matches_prefix, qualified, split
 from odradek._registry.records import Json, Schema, Version
 from odradek._registry.state import State
 from odradek._registry.writes import Writes
+
+MAX_LISTED_SCHEMAS = 1000
+MAX_LISTED_CHARACTERS = 64 << 20
 
 
 class Text(NamedTuple):
@@ -47,16 +50,29 @@ class Api:
 
     async def contexts(self, call: Call) -> list[str]:
         visible = await call.caller.allowed(Operation.DESCRIBE, list(self._state.subjects))
-        return call.page(sorted({DEFAULT_CONTEXT, *map(context_of, visible)}))
+        prefix = call.query.get("contextPrefix", "")
+        found = {DEFAULT_CONTEXT, *map(context_of, visible)}
+        return call.page(sorted(each for each in found if each.startswith((prefix, f".{prefix}"))))
 
     # Schemas by id and GUID
 
     async def schemas(self, call: Call) -> list[Json]:
-        found = []
-        for subject in await self._subjects(call):
-            versions = self._state.versions(subject, deleted=call.flag("deleted"))
-            found += versions[-1:] if call.flag("latestOnly") else versions
-        return [each.fields() for each in call.page(found)]
+        aliases = await self._aliases(call) if call.flag("aliases") else {}
+        subjects = await call.caller.allowed(Operation.DESCRIBE, aliases) | set(await self._subjects(call))
+        deleted, only_latest, found = call.flag("deleted"), call.flag("latestOnly"), []
+        for subject in sorted(subjects):
+            versions = self._state.versions(subject, deleted=deleted)
+            found += versions[-1:] if only_latest else versions
+        if rule_type := call.query.get("ruleType"):
+            found = [each for each in found if rule_type in settings.rule_types(each.schema)]
+        found = call.page(found, MAX_LISTED_SCHEMAS)
+        if sum(len(each.schema.text) for each in found) > MAX_LISTED_CHARACTERS:
+            raise RestError(
+                Code.BAD_REQUEST, f"These schemas exceed {MAX_LISTED_CHARACTERS >> 20} MiB; lower the limit"
+            )
+        return [
+            _fields(each) | ({"aliases": aliases[each.subject]} if each.subject in aliases else {}) for each in found
+        ]
 
     async def schema_by_id(self, call: Call) -> Json:
         version = (await self._with_id(call))[-1]
@@ -128,12 +144,24 @@ class Api:
         subject = await self._subject(call, Operation.DESCRIBE)
         number = call.version() if "version" in call.path else None
         schema, _ = await self._given(call, subject)
-        reasons = await self._comparisons.check(call.caller, subject, schema, number)
-        return {"is_compatible": not reasons} | ({"messages": reasons} if call.flag("verbose") else {})
+        is_verbose = call.flag("verbose")
+        try:
+            verdict = await self._comparisons.check(call.caller, subject, schema, number)
+        except (InvalidSchemaError, RestError) as error:
+            # A missing reference may not have been read yet, and a limit says nothing about the schema's validity.
+            is_missing = isinstance(error, RestError) and error.code is Code.INVALID_SCHEMA and call.is_current
+            is_final = not isinstance(error, RestError | SchemaTooLargeError | TooExpensiveError)
+            if not (is_verbose and (is_missing or is_final)):
+                raise
+            verdict = Verdict([str(error) if is_missing else f"Invalid schema: {error}"], [])
+        messages = {"messages": verdict.reasons + verdict.uncompared} if is_verbose else {}
+        return {"is_compatible": not verdict.reasons} | messages
 
     async def register(self, call: Call) -> Any:
         check_subject(call.subject())
         await self._subject(call, Operation.WRITE)
+        if call.flag("force"):
+            raise unsupported("the parameter force in a registration; set the compatibility level to NONE")
 
         async def prepare() -> Callable[[], settings.Change]:
             subject = await self._subject(call, Operation.WRITE)  # the alias is current only after catching up
@@ -141,7 +169,10 @@ class Api:
             normalize = self._normalizes(call, subject)
             return await self._comparisons.prepare(call.caller, subject, schema, wanted, normalize=normalize)
 
-        return await self._writes.run(call, call.subject(), prepare)
+        found = await self._writes.run(call, call.subject(), prepare)
+        if isinstance(found, dict) and (form := call.query.get("format", "").lower()):  # else the writer has done it
+            found["schema"] = await self._comparisons.formatted(context_of(found["subject"]), Schema.of(found), form)
+        return found
 
     async def delete_subject(self, call: Call) -> Any:
         return await self._change(call, Operation.DELETE, rules.delete_subject, permanent=call.flag("permanent"))
@@ -174,9 +205,8 @@ class Api:
 
     async def delete_mode(self, call: Call) -> Any:
         await call.caller.require(Operation.ALTER_CONFIGS, "")
-        return await self._writes.apply(
-            call, call.subject(), partial(settings.delete_mode, self._state, call.subject())
-        )
+        decide = partial(settings.delete_mode, self._state, call.subject(), recursive=call.flag("recursive"))
+        return await self._writes.apply(call, call.subject(), decide)
 
     async def _change(self, call: Call, operation: Operation, rule: Callable[..., settings.Change], **more: Any) -> Any:
         scope = call.subject()
@@ -200,6 +230,17 @@ class Api:
         prefix = call.prefix()
         found = [each for each in self._state.subjects if matches_prefix(each, prefix)]
         return sorted(await call.caller.allowed(Operation.DESCRIBE, found))
+
+    async def _aliases(self, call: Call) -> dict[str, list[str]]:
+        """The visible aliases by their target, where either has the prefix."""
+        state, prefix = self._state, call.prefix()
+        targets = {each: settings.behind_alias(state, each) for each in state.configs}
+        names = [each for each, target in targets.items() if each != target]
+        found: dict[str, list[str]] = {}
+        for each in sorted(await call.caller.allowed(Operation.DESCRIBE, names)):
+            if matches_prefix(each, prefix) or matches_prefix(targets[each], prefix):
+                found.setdefault(targets[each], []).append(each)
+        return found
 
     async def _version(self, call: Call, *, deleted: bool) -> Version:
         number = call.version()
@@ -236,12 +277,19 @@ class Api:
         return call.flag("normalize") or settings.config_of(self._state, subject).get("normalize") is True
 
     async def _described(self, call: Call, version: Version) -> Json:
-        return await self._formatted(call, version, version.fields() | ({"deleted": True} if version.deleted else {}))
+        return await self._formatted(call, version, _fields(version))
 
     async def _formatted(self, call: Call, version: Version, fields: Json) -> Json:
-        if version.schema.kind == "PROTOBUF" and call.query.get("format") == "serialized":
-            fields["schema"] = await self._comparisons.serialized(version)
+        if form := call.query.get("format", "").lower():
+            fields["schema"] = await self._comparisons.formatted(version.context, version.schema, form)
+        if call.query.get("referenceFormat", "").lower() == "qualified":
+            for each in fields.get("references", ()):
+                each["subject"] = qualified(version.context, each["subject"])
         return fields
+
+
+def _fields(version: Version) -> Json:
+    return version.fields() | ({"deleted": True} if version.deleted else {})
 
 
 async def _require_describe(call: Call, subjects: set[str]) -> None:

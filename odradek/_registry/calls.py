@@ -24,6 +24,9 @@ MAX_BODY_VALUES = 20_000
 """Apart from the schema, which is one string."""
 MAX_BODY_DEPTH = 16
 
+_UNSUPPORTED_PARAMETERS = ("findTags", "resourceType", "associationType", "lifecycle")
+_UNSUPPORTED_FIELDS = ("schemaTagsToAdd", "schemaTagsToRemove", "propagateSchemaTags")
+
 
 @dataclass(slots=True)
 class Call:
@@ -72,18 +75,33 @@ class Call:
         text = self.path["version"]
         number = LATEST if text == "latest" else integer(text)
         if number is None or not (number == LATEST or number > 0):
-            raise RestError(Code.INVALID_VERSION, f"A version is a number from 1 to {MAX_INT}, or 'latest'")
+            raise _invalid_version(text)
         return number
 
     def flag(self, name: str) -> bool:
-        return self.query.get(name, "").lower() == "true"
+        return self.choice(name, ("false", "true")) == "true"
 
-    def page(self, items: list[T]) -> list[T]:
-        """The part that `offset` and `limit` select. A negative limit is none."""
+    def choice(self, name: str, supported: tuple[str, ...]) -> str:
+        """A parameter in lower case; empty if it is not given."""
+        given = self.query.get(name, "").lower()
+        if given and given not in supported:
+            raise RestError(Code.BAD_REQUEST, f"The parameter {name} must be one of {', '.join(supported)}")
+        return given
+
+    def check_parameters(self) -> None:
+        """Refuse those of Confluent's parameters that this registry cannot honour, before anything is changed."""
+        for name in _UNSUPPORTED_PARAMETERS:
+            if self.query.get(name):
+                raise unsupported(f"the parameter {name}")
+        self.choice("format", ("default", "serialized", "resolved"))
+        self.choice("referenceFormat", ("default", "qualified"))
+
+    def page(self, items: list[T], most: int = MAX_INT) -> list[T]:
+        """The part that `offset` and `limit` select, up to `most` items. A negative limit is none."""
         offset, limit = integer(self.query.get("offset", "0")), integer(self.query.get("limit", "-1"))
         if offset is None or limit is None or offset < 0:
             raise RestError(Code.BAD_REQUEST, "offset and limit must be integers, and offset must not be negative")
-        return items[offset:] if limit < 0 else items[offset : offset + limit]
+        return items[offset : offset + (most if limit < 0 else min(limit, most))]
 
     def body(self) -> Json:
         try:
@@ -104,7 +122,21 @@ class Call:
             raise RestError(Code.INVALID_SCHEMA, f"Invalid schema: {error}") from None
         if not all(is_well_formed(each.subject) for each in schema.references):
             raise RestError(Code.INVALID_SCHEMA, "Invalid schema: a reference has an invalid subject")
-        return schema, Wanted(schema_id if schema_id >= 0 else None, version if version > 0 else None)
+        if version < LATEST:
+            raise _invalid_version(str(version))
+        for name in _UNSUPPORTED_FIELDS:
+            if body.get(name):
+                raise unsupported(f"the field {name}")
+        return schema, Wanted(schema_id if schema_id >= 0 else None, version or None)
+
+
+def unsupported(what: str) -> RestError:
+    return RestError(Code.NOT_PERMITTED, f"This registry does not support {what}")
+
+
+def _invalid_version(text: str) -> RestError:
+    allowed = f"A version is a number from 1 to {MAX_INT}, or 'latest'"
+    return RestError(Code.INVALID_VERSION, f"The specified version {text[:40]!r} is not a valid version id. {allowed}")
 
 
 def integer(text: str) -> int | None:

@@ -28,12 +28,23 @@ from odradek.schemas.registry import MAX_REFERENCES
 
 LATEST = -1
 
+# Here and in other errors, clients match Confluent's words.
+_SOFT_DELETED = "was soft deleted.Set permanent=true to delete permanently"
+_NOT_SOFT_DELETED = "was not deleted first before being permanently deleted"
+
 
 class Wanted(NamedTuple):
     """The id and version that a registration asks for."""
 
     id: int | None = None
     version: int | None = None
+    """LATEST asks for a new version unless the latest one has the schema."""
+
+    def candidates(self, versions: list[Version]) -> list[Version]:
+        """Those of a subject's versions that would fulfil the request if they had the schema."""
+        if self.version == LATEST:
+            return versions[-1:]
+        return [each for each in versions if self.version in (None, each.version)]
 
 
 def existing_versions(state: State, subject: str, *, deleted: bool = False) -> list[Version]:
@@ -66,7 +77,7 @@ def pinned(state: State, context: str, schema: Schema) -> Schema:
     return schema._replace(references=tuple(references))
 
 
-def referenced(state: State, context: str, schema: Schema) -> list[tuple[str, Version]]:
+def referenced(state: State, context: str, schema: Schema, *, may_miss: bool = False) -> list[tuple[str, Version]]:
     """The direct and indirect references by name, each after those that it refers to. Raises RestError."""
     found: list[tuple[str, Version]] = []
     seen: set[tuple[str, Version]] = set()
@@ -74,6 +85,8 @@ def referenced(state: State, context: str, schema: Schema) -> list[tuple[str, Ve
     def visit(context: str, schema: Schema) -> None:
         for name, subject, number in schema.references:
             target = state.version(qualified(context, subject), number)
+            if target is None and may_miss:
+                continue
             if target is None:
                 text = f"Invalid schema: the reference {name} names version {number} of '{subject}', which is missing"
                 raise RestError(Code.INVALID_SCHEMA, text, may_be_stale=True)
@@ -89,7 +102,7 @@ def referenced(state: State, context: str, schema: Schema) -> list[tuple[str, Ve
 
 
 def referenced_subjects(state: State, context: str, schema: Schema) -> set[str]:
-    return {each.subject for _, each in referenced(state, context, schema)}
+    return {each.subject for _, each in referenced(state, context, schema, may_miss=True)}
 
 
 def source(state: State, context: str, schema: Schema) -> Source:
@@ -119,15 +132,19 @@ def check_registration(state: State, subject: str, wanted: Wanted) -> None:
     if is_import and wanted.id is None:
         raise RestError(Code.NOT_PERMITTED, f"Subject '{subject}' is in IMPORT mode, so the request needs an id")
     if not is_import and wanted.id is not None:
-        raise RestError(Code.NOT_PERMITTED, f"Subject '{subject}' is not in IMPORT mode, so the id cannot be chosen")
+        raise RestError(Code.NOT_PERMITTED, f"Subject '{subject}' is not in import mode, so the id cannot be chosen")
 
 
 def registered(matches: list[Version], wanted: Wanted, *, is_import: bool) -> Version | None:
-    """The version that makes a registration unnecessary, among those of the subject with an equal schema."""
+    """The version that makes a registration unnecessary, among the `candidates` with an equal schema."""
     with_id = [each for each in matches if wanted.id in (None, each.id)]
     if matches and not with_id and not is_import:
         raise RestError(Code.ID_MISMATCH, f"The schema is registered with id {matches[-1].id}, not {wanted.id}")
-    return next((each for each in reversed(with_id) if wanted.version in (None, each.version)), None)
+    return with_id[-1] if with_id else None
+
+
+def next_version(state: State, subject: str) -> int:
+    return max(state.subjects.get(subject, ()), default=0) + 1
 
 
 def register(state: State, subject: str, schema: Schema, wanted: Wanted) -> Change:
@@ -137,16 +154,17 @@ def register(state: State, subject: str, schema: Schema, wanted: Wanted) -> Chan
     for name, target in referenced(state, context, schema) if wanted.id is None else ():
         if target.deleted:
             raise RestError(Code.INVALID_SCHEMA, f"Invalid schema: the reference {name} names a deleted version")
-    number = max(state.subjects.get(subject, ()), default=0) + 1
+    number = next_version(state, subject)
     if wanted.id is None:
-        if wanted.version not in (None, number):
-            raise RestError(Code.INVALID_SCHEMA, f"The next version of '{subject}' is {number}, not {wanted.version}")
+        if wanted.version not in (None, LATEST, number):
+            text = f"the next version of '{subject}' is {number}, not {wanted.version}"
+            raise RestError(Code.INVALID_SCHEMA, f"Version is not one more than previous version: {text}")
         same = [each for each in state.with_schema(context, schema)[:1] if _resolves_to(state, each)]
         schema_id = same[0].id if same else state.highest_ids.get(context, 0) + 1
     else:
-        schema_id, number = wanted.id, wanted.version or number
+        schema_id, number = wanted.id, wanted.version if wanted.version and wanted.version != LATEST else number
         if any(each.schema != schema for each in state.with_id(context, schema_id)):
-            raise RestError(Code.NOT_PERMITTED, f"The id {schema_id} belongs to another schema")
+            raise RestError(Code.NOT_PERMITTED, f"Overwrite new schema with id {schema_id} is not permitted")
         if (old := state.version(subject, number)) and old.id != schema_id:
             raise RestError(Code.NOT_PERMITTED, f"Version {number} of '{subject}' exists with id {old.id}")
     if max(schema_id, number) > MAX_INT:
@@ -158,12 +176,12 @@ def register(state: State, subject: str, schema: Schema, wanted: Wanted) -> Chan
 def delete_version(state: State, subject: str, number: int, *, permanent: bool) -> Change:
     found = find_version(state, subject, number, deleted=permanent or number != LATEST)
     settings.check_writable(state, subject)
-    what = f"Version {found.version} of '{subject}'"
+    what = f"Subject '{subject}' Version {found.version}"
     if found.deleted and not permanent:
-        raise RestError(Code.VERSION_SOFT_DELETED, f"{what} was soft deleted. Set permanent=true to delete it for good")
+        raise RestError(Code.VERSION_SOFT_DELETED, f"{what} {_SOFT_DELETED}")
     _check_unreferenced(state, [found], permanent=permanent)
     if permanent and not found.deleted:
-        raise RestError(Code.VERSION_NOT_SOFT_DELETED, f"{what} must be soft deleted before it is permanently deleted")
+        raise RestError(Code.VERSION_NOT_SOFT_DELETED, f"{what} {_NOT_SOFT_DELETED}")
     if permanent:
         return Change(_erased(state, [found]), found.version)
     is_last = state.versions(subject) == [found]
@@ -175,10 +193,10 @@ def delete_subject(state: State, subject: str, *, permanent: bool) -> Change:
     settings.check_writable(state, subject)
     what = f"Subject '{subject}'"
     if not live and not permanent:
-        raise RestError(Code.SUBJECT_SOFT_DELETED, f"{what} was soft deleted. Set permanent=true to delete it for good")
+        raise RestError(Code.SUBJECT_SOFT_DELETED, f"{what} {_SOFT_DELETED}")
     _check_unreferenced(state, versions if permanent else live, permanent=permanent)
     if live and permanent:
-        raise RestError(Code.SUBJECT_NOT_SOFT_DELETED, f"{what} must be soft deleted before it is permanently deleted")
+        raise RestError(Code.SUBJECT_NOT_SOFT_DELETED, f"{what} {_NOT_SOFT_DELETED}")
     if permanent:
         return Change(_erased(state, versions), [each.version for each in versions])
     deletion = record(Key(DELETE_SUBJECT, subject), {"subject": subject, "version": versions[-1].version})
@@ -203,8 +221,8 @@ def _check_unreferenced(state: State, versions: Iterable[Version], *, permanent:
     for version in doomed:
         ids = {each.id for each in state.referrers(version) if each not in doomed and (permanent or not each.deleted)}
         if ids:
-            text = f"Version {version.version} of '{version.subject}' is referenced by the ids {sorted(ids)[:20]}"
-            raise RestError(Code.REFERENCED, text)
+            text = f"version {version.version} of '{version.subject}' is referenced by the ids {sorted(ids)[:20]}"
+            raise RestError(Code.REFERENCED, f"One or more references exist to the schema: {text}")
 
 
 def _too_many_references() -> RestError:

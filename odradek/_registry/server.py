@@ -19,6 +19,7 @@ from odradek._registry.access import Connect, Logins
 from odradek._registry.api import Api
 from odradek._registry.comparisons import Comparisons
 from odradek._registry.formats.pool import Pool
+from odradek._registry.metrics import Metrics
 from odradek._registry.peers import Peers
 from odradek._registry.records import Writer
 from odradek._registry.store import Store
@@ -47,6 +48,8 @@ class Settings:
     """None for a registry without login."""
     mechanisms: Sequence[str]
     more_listeners: Sequence[socket.socket] = ()
+    hosts: frozenset[str] | None = None
+    """The names that a Host header may have besides `localhost` and addresses; None for any."""
 
 
 def run(client: ClusterClient, listener: socket.socket, settings: Settings, on_ready: Callable[[], None]) -> None:
@@ -93,7 +96,9 @@ async def _serve(
         if settings.connect_as_user is not None:
             executor = threads("login", _LOGIN_THREADS)
             logins = Logins(settings.connect_as_user, settings.mechanisms, client.clock, executor)
-        front = Front(Api(state, Comparisons(state, pool), Writes(store, peers, chance)), store, logins)
+        comparisons = Comparisons(state, pool)
+        api = Api(state, comparisons, Writes(store, peers, chance))
+        front = Front(api, store, logins, Metrics(store, comparisons), settings.hosts)
 
         logging.getLogger("aiohttp.server").addFilter(without_requests)
         server = web.Server(front.handle, access_log=None, keepalive_timeout=_IDLE_S, auto_decompress=False)

@@ -20,13 +20,15 @@ DEFAULT_LEVEL = "BACKWARD"
 LEVELS = ("NONE", *(f"{way}{reach}" for way in ("BACKWARD", "FORWARD", "FULL") for reach in ("", "_TRANSITIVE")))
 READWRITE, READONLY, READONLY_OVERRIDE, IMPORT = MODES = ("READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT")
 
+_STAMP = "confluent:version"
 _FIELDS = {
     "compatibility": str,
     "compatibilityPolicy": str,
     "compatibilityGroup": str,
     "alias": str,
     "normalize": bool,
-    **dict.fromkeys(UNSUPPORTED_CONFIGS, bool),
+    "validateNewSchemas": bool,
+    **UNSUPPORTED_CONFIGS,
     "defaultMetadata": dict,
     "overrideMetadata": dict,
     "defaultRuleSet": dict,
@@ -58,14 +60,16 @@ def mode_of(state: State, scope: str) -> str:
 def own_config(state: State, scope: str) -> Json:
     """Raises RestError for a subject or context without a config."""
     if scope and scope not in state.configs:
-        raise RestError(Code.NO_SUBJECT_CONFIG, f"Subject '{scope}' has no compatibility level of its own")
+        raise RestError(
+            Code.NO_SUBJECT_CONFIG, f"Subject '{scope}' does not have subject-level compatibility configured"
+        )
     return state.configs[scope] if scope else config_of(state, scope)
 
 
 def own_mode(state: State, scope: str) -> str:
     """Raises RestError for a subject or context without a mode."""
     if scope and scope not in state.modes:
-        raise RestError(Code.NO_SUBJECT_MODE, f"Subject '{scope}' has no mode of its own")
+        raise RestError(Code.NO_SUBJECT_MODE, f"Subject '{scope}' does not have subject-level mode configured")
     return state.modes.get(scope, READWRITE)
 
 
@@ -77,7 +81,7 @@ def behind_alias(state: State, subject: str) -> str:
 def check_writable(state: State, scope: str) -> None:
     mode = mode_of(state, scope)
     if mode not in (READWRITE, IMPORT):
-        raise RestError(Code.NOT_PERMITTED, f"{_named(scope)} is in {mode} mode")
+        raise RestError(Code.NOT_PERMITTED, f"{_named(scope)} is in read-only mode ({mode})")
 
 
 def set_config(state: State, scope: str, request: Json) -> Change:
@@ -92,10 +96,11 @@ def set_config(state: State, scope: str, request: Json) -> Change:
         raise RestError(Code.INVALID_LEVEL, f"The request sets none of {', '.join(_FIELDS)}")
     for name, choices in (("compatibility", LEVELS), ("compatibilityPolicy", ("STRICT", "LENIENT"))):
         if name in given:
-            given[name] = _choice(given[name], choices, Code.INVALID_LEVEL, name)
+            label = "compatibility level" if name == "compatibility" else name
+            given[name] = _choice(given[name], choices, Code.INVALID_LEVEL, label)
     for name in UNSUPPORTED_CONFIGS:
         if given.get(name):
-            raise RestError(Code.INVALID_LEVEL, f"This registry does not support {name}, so it can only be false")
+            raise RestError(Code.INVALID_LEVEL, f"This registry does not support {name}")
     if given.get("alias"):
         if not split(scope)[1]:
             raise RestError(Code.INVALID_LEVEL, "Only a subject can have an alias")
@@ -122,10 +127,14 @@ def set_mode(state: State, scope: str, request: Json, *, force: bool) -> Change:
     return Change([record(Key(MODE, scope), _with_subject(scope, {"mode": mode}))], {"mode": mode})
 
 
-def delete_mode(state: State, scope: str) -> Change:
-    if scope and scope not in state.modes:
+def delete_mode(state: State, scope: str, *, recursive: bool) -> Change:
+    """With `recursive`, a context's subjects lose their modes too."""
+    context, name = split(scope)
+    inner = [each for each in state.modes if recursive and not name and each != scope and context_of(each) == context]
+    if scope and scope not in state.modes and not inner:
         raise subject_not_found(scope)
-    return Change(state.tombstones(Key(MODE, scope)), {"mode": own_mode(state, scope)})
+    tombstones = [each for one in (scope, *inner) for each in state.tombstones(Key(MODE, one))]
+    return Change(tombstones, {"mode": state.modes.get(scope) or mode_of(state, scope)})
 
 
 def forget(state: State, subject: str) -> list[Record]:
@@ -142,6 +151,25 @@ def completed(schema: Schema, previous: Schema | None, config: Json) -> Schema:
         metadata=_layered(config.get("defaultMetadata"), metadata, config.get("overrideMetadata")),
         rule_set=_layered(config.get("defaultRuleSet"), rule_set, config.get("overrideRuleSet")),
     )
+
+
+def stamp(schema: Schema) -> Any:
+    """The version number in the metadata, by which an earlier schema gets a new id when it returns; or None."""
+    return properties(schema).get(_STAMP) if _STAMP in schema.metadata else None
+
+
+def stamped(schema: Schema, number: int | None) -> Schema:
+    """The schema with another `stamp`, or with none."""
+    if number is None and stamp(schema) is None:
+        return schema
+    found = {name: each for name, each in properties(schema).items() if name != _STAMP}
+    found |= {} if number is None else {_STAMP: str(number)}
+    return schema._replace(metadata=frozen(json.loads(schema.metadata or "{}") | {"properties": found}))
+
+
+def rule_types(schema: Schema) -> list[Any]:
+    groups = [each for each in json.loads(schema.rule_set or "{}").values() if isinstance(each, list)]
+    return [each.get("type") for group in groups for each in group if isinstance(each, dict)]
 
 
 def properties(schema: Schema) -> Json:

@@ -55,6 +55,7 @@ class Store:
         """Why the state can no longer be compared with the topic. It is then served read-only."""
         self._unsafe: str | None = None
         """Why a write would not last, at the latest check of the topic's cleanup.policy."""
+        self._is_readable = True
         self._topic = topic
         self._watching = threads("policy", 1)
         self._reading, self._writing, self._asking = (threads(name, 1) for name in ("reader", "writer", "offsets"))
@@ -70,6 +71,11 @@ class Store:
         """As far as this instance knows; only the brokers know for certain."""
         return self._epoch is not None and self.state.writer == self.me
 
+    @property
+    def is_healthy(self) -> bool:
+        """Whether the topic is intact, compacted and readable, at the latest look."""
+        return self.lost is None and self._unsafe is None and self._is_readable
+
     async def load(self, replication_factor: int | None) -> None:
         """Read the whole topic. Raises one of FAILURES."""
         self._position = await _on(self._reading, self._topic.open, replication_factor)
@@ -84,9 +90,11 @@ class Store:
             while self.lost is None:
                 try:
                     await self._read()
+                    self._is_readable = True
                 except TopicLostError as error:
                     self._lose(error)
                 except FAILURES as error:
+                    self._is_readable = False
                     logger.warning("cannot read %s; retrying: %s", self._topic.partition.topic, error)
                     await asyncio.sleep(_READ_BACKOFF_S)
         finally:

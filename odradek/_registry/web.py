@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Collection
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
@@ -15,10 +16,12 @@ from odradek._registry.api import ROUTES, Api, Route, Text
 from odradek._registry.calls import MAX_BODY_BYTES, Call
 from odradek._registry.errors import Code, RestError
 from odradek._registry.formats.values import InvalidSchemaError, SchemaTooLargeError, UnavailableError
+from odradek._registry.metrics import METRICS_TYPE, Metrics
 from odradek._registry.names import DEFAULT_CONTEXT
 from odradek._registry.peers import FORWARDED, Relayed
 from odradek._registry.records import compact
 from odradek._registry.store import Store
+from odradek.network._hosts import is_own_host
 
 logger = logging.getLogger("registry")
 
@@ -37,15 +40,34 @@ for _route in ROUTES:
 
 
 class Front:
-    """The handler of aiohttp's low-level server. Without `logins`, everybody may do everything."""
+    """The handler of aiohttp's low-level server. Without `logins`, everybody may do everything.
 
-    def __init__(self, api: Api, store: Store, logins: Logins | None) -> None:
+    With `hosts`, a request must call the server by one of these names, `localhost` or an address.
+    """
+
+    def __init__(
+        self, api: Api, store: Store, logins: Logins | None, metrics: Metrics, hosts: Collection[str] | None
+    ) -> None:
         self._api = api
         self._store = store
         self._logins = logins
+        self._metrics = metrics
+        self._hosts = hosts
         self._pending = self._pending_bytes = 0
 
     async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
+        if self._hosts is not None and not is_own_host(request.headers.get("Host", ""), self._hosts):
+            text = "The registry is not served under this host name; add the name with --allowed-host"
+            return _failure(RestError(Code.MISDIRECTED, text))
+        if request.rel_url.raw_path == "/metrics" and request.method in ("GET", "HEAD"):
+            return web.Response(body=self._metrics.page().encode(), headers={"Content-Type": METRICS_TYPE})
+        loop = asyncio.get_running_loop()
+        start_s = loop.time()
+        response = await self._response(request)
+        self._metrics.count(request.method, response.status, loop.time() - start_s)
+        return response
+
+    async def _response(self, request: web.BaseRequest) -> web.Response:
         try:
             result = await self._result(request)
         except Exception as error:
@@ -64,6 +86,8 @@ class Front:
         route, context, path = _find(method, url.raw_path)
         target, meant_for = url.raw_path_qs, headers.get(FORWARDED)
         call = Call(method, target, context, path, url.query, b"", authorization, meant_for, caller, request.transport)
+        if url.query:
+            call.check_parameters()
         if method == "GET":
             return await self._read(route, call)
         if "Origin" in headers:

@@ -18,6 +18,7 @@ from odradek.cli.output import warn
 from odradek.cli.server import LOG_LEVELS
 from odradek.client.errors import CommandError, MissingPrerequisiteError
 from odradek.dev._registry import NEEDS_EXTRA, READY, is_installed
+from odradek.network._hosts import host_name
 from odradek.network.addresses import listen_on
 from odradek.network.client._mechanisms import client_mechanism
 from odradek.network.client.cluster_client import ClusterClient
@@ -43,6 +44,13 @@ _USER_TIMEOUT_MS = 9_000
     metavar="URL",
     help="Where other instances reach this one.  [default: from --host and --port]",
 )
+@click.option(
+    "--allowed-host",
+    multiple=True,
+    metavar="NAME",
+    help="Refuse other host names than these, localhost and its own. Repeatable.  [default: any name, unless it is "
+    "on the loopback interface without login]",
+)
 @click.option("--topic", default="_schemas", show_default=True, help="The compacted topic that stores the schemas.")
 @click.option(
     "--replication-factor",
@@ -65,6 +73,7 @@ def command(
     host: str,
     port: int,
     advertised_url: str | None,
+    allowed_host: tuple[str, ...],
     topic: str,
     replication_factor: int | None,
     tls_certificate: Path | None,
@@ -102,6 +111,8 @@ def command(
             warn("passwords travel in plain text; use --tls-certificate")
         name = socket.gethostname() if bound.is_unspecified else f"[{host}]" if ":" in host else host
         url = f"{scheme}://{name}:{port}"
+        names = (*allowed_host, name, urlsplit(advertised_url or url).netloc)
+        is_guarded = allowed_host or (bound.is_loopback and not has_login)
         settings = server.Settings(
             topic,
             replication_factor,
@@ -110,6 +121,7 @@ def command(
             _as_user(bootstrap_server, java, client.clock) if has_login else None,
             sorted(_PASSWORD_MECHANISMS, key=lambda each: each != java.get("sasl.mechanism")),
             more_listeners=inherited[1:],
+            hosts=frozenset(filter(None, map(host_name, names))) if is_guarded else None,
         )
         server.run(client, listener, settings, lambda: click.echo(READY + url))
 

@@ -13,11 +13,11 @@ import click
 
 from odradek.cli._registry_options import admin_of, chosen_registry, opened, registry_options
 from odradek.cli._schema_files import read_schema, with_references
-from odradek.cli.output import document, line, note, output_option, rows, say
+from odradek.cli.output import document, line, note, output_option, rows, say, warn
 from odradek.cli.table import escaped
 from odradek.client.errors import CommandError
 from odradek.schemas._admin import LATEST, Json, RefusedError, RegistryAdmin
-from odradek.schemas._copy import carry_out, plan_copy
+from odradek.schemas._copy import Report, carry_out, plan_copy
 from odradek.schemas._text import differences, readable, reference_lines
 from odradek.schemas.errors import RegistryError
 from odradek.schemas.registry import AVRO, JSON, PROTOBUF
@@ -254,18 +254,27 @@ def _copy(source: str, from_user: str | None, from_ca: str | None, dry_run: bool
     """
     login = {"user": from_user, "password": os.environ.get(_SOURCE_PASSWORD), "ca": from_ca}
     origin = admin_of(opened(source, "--from", login))
+    report = Report()
     with _registry() as target:
         try:
-            plan = plan_copy(origin, target)
+            plan = plan_copy(origin, target, report)
         except RegistryError as error:
             raise CommandError(f"nothing was copied: {error}") from None
         try:
             if not dry_run:
-                carry_out(plan, target, lambda each: note(escaped(f"{each.subject}:{each.version} (id {each.id})")))
+                plan = carry_out(
+                    plan, target, report, lambda each: note(escaped(f"{each.subject}:{each.version} (id {each.id})"))
+                )
         except RegistryError as error:
             raise CommandError(f"{error}; subjects may stay in IMPORT mode until the copy is run again") from None
     counts = {"versions": len(plan.imports), "soft_deletions": len(plan.deletions), "configs": len(plan.configs)}
     changes = ", ".join(counted(count, name[:-1].replace("_", " ")) for name, count in counts.items())
     present = f"The target already had {counted(plan.present, 'version')} of the source."
     text = f"{'Would copy' if dry_run else 'Copied'} {changes}. {present}"
-    document(counts | {"present": plan.present, "dry_run": dry_run}, lambda: line(text))
+    problems = {name: each for name, each in vars(report).items() if each}
+    for each in (*report.uncompared, *report.failed):
+        warn(escaped(each))
+    document(counts | {"present": plan.present, "dry_run": dry_run} | problems, lambda: line(text))
+    if problems:
+        count = counted(len(report.uncompared) + len(report.failed), "step")
+        raise CommandError(f"the copy is incomplete: {count} failed; correct the causes and run it again")

@@ -14,8 +14,8 @@ from odradek.schemas.registry import AVRO, HttpRegistry
 
 Json = dict[str, Any]
 
-UNSUPPORTED_CONFIGS = ("validateFields", "validateRules")
-"""Confluent's configs that Odradek's registry refuses to turn on."""
+UNSUPPORTED_CONFIGS = {"validateFields": bool, "validateRules": bool, "aliasForDeks": str}
+"""Confluent's configs that Odradek's registry refuses to turn on, with their types."""
 
 LATEST = "latest"
 NO_SUBJECT, NO_VERSION, NO_SCHEMA = 40401, 40402, 40403
@@ -185,8 +185,7 @@ class RegistryAdmin(HttpRegistry):
         for each in self._field(response, "references", list) if response.get("references") else ():
             for name, kind in (("name", str), ("subject", str), ("version", int)):
                 self._field(each, name, kind)
-        found = {name: response[name] for name in _CONTENT if response.get(name) or name == "schema"}
-        return {name: each for name, each in found.items() if (name, each) != ("schemaType", AVRO)}
+        return content_of(response)
 
     def _field(self, response: object, name: str, kind: type) -> Any:
         if not isinstance(response, dict) or type(response.get(name)) is not kind:
@@ -215,6 +214,12 @@ class RegistryAdmin(HttpRegistry):
             return found
 
         return self._retried(f"{path}?{urlencode(given)}" if given else path, ask)
+
+
+def content_of(response: Json) -> Json:
+    """The fields of a response that a registration sends."""
+    found = {name: response[name] for name in _CONTENT if response.get(name) or name == "schema"}
+    return {name: each for name, each in found.items() if (name, each) != ("schemaType", AVRO)}
 
 
 def _refusal(status: int, body: bytes) -> RefusedError:

@@ -5,11 +5,12 @@ Each run derives its work from what the two registries hold, so it completes a r
 
 from __future__ import annotations
 
+import contextlib
 import graphlib
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from odradek.schemas._admin import UNSUPPORTED_CONFIGS, Json, RegistryAdmin, Version
+from odradek.schemas._admin import UNSUPPORTED_CONFIGS, Json, RefusedError, RegistryAdmin, Version
 from odradek.schemas._subjects import context_of, qualified
 from odradek.schemas.errors import RegistryError
 
@@ -20,18 +21,40 @@ _Key = tuple[str, int]
 
 
 @dataclass(frozen=True)
+class Report:
+    """What a copy has left undone. It goes on after each of these."""
+
+    failed: list[str] = field(default_factory=list)
+    uncompared: list[str] = field(default_factory=list)
+    """The versions whose id the target has with another text, of which it cannot say whether it means the same."""
+
+    @contextlib.contextmanager
+    def step(self, what: str, registry: RegistryAdmin) -> Iterator[None]:
+        """Note a failure of one step. Raises RegistryError if the registry no longer responds at all."""
+        try:
+            yield
+        except RegistryError as error:
+            if not isinstance(error, RefusedError):
+                registry.config("")
+            self.failed.append(f"cannot {what}: {error}")
+
+
+@dataclass(frozen=True)
 class _Inventory:
     versions: dict[_Key, Version]
     deleted: set[_Key]
 
     @classmethod
-    def read(cls, registry: RegistryAdmin) -> _Inventory:
+    def read(cls, registry: RegistryAdmin, report: Report | None = None) -> _Inventory:
+        """With `report`, a version that the registry does not return is left out."""
         found = cls({}, set())
         for subject in registry.subjects(deleted=True):
             numbers = registry.versions(subject, deleted=True)
             live = set(registry.versions(subject))  # afterwards, so that a new version is not taken for a deleted one
             for number in numbers:
-                found.versions[subject, number] = registry.version(subject, number, deleted=True)
+                what = f"read version {number} of {subject}"
+                with report.step(what, registry) if report else contextlib.nullcontext():
+                    found.versions[subject, number] = registry.version(subject, number, deleted=True)
             found.deleted.update((subject, number) for number in numbers if number not in live)
         return found
 
@@ -50,11 +73,11 @@ class CopyPlan:
     """The number of versions that the target already has."""
 
 
-def plan_copy(source: RegistryAdmin, target: RegistryAdmin) -> CopyPlan:
+def plan_copy(source: RegistryAdmin, target: RegistryAdmin, report: Report) -> CopyPlan:
     """Only reads. Raises RegistryError, also if the target uses an id or a version for another schema."""
-    wanted, held = _Inventory.read(source), _Inventory.read(target)
+    wanted, held = _Inventory.read(source, report), _Inventory.read(target)
     ordered = _in_order(wanted.versions)
-    if conflicts := list(dict.fromkeys(_conflicts(ordered, held, target))):
+    if conflicts := list(dict.fromkeys(_conflicts(ordered, held, target, report))):
         more = f"; and {len(conflicts) - _SHOWN_CONFLICTS} more" if len(conflicts) > _SHOWN_CONFLICTS else ""
         raise RegistryError(f"in the target, {'; '.join(conflicts[:_SHOWN_CONFLICTS])}{more}")
     imports = [each for each in ordered if _key(each) not in held.versions]
@@ -78,26 +101,45 @@ def plan_copy(source: RegistryAdmin, target: RegistryAdmin) -> CopyPlan:
     return CopyPlan(imports, modes, deletions, configs, len(ordered) - len(imports))
 
 
-def carry_out(plan: CopyPlan, target: RegistryAdmin, on_import: Callable[[Version], None]) -> None:
-    """Raises RegistryError. Subjects then stay in IMPORT mode, so that no producer takes their version numbers."""
-    for subject in dict.fromkeys(each.subject for each in plan.imports):
-        target.set_mode(subject, _IMPORT)
-    for each in plan.imports:
-        name = f"version {each.version} of {each.subject}"
-        try:
-            schema_id = target.register(each.subject, each.content | {"id": each.id, "version": each.version})
-            stored = target.version(each.subject, each.version, deleted=True)
-        except RegistryError as error:
-            raise RegistryError(f"cannot import {name}: {error}") from None
-        if {schema_id, stored.id} != {each.id}:
-            raise RegistryError(f"the target did not keep the id {each.id} of {name}")
-        on_import(each)
-    for subject, mode in plan.modes.items():
-        target.set_mode(subject, mode)
-    for each in plan.deletions:
-        target.delete(each.subject, each.version)
+def carry_out(plan: CopyPlan, target: RegistryAdmin, report: Report, on_import: Callable[[Version], None]) -> CopyPlan:
+    """Returns the part that was done. Raises RegistryError if the target stops responding."""
+    done = CopyPlan([], {}, [], {}, plan.present)
+    try:
+        for subject in dict.fromkeys(each.subject for each in plan.imports):
+            with report.step(f"put {subject} in IMPORT mode", target):
+                target.set_mode(subject, _IMPORT)
+                done.modes[subject] = _IMPORT
+        for each in (each for each in plan.imports if each.subject in done.modes):
+            with report.step(f"import {_named(each)} (id {each.id})", target):
+                schema_id = target.register(each.subject, each.content | {"id": each.id, "version": each.version})
+                if {schema_id, target.version(each.subject, each.version, deleted=True).id} != {each.id}:
+                    raise RegistryError("the target did not keep the id")
+                done.imports.append(each)
+                on_import(each)
+    except RegistryError:
+        _restore_modes(plan, target, report)
+        raise
+    _restore_modes(plan, target, report)
+    missing = set(map(_key, plan.imports)) - set(map(_key, done.imports))
+    for each in (each for each in plan.deletions if _key(each) not in missing):
+        with report.step(f"soft delete {_named(each)}", target):
+            target.delete(each.subject, each.version)
+            done.deletions.append(each)
     for scope, config in plan.configs.items():
-        target.set_config(scope, config)
+        with report.step(f"set the config of {scope or 'the registry'}", target):
+            target.set_config(scope, config)
+            done.configs[scope] = config
+    return done
+
+
+def _restore_modes(plan: CopyPlan, target: RegistryAdmin, report: Report) -> None:
+    for subject, mode in plan.modes.items():
+        with report.step(f"end the IMPORT mode of {subject}", target):
+            target.set_mode(subject, mode)
+
+
+def _named(version: Version) -> str:
+    return f"version {version.version} of {version.subject}"
 
 
 def _key(version: Version) -> _Key:
@@ -120,15 +162,21 @@ def _in_order(versions: dict[_Key, Version]) -> list[Version]:
         raise RegistryError(f"in the source, version {number} of {subject} is part of a cycle of references") from None
 
 
-def _conflicts(wanted: list[Version], held: _Inventory, target: RegistryAdmin) -> Iterator[str]:
+def _conflicts(wanted: list[Version], held: _Inventory, target: RegistryAdmin, report: Report) -> Iterator[str]:
     by_id = {(context_of(each.subject), each.id): each for each in held.versions.values()}
     for each in wanted:
         same_version = held.versions.get(_key(each))
         same_id = by_id.get((context_of(each.subject), each.id))
         if same_version is not None and same_version.id != each.id:
             yield f"version {each.version} of {each.subject} has the id {same_version.id} instead of {each.id}"
-        elif same_id is not None and not _holds(target, same_id, each.content):
-            yield f"the id {each.id} belongs to another schema, version {same_id.version} of {same_id.subject}"
+        elif same_id is not None:
+            try:
+                if not _holds(target, same_id, each.content):
+                    yield f"the id {each.id} belongs to another schema, {_named(same_id)}"
+            except RefusedError as error:
+                if error.status != 422:
+                    raise
+                report.uncompared.append(f"cannot compare {_named(each)} with the target's id {each.id}: {error}")
 
 
 def _holds(target: RegistryAdmin, version: Version, content: Json) -> bool:

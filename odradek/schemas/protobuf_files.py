@@ -15,13 +15,13 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from odradek.schemas.errors import UnsupportedSchemaError, missing
+from odradek.schemas._protobuf_dialect import imports_of, reduced, respelled
+from odradek.schemas.errors import MissingPackageError, UnsupportedSchemaError, missing
 from odradek.schemas.protobuf_imports import built_in
 from odradek.schemas.registry import Schema
 
 MAIN = "odradek_main.proto"
 _BASE64 = re.compile(r"[A-Za-z0-9+/]+={0,2}")
-_QUOTED_FILE = re.compile(r"""["']([\w/]+\.proto)["']""")
 _DIAGNOSTIC = re.compile(r"(?:[^:]*/sources/)?(?P<file>[^:\s]+)(?::(?P<line>\d+):(?P<column>\d+))?: (?P<text>.+)")
 _MAX_OUTPUT, _MAX_ERROR = 1024 * 1024, 300
 _REDIRECTION = threading.Lock()
@@ -34,33 +34,71 @@ def is_descriptor(text: str) -> bool:
 
 def files_of(schema: Schema) -> Iterable[Any]:
     """FileDescriptorProtos, each after those it imports; the schema's own is MAIN. Raises UnsupportedSchemaError."""
+    return _read(schema)[0]
+
+
+def _read(schema: Schema) -> tuple[Iterable[Any], bool]:
+    """The files, and whether they hold all that the texts say. Text that protoc refuses is tried again rewritten."""
     texts = {**dict(schema.references), MAIN: schema.text}
+    sources = {name: text for name, text in texts.items() if not is_descriptor(text)}
+
+    def is_known(name: str) -> bool:
+        return name in texts or built_in(name) is not None
+
+    def unknown(candidates: dict[str, str]) -> list[str]:
+        return [name for text in candidates.values() for name in imports_of(text) if not is_known(name)]
+
+    def attempts() -> Iterator[tuple[dict[str, str], bool]]:
+        yield sources, True
+        for rooted in (False, True):
+            yield {name: respelled(text, rooted=rooted) for name, text in sources.items()}, True
+        # Confluent finds a type in any reference, also in one that is not imported.
+        more = {MAIN: [name for name, _ in schema.references]}
+        yield {name: reduced(text, is_known, more.get(name, [])) for name, text in sources.items()}, False
+
+    tried, failure = [], UnsupportedSchemaError()
+    for attempt, is_whole in attempts():
+        # protoc must never search for an import: it adds folders of its own to the include path.
+        if attempt not in tried and not unknown(attempt):
+            tried.append(attempt)
+            try:
+                return _compiled(schema, texts | attempt), is_whole
+            except MissingPackageError:
+                raise
+            except UnsupportedSchemaError as error:
+                failure = error
+    if names := unknown(sources):
+        raise _without_reference(schema, names[0])
+    raise failure
+
+
+def _without_reference(schema: Schema, name: str) -> UnsupportedSchemaError:
+    return UnsupportedSchemaError(f"schema {schema.id} imports {name}, but has no schema reference with that name")
+
+
+def _compiled(schema: Schema, texts: dict[str, str]) -> Iterable[Any]:
     sources = {name: text for name, text in texts.items() if not is_descriptor(text)}
     compiled: dict[str, Any] = {}
     seen: set[str] = set()
 
-    def add(name: str, *, required: bool) -> None:
+    def add(name: str) -> None:
         if name in seen:
             return
         if name in sources:
             seen.add(name)
-            # More than the imports may match. protoc decides what is imported, and reports what is missing.
-            for each in _QUOTED_FILE.findall(sources[name]):
-                add(each, required=False)
+            for each in imports_of(sources[name]):
+                add(each)
             return
         file = _parsed(schema, name, texts[name]) if name in texts else built_in(name)
-        if file is not None:
-            seen.add(name)
-            for each in file.dependency:
-                add(each, required=True)
-            compiled[name] = file
-        elif required:
-            raise UnsupportedSchemaError(
-                f"schema {schema.id} imports {name}, but has no schema reference with that name"
-            )
+        if file is None:
+            raise _without_reference(schema, name)
+        seen.add(name)
+        for each in file.dependency:
+            add(each)
+        compiled[name] = file
 
     for name in texts:
-        add(name, required=True)
+        add(name)
     return _by_protoc(schema, sources, compiled.values()) if sources else compiled.values()
 
 

@@ -1,4 +1,4 @@
-"""JSON payloads: checked against the writer's schema by fastjsonschema, and read by the reader's.
+"""JSON payloads: checked against the writer's schema, and read by the reader's.
 
 Objects with properties are structs, other objects maps of JSON text; integer is bigint, number double; what has no
 single type comes as its JSON text. What a record lacks is null, or the reader's default.
@@ -74,7 +74,7 @@ class JsonDecoder:
             return value
         except (json.JSONDecodeError, UnicodeDecodeError) as error:
             raise RecordError(f"schema {writer.id}: the value is not valid JSON: {error}") from None
-        except (ValueError, OverflowError, RecursionError) as error:  # also what fastjsonschema says
+        except (ValueError, OverflowError, RecursionError) as error:  # also what the validator says
             raise RecordError(f"schema {writer.id}: {error}") from None
 
     def to_arrow(self, values: Sequence[Any]) -> pa.Array:
@@ -92,7 +92,11 @@ class JsonDecoder:
             raise _RecursiveSchemaError("the schema contains itself; Spark does not support recursive types")
         within = (*within, id(schema))
         if "$ref" in schema:
-            return self._type(referred(self._root, schema["$ref"]), within, limits)
+            try:
+                target = referred(self._root, schema["$ref"])
+            except UnsupportedSchemaError:  # the validator resolves more, such as anchors
+                return pa.string(), as_text
+            return self._type(target, within, limits)
         kind = _single(_declared(schema))
         if kind is None:
             branch = self._only_branch(schema)
@@ -107,7 +111,7 @@ class JsonDecoder:
         if kind in _PRIMITIVES:
             return _PRIMITIVES[kind], _of_kind(kind)
         if kind == "array" and "items" in schema:
-            inner, read = self._type(schema["items"], within, limits.items or Limits())
+            inner, read = self._type("prefixItems" in schema or schema["items"], within, limits.items or Limits())
             return pa.list_(inner), _array(read)
         if kind == "object" and schema.get("properties"):
             return self._struct(schema["properties"], within, limits)

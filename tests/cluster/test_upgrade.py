@@ -135,6 +135,8 @@ def test_the_registry_keeps_its_schemas_settings_and_ids(tmp_path, release):
             assert (found["schema"] if kind == "PROTOBUF" else json.loads(found["schema"])) == schema
             assert (found.get("schemaType", "AVRO"), found.get("references", [])) == (kind, references)
             assert registry.get(f"/schemas/ids/{number}/subjects?deleted=true") == [subject]
+            given = {"schema": found["schema"] + " ", "schemaType": kind, "references": references}
+            assert registry.ok("POST", f"/subjects/{subject}?deleted=true", given)["id"] == number
         assert registry.call("GET", f"/schemas/ids/{len(data.SCHEMAS)}").status == 404
         assert registry.get("/subjects/orders-value/versions") == [1, 2]
         assert registry.get("/config/orders-value")["compatibilityLevel"] == "FULL"

@@ -23,6 +23,7 @@ from odradek.log.topic_partition import TopicPartition
 from tests.support.cluster import CLOCK, ROOT, Cluster, running_cluster
 from tests.support.kafka4 import KAFKA4
 from tests.support.prerequisites import require
+from tests.support.registry import running_registry
 
 DOCKER = ROOT / "docker"
 MONITORING = DOCKER / "monitoring"
@@ -89,7 +90,7 @@ def prometheus(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iter
     """The address of one that scrapes three brokers under load."""
     program = require("prometheus")
     directory = tmp_path_factory.mktemp("monitoring")
-    *http, port = free_ports(4)
+    *http, port, registry_port = free_ports(5)
     with running_cluster(
         ["odradek"] * 3,
         directory,
@@ -99,7 +100,7 @@ def prometheus(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iter
     ) as cluster:
         with cluster.client() as client:
             set_start_offsets(client, "workers", {TopicPartition(cluster.create_topic(), 0): 0})
-        config = _config(http)
+        config = _config(http, registry_port)
         (directory / "prometheus.yml").write_text(yaml.safe_dump(config))
         command = [
             program,
@@ -107,7 +108,7 @@ def prometheus(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iter
             f"--storage.tsdb.path={directory}/data",
             f"--web.listen-address=127.0.0.1:{port}",
         ]
-        with Load(cluster):
+        with Load(cluster), running_registry(cluster.bootstrap, directory, port=registry_port):
             server = ManagedProcess("prometheus", command, directory / "prometheus.log", directory=directory)
             try:
                 yield f"http://127.0.0.1:{port}"
@@ -115,11 +116,13 @@ def prometheus(zookeeper: str, tmp_path_factory: pytest.TempPathFactory) -> Iter
                 server.stop(10)
 
 
-def _config(ports: list[int]) -> dict[str, Any]:
+def _config(ports: list[int], registry_port: int) -> dict[str, Any]:
     """The file of the compose cluster, for brokers of this machine, and faster."""
     config: dict[str, Any] = yaml.safe_load((MONITORING / "prometheus.yml").read_text(encoding="utf-8"))
     config["global"]["scrape_interval"] = "1s"
-    [job] = config["scrape_configs"]
+    config["rule_files"] = [str(MONITORING / each) for each in config["rule_files"]]
+    job, registry = config["scrape_configs"]
+    registry["static_configs"] = [{"targets": [f"127.0.0.1:{registry_port}"]}]
     assert job["job_name"] == "odradek"
     job["static_configs"] = [{"targets": [f"127.0.0.1:{port}" for port in ports]}]
     return config
@@ -178,6 +181,17 @@ def test_the_alert_fires_for_an_hour(tmp_path: Path, counts: str, started_s: int
     command = [require("promtool", "prometheus"), "test", "rules", str(file)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_each_alert_of_the_registry_watches_a_series_and_is_quiet(prometheus: str) -> None:
+    groups = yaml.safe_load((MONITORING / "alerts.yml").read_text(encoding="utf-8"))["groups"]
+    [group] = (each for each in groups if each["name"] == "odradek-registry")
+    for rule in group["rules"]:
+        watched = rule["expr"].rsplit(" ", 2)[0]
+        assert wait_until(lambda: bool(ask(prometheus, watched)), CLOCK, PATIENCE_MS, 1_000), rule  # noqa: B023
+        assert ask(prometheus, rule["expr"]) == []
+    with urlopen(f"{prometheus}/api/v1/rules", timeout=10) as answer:
+        assert group["name"] in [each["name"] for each in json.load(answer)["data"]["groups"]]
 
 
 def test_compose_takes_the_files(tmp_path: Path) -> None:

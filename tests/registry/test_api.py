@@ -18,6 +18,7 @@ from odradek._registry.api import Api
 from odradek._registry.comparisons import Comparisons
 from odradek._registry.errors import Code, RestError
 from odradek._registry.formats import operations
+from odradek._registry.metrics import Metrics
 from odradek._registry.state import State
 from odradek._registry.web import Front
 from odradek._registry.writes import Writes
@@ -27,7 +28,7 @@ from tests.support.registry import Reply, Rest, avro
 class Store:
     """Always the writer."""
 
-    is_writer, lost, me = True, None, SimpleNamespace(instance="me")
+    is_writer, is_healthy, lost, me = True, True, None, SimpleNamespace(instance="me")
 
     def __init__(self):
         self.state, self.records = State(), []
@@ -46,6 +47,12 @@ class Store:
 class Pool:
     async def parse(self, source):
         return operations.parse(source)
+
+    async def serialized(self, source):
+        return operations.serialized(source)
+
+    async def resolved(self, source):
+        return operations.resolved(source)
 
     async def reasons(self, reader, writer, lenient):
         return operations.reasons(reader, writer, lenient)
@@ -77,18 +84,21 @@ class InProcess(Rest):
     def __init__(self, runner):
         self.store, self.user, self._run = Store(), User(), runner.run
         state = self.store.state
-        api = Api(state, Comparisons(state, Pool()), Writes(self.store, None, None))
-        self._client = self._run(self._started(Front(api, self.store, self.user)))
+        comparisons = Comparisons(state, Pool())
+        api = Api(state, comparisons, Writes(self.store, None, None))
+        front = Front(api, self.store, self.user, Metrics(self.store, comparisons), ["registry.example"])
+        self._client = self._run(self._started(front))
 
     async def _started(self, front):
         client = Client(RawTestServer(front.handle, host="127.0.0.1"))
         await client.start_server()
         return client
 
-    def call(self, method, path, body=None):
+    def call(self, method, path, body=None, headers=None):
         async def send():
-            async with self._client.request(method, URL(path, encoded=True), json=body) as response:
-                return Reply(response.status, json.loads(await response.read()))
+            async with self._client.request(method, URL(path, encoded=True), json=body, headers=headers) as response:
+                text = await response.text()
+                return Reply(response.status, text if path == "/metrics" else json.loads(text))
 
         return self._run(send())
 

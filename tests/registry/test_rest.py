@@ -351,7 +351,7 @@ def start_request(registry):
     """A connection on which the registry waits for a body of two bytes."""
     address = urlsplit(registry.url)
     connection = socket.create_connection((address.hostname, address.port), 60)
-    connection.sendall(b"PUT /config HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n")
+    connection.sendall(b"PUT /config HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n")
     assert connection.recv(100).startswith(b"HTTP/1.1 100 ")
     return connection
 
@@ -377,3 +377,8 @@ def test_a_write_whose_client_has_gone_is_dropped(registry, c):
         registry.resume()
     assert registry.register(f"{c}s", avro("R", "present")) == 2
     assert "Traceback" not in registry.log()
+
+
+def test_an_open_registry_refuses_foreign_host_names(registry, make_registry):
+    proxied, foreign = make_registry("--allowed-host=Proxy.example").start(), {"Host": "proxy.example:80"}
+    assert [each.call("GET", "/subjects", headers=foreign).status for each in (registry, proxied)] == [421, 200]

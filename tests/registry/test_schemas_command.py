@@ -81,7 +81,7 @@ def test_check_has_an_exit_code_for_each_outcome(registry):
     refused = schemas("check", "checked", "-", "--json", schema=required)
     assert (refused.code, refused.json["compatible"], "x" in refused.json["reasons"][0]) == (1, False, True)
     assert schemas("check", "checked", "-", schema={"type": "record"}).code == 1
-    assert "error 42201" in schemas("check", "checked", "-", schema=avro("A") | {"type": "Record"}).out
+    assert "Invalid schema" in schemas("check", "checked", "-", schema=avro("A") | {"type": "Record"}).out
     assert schemas("check", "checked:7", "-", schema=required).code == 2
     assert schemas("check", "checked", "missing.avsc").code == 2
     assert registry.get("/subjects/checked/versions") == [1, 2]

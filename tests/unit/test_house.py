@@ -40,7 +40,7 @@ BELOW: dict[str, tuple[str, ...]] = {
 
 ORDERS = {
     "network": """
-        version addresses allocator _input_limits json_text small_file text_files plugins java_regex http_client
+        version addresses _hosts allocator _input_limits json_text small_file text_files plugins java_regex http_client
         _sockets protocol sasl tls oauth config_providers client server
     """,
     "log": """

@@ -84,6 +84,9 @@ class _Resolution:
             elif "default" not in field:
                 text = "the writer does not have this field, and the reader has no default for it"
                 yield Reason("READER_FIELD_MISSING_DEFAULT_VALUE", place, text)
+            elif not self._reader.is_value(field["default"], field["type"], exactly=True):
+                text = "the writer does not have this field, and the reader's default is not a value of its type"
+                yield Reason("READER_FIELD_MISSING_DEFAULT_VALUE", place, text)
 
 
 def _named_differences(reader: dict[str, Any], writer: dict[str, Any]) -> Iterator[Reason]:

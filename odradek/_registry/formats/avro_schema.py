@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any, TypeAlias
 
 from odradek._registry.formats import json_text
@@ -24,18 +24,29 @@ _TYPE_ATTRIBUTES = frozenset(
     {"type", "name", "namespace", "doc", "aliases", "fields", "symbols", "size", *CONTENT.values()}
 )
 _FIELD_ATTRIBUTES = frozenset({"name", "type", "doc", "default", "order", "aliases"})
+_BITS = {"int": 31, "long": 63}
+_DEFAULT_TYPES: dict[str, tuple[type, ...]] = {
+    "null": (type(None),),
+    "boolean": (bool,),
+    "array": (list,),
+    **dict.fromkeys(_BITS, (int,)),
+    **dict.fromkeys(("float", "double"), (int, float)),
+    **dict.fromkeys(("string", "bytes", "enum", "fixed"), (str,)),
+    **dict.fromkeys(("map", "record", "error"), (dict,)),
+}
 _MAX_FIXED_SIZE = 2**31 - 9
 _STRING_OR_COMMENT = re.compile(r'("(?:[^"\\]|\\.)*+"?|/\*(?!.*?\*/).*)|//[^\n\r]*|/\*.*?\*/', re.DOTALL)
 _NUMBER = re.compile(r"[+-]?(NaN|Infinity|(\d++\.?\d*+|\.\d++)([eE][+-]?\d++)?)", re.ASCII)
 
 
 class AvroSchema:
-    """A valid schema. Raises InvalidSchemaError."""
+    """A schema as Java reads it without checking names and defaults. Raises InvalidSchemaError."""
 
     def __init__(self, source: Source) -> None:
         self.named: dict[str, dict[str, Any]] = {}
         """The definitions by full name, with their attributes in the order in which Java prints them."""
         self._used: dict[str, None] = {}
+        self._values: dict[tuple[int, str | int, bool], bool] = {}
         for name, text in source.references:
             with in_reference(name):
                 self._document(text)
@@ -43,9 +54,66 @@ class AvroSchema:
         self.root = self._document(source.text)
 
     def printed(self) -> Parsed:
-        """The canonical and the normalized text."""
-        printers = (_Printer(self.named, self._referenced, normalize) for normalize in (False, True))
-        return Parsed(*(json_text.write(each.type(self.root, "")) for each in printers))
+        """The faults are those of its own types, not of its references."""
+        own = [each for name, each in self.named.items() if name not in self._referenced]
+        return Parsed(
+            self._text(self._referenced, normalize=False),
+            self._text(self._referenced, normalize=True),
+            self._text((), normalize=True) if self._referenced else "",
+            faults=tuple(dict.fromkeys(fault for each in own for fault in self._faults(each))),
+        )
+
+    def resolved(self) -> str:
+        """The canonical text with the types of the references written out."""
+        return self._text((), normalize=False)
+
+    def is_value(self, value: Any, given: Type, *, exactly: bool = False) -> bool:
+        """Whether a default has this type. Java checks an enum's symbol and a fixed's size only when it reads."""
+        key = id(value), given if isinstance(given, str) else id(given), exactly
+        if key not in self._values:
+            self._values[key] = False  # a default that needs itself has no end
+            self._values[key] = self._is_value(value, given, exactly)
+        return self._values[key]
+
+    def _is_value(self, value: Any, given: Type, exactly: bool) -> bool:
+        if isinstance(given, list):
+            return any(self.is_value(value, each, exactly=exactly) for each in given)
+        found = self.named.get(given, {"type": given}) if isinstance(given, str) else given
+        kind = found["type"]
+        if type(value) not in _DEFAULT_TYPES[kind]:
+            return False
+        if kind in CONTENT:
+            members = value.values() if kind == "map" else value
+            return all(self.is_value(each, found[CONTENT[kind]], exactly=exactly) for each in members)
+        if kind in _BITS:
+            return bool(-(2 ** _BITS[kind]) <= value < 2 ** _BITS[kind])
+        if exactly and kind in ("enum", "fixed"):
+            return bool(value in found["symbols"] if kind == "enum" else len(value) == found["size"])
+        return all(
+            self.is_value(value.get(each["name"], each.get("default", ...)), each["type"], exactly=exactly)
+            for each in found.get("fields", ())
+        )
+
+    def _faults(self, definition: dict[str, Any]) -> Iterator[str]:
+        name = definition["name"]
+        owner = f"the {definition['type']} {name}"
+        # A namespace's fault does not name the type, so that a later version may add types to it.
+        names = [(each, f"the namespace {namespace(name)}") for each in name.split(".")[:-1]]
+        names.append((simple_name(name), f"the name {name}"))
+        names += [(simple_name(each), f"an alias of {owner}") for each in definition.get("aliases", ())]
+        names += [(each, f"a symbol of {owner}") for each in definition.get("symbols", ())]
+        for each in definition.get("fields", ()):
+            names.append((each["name"], f"the field {name}.{each['name']}"))
+            if "default" in each and not self.is_value(each["default"], each["type"]):
+                shown = json_text.write(each["default"])[:200]
+                yield f"the default {shown} of the field {name}.{each['name']} is not a value of its type"
+        for each, what in names:
+            letters = each.replace("_", "a")
+            if not (letters[:1].isalpha() and all(one.isalpha() or one.isdecimal() for one in letters)):
+                yield f"{what} is invalid: {each!r} must start with a letter or _ and have only letters, digits and _"
+
+    def _text(self, known: Iterable[str], *, normalize: bool) -> str:
+        return json_text.write(_Printer(self.named, known, normalize).type(self.root, ""))
 
     def _document(self, text: str) -> Type:
         root = self._type(json_text.read(_STRING_OR_COMMENT.sub(lambda found: found[1] or " ", text)), "")
@@ -91,8 +159,6 @@ class AvroSchema:
     def _define(self, given: dict[str, Any], kind: str, outer: str) -> str:
         space = given["namespace"] if isinstance(given.get("namespace"), str) else outer
         name = _full_name(_required(given, "name", str, f"the {kind}"), space)
-        for part in name.split("."):
-            _check_name(part, f"the name {name}")
         if name in PRIMITIVES:
             raise InvalidSchemaError(f"the {kind} {name} has the name of a primitive type")
         space, owner = namespace(name), f"the {kind} {name}"
@@ -110,8 +176,6 @@ class AvroSchema:
         found |= properties
         if aliases := _aliases(given, owner):
             found["aliases"] = list(dict.fromkeys(_full_name(each, space) for each in aliases))
-            for each in found["aliases"]:
-                _check_name(simple_name(each), f"an alias of {owner}")
         if _substance(self.named.setdefault(name, found)) != _substance(found):
             raise InvalidSchemaError(f"the type {name} has two different definitions")
         return name
@@ -119,7 +183,6 @@ class AvroSchema:
     def _field(self, given: Any, record: str) -> dict[str, Any]:
         name = _required(given, "name", str, f"a field of {record}")
         owner = f"the field {record}.{name}"
-        _check_name(name, owner)
         kind = self._type(_required(given, "type", object, owner), namespace(record))
         found = {"name": name, "type": kind, **_doc(given)}
         if "default" in given:
@@ -232,8 +295,8 @@ def _aliases(given: dict[str, Any], owner: str) -> list[str]:
 
 
 def _symbols(symbols: list[Any], default: Any, owner: str) -> dict[str, Any]:
-    for each in symbols:
-        _check_name(each, f"a symbol of {owner}")
+    if not all(isinstance(each, str) for each in symbols):
+        raise InvalidSchemaError(f"the symbols of {owner} are not an array of strings")
     _check_distinct(symbols, f"{owner} has the symbol")
     if not isinstance(default, str):
         return {"symbols": symbols}
@@ -246,14 +309,6 @@ def _substance(definition: dict[str, Any]) -> dict[str, Any]:
     """The parts of a definition that a repeated definition must have too."""
     found = _without(definition, ("doc", "aliases"))
     return found | {"fields": [_without(each, ("doc", "aliases")) for each in found.get("fields", ())]}
-
-
-def _check_name(name: Any, owner: str) -> None:
-    letters = name.replace("_", "a") if isinstance(name, str) else ""
-    if not (letters[:1].isalpha() and all(each.isalpha() or each.isdecimal() for each in letters)):
-        raise InvalidSchemaError(
-            f"{owner} is invalid: {name!r} must start with a letter or _ and have only letters, digits and _"
-        )
 
 
 def _check_distinct(names: Iterable[Any], owner_has: str) -> None:

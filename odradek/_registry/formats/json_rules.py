@@ -7,14 +7,16 @@ The check is a proof: a pair is compatible only if these rules show it. The writ
 from __future__ import annotations
 
 import json
+import math
 import re
 from collections.abc import Iterator
 from typing import Any
 
 from odradek._registry.formats import json_values as values
-from odradek._registry.formats.json_schema import JsonSchema, Node, hashable
+from odradek._registry.formats.json_schema import JsonSchema
 from odradek._registry.formats.json_values import Parts, flattened
 from odradek._registry.formats.values import Reason, below
+from odradek.schemas._json_nodes import Node, hashable
 
 _SIZES = {"string": "Length", "array": "Items", "object": "Properties"}
 _OTHER_THAN = "odradek:otherThan"
@@ -24,10 +26,12 @@ _OTHER_THAN = "odradek:otherThan"
 def reasons(reader: JsonSchema, writer: JsonSchema, lenient: bool) -> list[Reason]:
     """Why `reader` does not accept every value of `writer`.
 
-    With `lenient`, the writer is trusted not to write a property that only the reader declares.
+    With `lenient`, only the properties that both declare are compared.
     """
     try:
-        return below("#", _Proof(lenient).compare(flattened([reader.root]), flattened([writer.root])))
+        roots = flattened([reader.root]), flattened([writer.root])
+        found = _Proof(lenient=False).compare(*roots)
+        return below("#", _Proof(lenient=True).compare(*roots) if found and lenient else found)
     except re.error as error:
         text = f"the pattern {error.pattern!r} is needed for the comparison, and Python cannot compile it: {error}"
         return [Reason("PATTERN_NOT_SUPPORTED", "#", text)]
@@ -117,21 +121,30 @@ class _Proof:
 
     def _choice(self, part: Node, writer: Parts, kind: str) -> Iterator[Reason]:
         options = values.branches(part)
-        misses = []
+        misses, is_ambiguous = [], False
+        siblings = [other for each in writer for other in each.get(_OTHER_THAN, ())]
         # An unchanged branch is the likeliest to fit.
         for branch in sorted(options, key=lambda each: not any(self._same(each, other) for other in writer)):
+            if self._lenient and any(self._same(branch, each) for each in siblings):
+                continue  # with its properties left aside, it would stand in for a branch that was removed
             found = self.compare(flattened([branch]), writer, kind)
             if not found:
                 others = [each for each in options if each is not branch] if "oneOf" in part else []
                 is_repeated = "oneOf" in part and len(others) < len(options) - 1
-                if is_repeated or not all(self._is_excluded(each, writer, kind) for each in others):
-                    text = f"a writer's {kind} may match more than one branch of the reader's oneOf"
-                    yield Reason("ONE_OF_AMBIGUOUS", "", text)
-                return
-            if kind in values.types(flattened([branch])):
+                if not is_repeated and all(self._is_excluded(each, writer, kind) for each in others):
+                    return
+                is_ambiguous = True
+                if not self._lenient:
+                    break
+            elif kind in values.types(flattened([branch])):
                 misses.append(found)
-        yield Reason("SUM_TYPE_NARROWED", "", f"no branch of the reader accepts every {kind} of the writer")
-        yield from min(misses, key=len, default=[])
+        if is_ambiguous:
+            yield Reason(
+                "ONE_OF_AMBIGUOUS", "", f"a writer's {kind} may match more than one branch of the reader's oneOf"
+            )
+        else:
+            yield Reason("SUM_TYPE_NARROWED", "", f"no branch of the reader accepts every {kind} of the writer")
+            yield from min(misses, key=len, default=[])
 
     def _condition(self, part: Node, writer: Parts, kind: str) -> Iterator[Reason]:
         alike = [each for each in writer if self._same(each.get("if"), part["if"])]
@@ -154,7 +167,8 @@ class _Proof:
             return True
         # The roles are swapped here, so neither the trust in the writer nor this proof's assumptions apply.
         proof = _Proof(lenient=False, is_nested=True)
-        return any(not proof.compare(flattened([each]), parts, kind) for each in negated)
+        both = tuple({id(each): each for each in parts + writer}.values())
+        return any(not proof.compare(flattened([each]), both, kind) for each in negated)
 
     def _are_disjoint(self, parts: Parts, writer: Parts, kind: str, depth: int) -> bool:
         """Judges by type, listed values, bounds and, down to `depth` levels, required properties."""
@@ -197,15 +211,24 @@ class _Proof:
             yield from below(step, found)
         if part.get("uniqueItems") and most > 1 and not any(each.get("uniqueItems") for each in writer):
             yield Reason("UNIQUE_ITEMS_ADDED", "", "only the reader requires unique items")
-        keywords = ("contains", "minContains", "maxContains")
-        if "contains" in part and not any(
-            all(self._same(each.get(k), part.get(k)) for k in keywords) for each in writer
-        ):
-            yield Reason("CONTAINS_CHANGED", "", "the writer does not have the reader's `contains`")
+        if "contains" in part and not self._contains_enough(part, writer):
+            yield Reason("CONTAINS_CHANGED", "", "the writer allows arrays that break the reader's `contains`")
+
+    def _contains_enough(self, part: Node, writer: Parts) -> bool:
+        least, most = part.get("minContains", 1), part.get("maxContains", math.inf)
+        own = [each for each in writer if "contains" in each]
+        has_least = not least or any(
+            each.get("minContains", 1) >= least
+            and not self.compare(flattened([part["contains"]]), flattened([each["contains"]]))
+            for each in own
+        )
+        limits = [each.get("maxContains", math.inf) for each in own if self._same(each["contains"], part["contains"])]
+        return has_least and bool(min([values.at_most(writer, "maxItems"), *limits]) <= most)
 
     def _declared_properties(self, part: Node, writer: Parts) -> Iterator[Reason]:
         for name in dict.fromkeys(name for each in (part, *writer) for name in each.get("properties", ())):
-            if self._is_trusted_absent(writer, name):
+            is_written = name in values.required(writer) or any(name in each.get("properties", ()) for each in writer)
+            if self._lenient and not (is_written and name in part.get("properties", ())):
                 continue
             read, written = values.property_parts((part,), name), values.property_parts(writer, name)
             found = self.compare(read, written)
@@ -228,6 +251,8 @@ class _Proof:
             found = min(attempts, key=len)
             yield from below(_step("patternProperties", pattern), found)
         for node in values.additional(part):
+            if self._lenient and (values.is_nothing(node) or not any(map(values.additional, writer))):
+                continue
             attempts = [self._all_read(node, _undeclared(each, patterns)) for each in writer or ({},)]
             found = min(attempts, key=len)
             if found and values.is_nothing(node):

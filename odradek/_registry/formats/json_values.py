@@ -10,9 +10,9 @@ import re
 from collections.abc import Callable, Iterable
 from typing import Any, TypeAlias
 
-import jsonschema
-
-from odradek._registry.formats.json_schema import Node, hashable
+from odradek.schemas._json_nodes import Node, hashable
+from odradek.schemas._json_patterns import python_pattern
+from odradek.schemas._json_validation import FullValidator
 
 Parts: TypeAlias = tuple[Node, ...]
 
@@ -61,7 +61,7 @@ def acceptor(parts: Parts) -> Callable[[Any], bool]:
         needs_members = "unevaluatedProperties" in each or "unevaluatedItems" in each
         own = {key: each[key] for key in each if key != "enum" and (key != "allOf" or needs_members)}
         if own:
-            validators.append(jsonschema.Draft202012Validator(own))
+            validators.append(FullValidator(own))
     return lambda value: (
         all(hashable(value) in each for each in listings) and all(each.is_valid(value) for each in validators)
     )
@@ -113,7 +113,7 @@ def declared_property(parts: Parts, name: str) -> list[Node]:
     """The schemas that ``properties`` and ``patternProperties`` give a property. Raises re.error."""
     found = [each["properties"][name] for each in parts if name in each.get("properties", ())]
     patterns = [pair for each in parts for pair in each.get("patternProperties", {}).items()]
-    return found + [node for pattern, node in patterns if re.search(pattern, name)]
+    return found + [node for pattern, node in patterns if re.search(python_pattern(pattern), name)]
 
 
 def property_parts(parts: Parts, name: str) -> Parts:

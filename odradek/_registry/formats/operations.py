@@ -25,11 +25,11 @@ _cache: dict[Source, tuple[Any, int]] = {}
 
 
 def parse(source: Source) -> Parsed:
-    """Validate a schema and print it."""
+    """Read a schema and print it."""
     with _translated_errors():
         parsed: Parsed = _load(source).printed()
         # The registry stores these texts, and must be able to parse them again.
-        for text in parsed:
+        for text in (parsed.canonical, parsed.normalized):
             source._replace(text=text).check_limits()
         return parsed
 
@@ -38,6 +38,12 @@ def serialized(source: Source) -> str:
     """A Protobuf schema's FileDescriptorProto in base64. For another kind, the text."""
     with _translated_errors():
         return str(_load(source).serialized()) if source.kind == PROTOBUF else source.text
+
+
+def resolved(source: Source) -> str:
+    """An Avro schema with the types of its references written out."""
+    with _translated_errors():
+        return str(_load(source).resolved())
 
 
 def reasons(reader: Source, writer: Source, lenient: bool = False) -> list[str]:

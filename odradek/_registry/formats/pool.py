@@ -85,12 +85,17 @@ class Pool:
         return [each.process.pid for each in self._children]
 
     async def parse(self, source: Source) -> Parsed:
-        """Validate a schema and print it."""
-        return Parsed(*await self._call("parse", [source]))
+        """Read a schema and print it."""
+        *texts, faults = await self._call("parse", [source])
+        return Parsed(*texts)._replace(faults=tuple(faults))
 
     async def serialized(self, source: Source) -> str:
         """A Protobuf schema's FileDescriptorProto in base64. For another kind, the text."""
         return str(await self._call("serialized", [source]))
+
+    async def resolved(self, source: Source) -> str:
+        """An Avro schema with the types of its references written out."""
+        return str(await self._call("resolved", [source]))
 
     async def reasons(self, reader: Source, writer: Source, lenient: bool = False) -> list[str]:
         """Why `reader` cannot read the data of `writer`; empty if it can."""

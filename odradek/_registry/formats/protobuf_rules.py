@@ -101,13 +101,14 @@ def _message_differences(
             yield Reason("REQUIRED_FIELD_ADDED", f".{field.name}", text)
         if written:
             yield from _field_differences(field, written, inner)
-    oneofs = {each.oneof for each in reader.values()} - {None}
+    # A oneof lives on under its name or in any of its fields. Only one that is removed as a whole may lose them.
+    oneofs = {each.oneof for each in reader.values()} | {each.oneof for n, each in writer.items() if n in reader}
     for number, field in writer.items():
         if field.descriptor.is_required and number not in reader:
             text = f"the reader does not have the writer's required field {number}"
             yield Reason("REQUIRED_FIELD_REMOVED", f".{field.name}", text)
-        if field.oneof in oneofs and (number not in reader or reader[number].oneof != field.oneof):
-            text = f"the reader's oneof {field.oneof} does not have the writer's field {number}"
+        if field.oneof is not None and field.oneof in oneofs and number not in reader:
+            text = f"the reader does not have field {number} of the writer's oneof {field.oneof}"
             yield Reason("ONEOF_FIELD_REMOVED", f".{field.name}", text)
     yield from _moves_into_oneofs(reader, writer)
 
@@ -126,10 +127,15 @@ def _field_differences(reader: _Field, writer: _Field, inner: list[tuple[Any, An
                 f"field {read.number} is a number, and only the {'reader' if read.is_repeated else 'writer'} repeats it"
             )
             yield Reason("FIELD_NUMERIC_LABEL_CHANGED", place, text)
-    elif reader.kind != "map" and reader.type != writer.type:
+    elif reader.kind != "map" and _local_name(read.message_type) != _local_name(written.message_type):
         yield Reason("FIELD_NAMED_TYPE_CHANGED", place, types)
     else:
         inner.append((read.message_type, written.message_type))
+
+
+def _local_name(message: Any) -> str:
+    """The name within the package. A message may move to another file and package; its fields are then compared."""
+    return str(message.full_name.removeprefix(f"{message.file.package}."))
 
 
 def _moves_into_oneofs(reader: dict[int, _Field], writer: dict[int, _Field]) -> Iterator[Reason]:
@@ -138,12 +144,9 @@ def _moves_into_oneofs(reader: dict[int, _Field], writer: dict[int, _Field]) -> 
     for number, field in reader.items():
         if field.oneof is not None and number in writer:
             members.setdefault(field.oneof, []).append(number)
-    existing = {each.oneof for each in writer.values()}
     for oneof, numbers in members.items():
-        moved = ", ".join(reader[each].name for each in numbers if writer[each].oneof != oneof)
-        if moved and oneof in existing:
-            text = f"the writer can set {moved} together with a field of this oneof"
-            yield Reason("FIELD_MOVED_TO_EXISTING_ONEOF", f".{oneof}", text)
-        elif len({writer[each].oneof or each for each in numbers}) > 1:
-            text = f"the writer can set more than one of {moved}"
-            yield Reason("MULTIPLE_FIELDS_MOVED_TO_ONEOF", f".{oneof}", text)
+        if len({writer[each].oneof or each for each in numbers}) > 1:
+            is_several = sum(writer[each].oneof is None for each in numbers) > 1
+            code = "MULTIPLE_FIELDS_MOVED_TO_ONEOF" if is_several else "FIELD_MOVED_TO_EXISTING_ONEOF"
+            text = f"the writer can set more than one of {', '.join(reader[each].name for each in numbers)}"
+            yield Reason(code, f".{oneof}", text)

@@ -4,21 +4,18 @@ from __future__ import annotations
 
 import base64
 import errno
-import re
 from typing import Any
 
 from google.protobuf import descriptor_pb2, descriptor_pool
 
 from odradek._registry.formats.protobuf_text import normalized, proto_text
 from odradek._registry.formats.values import MAX_NESTING, TOO_DEEP, InvalidSchemaError, Parsed, Source, in_reference
+from odradek.schemas._protobuf_dialect import imports_of, outline, tokens_of
 from odradek.schemas.errors import MissingPackageError, UnsupportedSchemaError
-from odradek.schemas.protobuf_files import MAIN, files_of, is_descriptor
+from odradek.schemas.protobuf_files import MAIN, _read, is_descriptor
 from odradek.schemas.protobuf_imports import built_in
 from odradek.schemas.registry import PROTOBUF, Schema
 
-_TOKEN = re.compile(
-    r"""//[^\n]*|/\*.*?(?:\*/|\Z)|("(?:[^"\\\n]|\\.)*+"?|'(?:[^'\\\n]|\\.)*+'?|\w+|\S)""", re.DOTALL | re.ASCII
-)
 _SERIALIZED_NAME = "default"
 
 
@@ -32,18 +29,27 @@ class ProtobufSchema:
         for name, text in source.references:
             with in_reference(name):
                 _check_reference_name(name)
-                _check_text(text, names)
+                _check_nesting(text)
         text = source.text
         if is_descriptor(text.strip()):
             # Through its text, so that protoc judges it and both forms of a schema are stored alike.
-            text = proto_text(*_compile(source._replace(text=text.strip())))
-        _check_text(text, names)
-        self.file, self.pool = _compile(source._replace(text=text))
+            text = proto_text(*_compile(source._replace(text=text.strip()))[:2])
+        _check_nesting(text)
+        self.file, self.pool, is_whole = _compile(source._replace(text=text))
         """The schema's FileDescriptorProto, and a descriptor pool in which its name is MAIN."""
+        self._unprintable = None if is_whole else text
+        self._faults = [
+            f"the schema imports {name}, but has no schema reference with that name"
+            for name in imports_of(text)
+            if name not in names and built_in(name) is None
+        ]
 
     def printed(self) -> Parsed:
-        """The canonical and the normalized text."""
-        return Parsed(proto_text(self.file, self.pool), proto_text(normalized(self.file), self.pool))
+        """Text that the descriptor does not hold in full stays as it is."""
+        if (text := self._unprintable) is not None:
+            return Parsed(text, text, outline=outline(text), faults=tuple(self._faults))
+        text = proto_text(normalized(self.file), self.pool)
+        return Parsed(proto_text(self.file, self.pool), text, outline=outline(text))
 
     def serialized(self) -> str:
         """The FileDescriptorProto in base64."""
@@ -58,24 +64,17 @@ def _check_reference_name(name: str) -> None:
         raise InvalidSchemaError("the name must be a relative path without '.', '..' or a backslash")
 
 
-def _check_text(text: str, references: set[str]) -> None:
-    """Refuse every import that protoc would have to search for: it adds folders of its own to the include path."""
-    depth, is_import, name = 0, False, None
-    for token in filter(None, _TOKEN.findall(text)):
-        if is_import and token[0] in "\"'":
-            name = (name or "") + token[1:-1]
-            continue
-        if name is not None and name not in references and built_in(name) is None:
-            raise InvalidSchemaError(f"the schema imports {name}, but has no schema reference with that name")
-        is_import, name = token == "import" or (is_import and token in ("public", "weak", "option")), None
+def _check_nesting(text: str) -> None:
+    depth = 0
+    for token in tokens_of(text):
         depth += (token in "{<") - (token in "}>")
         if depth > MAX_NESTING:
             raise InvalidSchemaError(TOO_DEEP)
 
 
-def _compile(source: Source) -> tuple[Any, Any]:
+def _compile(source: Source) -> tuple[Any, Any, bool]:
     try:
-        files = list(files_of(Schema(0, PROTOBUF, source.text, source.references)))
+        files, is_whole = _read(Schema(0, PROTOBUF, source.text, source.references))
     except MissingPackageError:
         raise
     except UnsupportedSchemaError as error:
@@ -90,4 +89,4 @@ def _compile(source: Source) -> tuple[Any, Any]:
             pool.Add(each)
     except TypeError as error:
         raise InvalidSchemaError(f"the schema is not a valid Protobuf file: {error}") from None
-    return next(each for each in files if each.name == MAIN), pool
+    return next(each for each in files if each.name == MAIN), pool, is_whole

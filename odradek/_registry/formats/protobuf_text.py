@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator
-from itertools import groupby
+from contextlib import suppress
+from itertools import accumulate, groupby
 from typing import Any
 
 from google.protobuf import descriptor_pb2, message_factory, text_encoding, text_format
+
+from odradek.schemas._protobuf_dialect import json_name
 
 _Field = descriptor_pb2.FieldDescriptorProto
 _MAX_FIELD_NUMBER = 2**29 - 1
@@ -57,6 +59,7 @@ class _Printer:
         self._file = file
         self._pool = pool
         self._syntax = file.syntax or "proto2"
+        self._option_names: dict[str, str] = {}
 
     def lines(self) -> list[str]:
         file = self._file
@@ -133,7 +136,7 @@ class _Printer:
     def _field(self, field: Any, implied: Any) -> list[str]:
         """`implied` is the message that a map or a group declares."""
         options = self._options(field)
-        if field.json_name and field.json_name != _json_name(field.name):
+        if field.json_name and field.json_name != json_name(field.name):
             options.insert(0, f"json_name = {_quoted(field.json_name)}")
         if field.HasField("default_value"):
             options.insert(0, f"default = {_default(field)}")
@@ -183,10 +186,34 @@ class _Printer:
         else:
             options = message_factory.GetMessageClass(own).FromString(options.SerializeToString())
         return [
-            f"{f'({field.full_name})' if field.is_extension else field.name} = {self._value(field, each)}"
+            f"{self._custom_name(field.full_name) if field.is_extension else field.name} = {self._value(field, each)}"
             for field, value in options.ListFields()
             for each in (value if field.is_repeated else [value])
         ]
+
+    def _custom_name(self, name: str) -> str:
+        """The leading dot is written only where it is needed, because the text decides a schema's id and GUID."""
+        if name not in self._option_names:
+            self._option_names[name] = f"(.{name})" if self._is_shadowed(name) else f"({name})"
+        return self._option_names[name]
+
+    def _is_shadowed(self, name: str) -> bool:
+        """protoc looks for the first part of a name in the innermost scope first."""
+        first, dot, _ = name.partition(".")
+        pool = self._pool
+        files = [pool.FindFileByName(self._file.name)]
+        for file in files:
+            files += [each for each in file.dependencies if each not in files]
+        packages = {package for each in files for package in _packages(each.package)}
+        finders = [pool.FindMessageTypeByName, pool.FindEnumTypeByName, pool.FindServiceByName]
+        for nearer in (f"{scope}.{first}" for scope in _scopes(self._file)):
+            if nearer in packages:
+                return True
+            for find in finders:
+                with suppress(KeyError):
+                    return bool(find(nearer))
+        # A name without a package is also shadowed by a field, an extension or an enum value.
+        return not dot and any(first in _member_names(each, is_root=not each.package) for each in files)
 
     def _value(self, field: Any, value: Any) -> str:
         if field.message_type is not None:
@@ -214,8 +241,31 @@ def _default(field: Any) -> str:
     return f'"{field.default_value}"' if field.type == _Field.TYPE_BYTES else str(field.default_value)
 
 
-def _json_name(name: str) -> str:
-    return re.sub(r"_+(.?)", lambda found: found[1].upper(), name)
+def _scopes(file: Any) -> list[str]:
+    """The full names of a file's packages, messages and services."""
+    found = _packages(file.package)
+    level = [(file.package, each) for each in (*file.message_type, *file.service)]
+    for outer, each in level:
+        found.append(f"{outer}.{each.name}".lstrip("."))
+        level += [(found[-1], inner) for inner in getattr(each, "nested_type", ())]
+    return found
+
+
+def _member_names(file: Any, *, is_root: bool) -> set[str]:
+    """The simple names of the fields, oneofs, extensions, enum values and methods outside the root scope."""
+    owners = [] if is_root else [file]
+    level = list(file.message_types_by_name.values())
+    for each in level:
+        level += each.nested_types
+    found = {name for each in level for name in (*each.fields_by_name, *each.oneofs_by_name)}
+    found |= {name for each in file.services_by_name.values() for name in each.methods_by_name}
+    for each in owners + level:
+        found |= {*each.extensions_by_name, *(v.name for enum in each.enum_types_by_name.values() for v in enum.values)}
+    return found
+
+
+def _packages(package: str) -> list[str]:
+    return list(accumulate(package.split("."), "{}.{}".format)) if package else []
 
 
 def _visibility(declaration: Any) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import islice
 from typing import NamedTuple
@@ -65,12 +65,18 @@ class Source(NamedTuple):
 
 
 class Parsed(NamedTuple):
-    """The two printed forms of a valid schema. Parsing either form again gives the same `normalized`."""
+    """The printed forms of a schema. Parsing either of the first two again should give the same `normalized`."""
 
     canonical: str
     """The text to store and return."""
     normalized: str
     """The text to store under ``normalize=true``. It is also the identity by which a lookup compares schemas."""
+    expanded: str = ""
+    """For Avro with references: the normalized text with their types written out."""
+    outline: str = ""
+    """For Protobuf: what stays the same however another registry arranges the text."""
+    faults: Sequence[str] = ()
+    """What a new schema must not have, although registries hold such schemas and they can be compared."""
 
 
 class Reason(NamedTuple):

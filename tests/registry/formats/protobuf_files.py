@@ -50,8 +50,9 @@ class _Varied:
 
     def options(self, kind, *own):
         custom = [
-            f'(o.{kind}_rule) = {{ text: "ü\\"" limits: [1.5, inf] inner {{ level: HIGH }} }}',
-            f'(o.{kind}_tag) = "\\377"', f'(o.{kind}_tag) = "b"', f"(o.{kind}_level) = HIGH", f"(o.{kind}_ratio) = 0.1",
+            f'(.o.{kind}_rule) = {{ text: "ü\\"" limits: [1.5, inf] inner {{ level: HIGH }} }}',
+            f'(.o.{kind}_tag) = "\\377"', f'(.o.{kind}_tag) = "b"',
+            f"(.o.{kind}_level) = HIGH", f"(.o.{kind}_ratio) = 0.1",
         ]  # fmt: skip
         return [each for each in (*own, *custom) if self.rng.random() < (0.4 if each in own else 0.08)]
 
@@ -63,7 +64,7 @@ class _Varied:
 
     def file(self):
         head = f'{"edition" if self.syntax == "2023" else "syntax"} = "{self.syntax}";'
-        head += self.rng.choice(["", "package p;", "package p.message;"])
+        head += self.rng.choice(["", "package p;", "package p.message;", "package p.o;", "package p.o.v1;"])
         head += f'import {self.rng.choice(["", "public"])} "options.proto"; import "google/protobuf/timestamp.proto";'
         features = ["features.utf8_validation = NONE"] * (self.syntax == "2023")
         head += self.statements("File", 'java_package = "a.b"', "optimize_for = CODE_SIZE", *features)
@@ -73,6 +74,7 @@ class _Varied:
         service = f"service S {{ {self.statements('Service')} {method} }}"
         extendable = "" if self.syntax == "proto3" else f"extensions 1 to max{self.brackets('ExtensionRange')};"
         members = self.some(lambda: self.message(2), lambda: self.message(2), self.enum, self.extension)
+        members += " message o {}" if "package p;" in head and self.rng.random() < 0.5 else ""  # shadows the options
         return f"{head} {members} message Top {{ {extendable} }} {service * self.rng.randint(0, 1)}"
 
     def message(self, depth):

@@ -67,7 +67,6 @@ def test_a_referenced_type_is_printed_by_name_and_compared_by_content():
         (Source("AVRO", '"\ud800"'), "surrogate"),
         (source(3), "expected a type, but found 3"),
         (source(record("R", "Other")), "the type Other is not defined"),
-        (source(record("a-b")), "the name a-b is invalid"),
         (source({"type": "record", "name": "R"}), 'the record R has no valid "fields"'),
         (source(["int", {"type": "int", "logicalType": "date"}]), "a union has the type int more than once"),
         (source(record("R", enum("A"), enum("B"))), "the type E has two different definitions"),
@@ -78,6 +77,48 @@ def test_a_referenced_type_is_printed_by_name_and_compared_by_content():
 def test_invalid_schemas(given, message):
     with pytest.raises(InvalidSchemaError, match=message):
         parse(given)
+
+
+def defaulted(kind, default):
+    return source({"type": "record", "name": "R", "fields": [{"name": "x", "type": kind, "default": default}]})
+
+
+@pytest.mark.parametrize(
+    "schema", [record("a-b"), record("a-b.R"), record("1"), enum("a b"), enum("A") | {"aliases": ["-"]}]
+)
+def test_an_invalid_name_is_a_fault_but_not_of_a_schema_that_refers_to_it(schema):
+    [fault] = parse(source(schema)).faults
+    assert "must start with a letter" in fault
+    assert parse(source(record("Outer", schema["name"]), schema)).faults == ()
+
+
+@pytest.mark.parametrize(
+    ("kind", "right", "wrong"),
+    [
+        ("int", -(2**31), [None, 2**31, 1.0, True, "1"]),
+        ("long", 2**31, [2**63]),
+        ("double", 1, [None, False]),
+        ("null", None, ["null"]),
+        ("bytes", "", [[]]),
+        (["null", "string"], "a", [1]),
+        ({"type": "array", "items": "int"}, [1], [["a"], {}]),
+        ({"type": "map", "values": "int"}, {"a": 1}, [{"a": None}, []]),
+        (record("Inner", ["null", "int"]), {"f0": None}, [{}, {"f0": "a"}]),
+    ],
+    ids=str,
+)
+def test_a_default_must_have_its_type(kind, right, wrong):
+    assert not parse(defaulted(kind, right)).faults
+    assert reasons(defaulted(kind, right), source(record("R"))) == []
+    for each in wrong:
+        assert "is not a value of its type" in parse(defaulted(kind, each)).faults[0]
+        assert reasons(defaulted(kind, each), source(record("R")))
+        assert reasons(defaulted(kind, each), defaulted(kind, right)) == []
+
+
+@pytest.mark.parametrize("kind", [enum("A"), {"type": "fixed", "name": "F", "size": 1}, "R"], ids=str)
+def test_a_default_that_java_parses_but_cannot_use_reads_no_old_record(kind):
+    assert reasons(defaulted(kind, {} if kind == "R" else "BB"), source(record("R")))
 
 
 def test_every_reason_has_its_place():

@@ -7,6 +7,7 @@ from collections import Counter
 
 import pytest
 
+from odradek._registry.formats.avro_schema import AvroSchema
 from odradek._registry.formats.operations import parse, reasons
 from odradek._registry.formats.values import InvalidSchemaError, Source
 from tests.applications.packages import java_program
@@ -15,9 +16,10 @@ from tests.registry.formats.avro_pairs import pair
 
 def canonical(source):
     try:
-        return parse(source).canonical
+        parsed = parse(source)
     except InvalidSchemaError:
         return None
+    return None if parsed.faults else parsed.canonical
 
 
 def opinion(reader, writer, references):
@@ -29,7 +31,8 @@ def opinion(reader, writer, references):
 
 @pytest.mark.system
 @pytest.mark.parametrize("count", [600, pytest.param(14_000, marks=pytest.mark.long)])
-def test_texts_and_verdicts_equal_java_avro(count, tmp_path):
+def test_texts_and_verdicts_equal_java_avro(count, tmp_path, monkeypatch):
+    monkeypatch.setattr(AvroSchema, "is_value", lambda *_, **__: True)  # the Java program does not check defaults
     pairs = [pair(random.Random(seed)) for seed in range(count)]
     lines = "".join(
         json.dumps(dict(zip(("reader", "writer", "references"), each, strict=True))) + "\n" for each in pairs

@@ -98,6 +98,17 @@ WIDENINGS = {
         {"oneOf": [event("a", n=INTEGER), event("b")]},
         "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL at #/properties/n:",
     ),
+    "new event without a tag": (
+        {"oneOf": [closed(id=STRING, a=STRING), closed(id=STRING, b=STRING)]},
+        {"oneOf": [closed(id=STRING, a=STRING), closed(id=STRING, b=STRING), closed(id=STRING, c=STRING)]},
+        "SUM_TYPE_NARROWED at #:",
+    ),
+    "contains more": ({"contains": INTEGER}, {"contains": {"type": "number"}}, "CONTAINS_CHANGED at #:"),
+    "contains fewer": (
+        {"$schema": DRAFTS[1], "contains": NULL, "minContains": 2, "maxContains": 3},
+        {"$schema": DRAFTS[1], "contains": NULL, "maxContains": 4},
+        "CONTAINS_CHANGED at #:",
+    ),
     "overlapping branches": (
         {"oneOf": [opened("a"), opened("b")]},
         {"oneOf": [opened("a"), opened("b"), NULL]},
@@ -155,7 +166,7 @@ def test_true_is_not_one():
 
 
 def test_a_pattern_that_python_lacks_matters_only_where_it_must_be_applied():
-    letters = STRING | {"pattern": r"\p{L}+"}
+    letters = STRING | {"pattern": r"\p{Script=Greek}+"}
     assert why(closed(a=letters, b=NULL), closed(a=letters | {"minLength": 1})) == []
     assert why(letters, {"const": "a"})[0].startswith("PATTERN_NOT_SUPPORTED")
 
@@ -165,6 +176,20 @@ class TestLenient:
         old, new = opened(a=opened(x=STRING), b=STRING), opened(a=opened(x=STRING, y=INTEGER), c=STRING)
         assert why(new, old)
         assert why(new, old, lenient=True) == why(old, new, lenient=True) == []
+
+    @pytest.mark.parametrize(
+        ("reader", "writer"),
+        [
+            (closed(a=STRING), closed(a=STRING, b=STRING)),
+            (closed(), opened()),
+            (opened() | {"additionalProperties": STRING}, opened()),
+            (opened(a=INTEGER), opened() | {"additionalProperties": STRING}),
+            ({"oneOf": [event("a"), event("b")]}, {"oneOf": [event("a", n=INTEGER), event("b")]}),
+        ],
+    )
+    def test_only_the_properties_that_both_declare_are_compared(self, reader, writer):
+        assert why(reader, writer)
+        assert why(reader, writer, lenient=True) == []
 
     def test_a_branch_with_its_own_required_property_may_be_added(self):
         old = {"oneOf": [opened("a", a=STRING)]}
@@ -177,8 +202,8 @@ class TestLenient:
             (opened(a=INTEGER), opened(a=STRING)),
             (opened(a=INTEGER), opened(a={})),
             (opened(a=INTEGER), opened("a")),
-            (opened(a=INTEGER), opened() | {"additionalProperties": STRING}),
-            (closed(), opened()),
+            ({"additionalProperties": INTEGER}, {"additionalProperties": STRING}),
+            ({"oneOf": [closed(a=STRING)]}, {"oneOf": [closed(a=STRING), closed(b=STRING)]}),
         ],
     )
     def test_other_changes_are_still_refused(self, reader, writer):

@@ -38,7 +38,7 @@ def codes(reader, writer):
         ("map<string, int32> a = 1;", "map<string, int64> renamed = 1;"),
         ("map<string, int32> a = 1;", ""),
         ("optional int32 a = 1;", ""),
-        ("int32 a = 1;", "oneof o { int32 a = 1; string b = 2; }"),
+        ("int32 a = 1;", "oneof o { int32 a = 1; }"),
         ("oneof o { int32 a = 1; string b = 2; }", "oneof renamed { int32 a = 1; string b = 2; }"),
         ("enum F { A = 0; } F f = 1;", "enum F { A = 0; B = 1; } F f = 1;"),
     ],
@@ -57,10 +57,11 @@ def test_ordinary_changes_are_compatible_both_ways(one, other):
         ("N a = 1;", "M a = 1;", "FIELD_NAMED_TYPE_CHANGED at p.M.a"),
         ("int32 a = 1;", "repeated int32 a = 1;", "FIELD_NUMERIC_LABEL_CHANGED at p.M.a"),
         ("map<string, N> a = 1;", "map<int32, N> a = 1;", "FIELD_SCALAR_KIND_CHANGED at p.M.AEntry.key"),
+        ("oneof renamed { N a = 1; }", "oneof o { N a = 1; N b = 2; }", "ONEOF_FIELD_REMOVED at p.M.b"),
         (
-            "N a = 1; N b = 2; oneof o { N c = 3; }",
-            "N a = 1; oneof o { N b = 2; N c = 3; }",
-            "ONEOF_FIELD_REMOVED at p.M.b",
+            "oneof z { N a = 1; N b = 2; }",
+            "oneof x { N a = 1; } oneof y { N b = 2; }",
+            "FIELD_MOVED_TO_EXISTING_ONEOF at p.M.z",
         ),
         ("oneof o { N a = 1; N b = 2; }", "N a = 1; N b = 2;", "MULTIPLE_FIELDS_MOVED_TO_ONEOF at p.M.o"),
         ("oneof o { N a = 1; N b = 2; }", "N a = 1; oneof o { N b = 2; }", "FIELD_MOVED_TO_EXISTING_ONEOF at p.M.o"),
@@ -73,6 +74,7 @@ def test_a_refusal_names_the_rule_and_the_place(reader, writer, expected):
 @pytest.mark.parametrize(
     ("smaller", "larger", "expected"),
     [
+        ("N a = 1;", "oneof o { N a = 1; N b = 2; }", "ONEOF_FIELD_REMOVED at p.M.b"),
         ("", "message Inner {}", "MESSAGE_REMOVED at p.M.Inner"),
         ("oneof o { N a = 1; }", "oneof o { N a = 1; N b = 2; }", "ONEOF_FIELD_REMOVED at p.M.b"),
     ],
@@ -80,6 +82,19 @@ def test_a_refusal_names_the_rule_and_the_place(reader, writer, expected):
 def test_an_addition_that_only_the_newer_reader_understands(smaller, larger, expected):
     assert codes(source(larger), source(smaller)) == []
     assert codes(source(smaller), source(larger)) == [expected]
+
+
+@pytest.mark.parametrize("reader", ["", "N a = 1; oneof o { N b = 2; }", "oneof x { N a = 1; } oneof o { N b = 2; }"])
+def test_fields_may_leave_a_oneof_and_it_may_go_as_a_whole(reader):
+    assert codes(source(reader), source("oneof o { N a = 1; N b = 2; }")) == []
+
+
+def test_a_message_may_move_from_an_import_into_the_file():
+    point = (("q.proto", 'syntax = "proto3"; package q; message Point { double x = 1; }'),)
+    old = source("q.Point at = 1;", others='import "q.proto";', references=point)
+    assert codes(source("Point at = 1;", others="message Point { double x = 1; }"), old) == []
+    changed = source("Point at = 1;", others="message Point { string x = 1; }")
+    assert codes(changed, old) == ["FIELD_SCALAR_KIND_CHANGED at p.Point.x"]
 
 
 def test_required_fields():

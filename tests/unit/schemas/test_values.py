@@ -293,7 +293,7 @@ def test_both_directions_have_the_same_depth_limit():
         (AVRO, [record("r0", "int"), *(record(f"r{n + 1}", f"r{n}") for n in range(2000))], "fields|too deeply"),
         (PROTOBUF, "message {", "not a valid Protobuf file: line 1, column 9: Expected message name"),
         (PROTOBUF, "message A { optional B b = 1; }", 'file: line 1, column 22: "B" is not defined'),
-        (PROTOBUF, 'import "other.proto";', "file: other.proto: File not found"),
+        (PROTOBUF, 'import "other.proto"; message A { optional B b = 1; }', "imports other.proto, but has no"),
         (PROTOBUF, "// \ud800", "cannot be compiled"),
         (JSON, {"pattern": "("}, "not a valid JSON schema"),
         (JSON, {"$ref": "other.json"}, "only references within the schema"),

@@ -1,0 +1,64 @@
+"""The regular expressions of JSON Schema, which are ECMAScript's, in Python's spelling."""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import re
+import sys
+import unicodedata
+
+_PART = re.compile(r"\\[pP]\{[^}]*\}|\\k<\w+>|\\c[A-Za-z]|\\.|\(\?<(?=\w)|.", re.DOTALL)
+_SETS = {
+    r"\d": "0-9",
+    r"\w": "A-Za-z0-9_",
+    r"\s": r"\t-\r \xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000\ufeff",
+}
+_OUTSIDE_SETS = {"$": r"\Z", "(?<": "(?P<"} | {name.upper(): f"[^{each}]" for name, each in _SETS.items()}
+_CATEGORY_NAMES = {
+    "Letter": "L", "Uppercase_Letter": "Lu", "Lowercase_Letter": "Ll", "Mark": "M", "Number": "N", "digit": "Nd",
+    "Decimal_Number": "Nd", "Punctuation": "P", "Symbol": "S", "Separator": "Z",
+}  # fmt: skip
+
+
+@functools.lru_cache(1024)
+def python_pattern(pattern: str) -> str:
+    """Raises re.error for one that Python cannot express, such as a Unicode script."""
+    parts, is_in_set = [], False
+    for part in _PART.findall(pattern):
+        members = _SETS.get(part)
+        if part[:3] in (r"\p{", r"\P{"):
+            members = _category(_CATEGORY_NAMES.get(part[3:-1], part[3:-1]), is_negated=part[1] == "P")
+        if members:
+            parts.append(members if is_in_set else f"[{members}]")
+        elif part.startswith(r"\k<"):
+            parts.append(f"(?P={part[3:-1]})")
+        elif part.startswith(r"\c") and part[2:]:
+            parts.append(f"\\x{ord(part[2]) % 32:02x}")
+        elif is_in_set:
+            parts.append(f"\\{part}" if part in "[&~|" else part)
+        else:
+            parts.append(_OUTSIDE_SETS.get(part, part))
+        is_in_set = part != "]" if is_in_set else part == "["
+    try:
+        return re.compile("".join(parts)).pattern
+    except (re.error, OverflowError) as error:
+        raise re.error(getattr(error, "msg", str(error)), pattern) from None
+
+
+@functools.lru_cache(64)
+def _category(name: str, *, is_negated: bool) -> str:
+    """The ranges of a general category; empty if there is none of this name."""
+    runs = [(first, last) for category, first, last in _runs() if category.startswith(name) != is_negated]
+    is_known = any(category.startswith(name) for category, _, _ in _runs())
+    return "".join(f"\\U{first:08x}-\\U{last:08x}" for first, last in runs) if name and is_known else ""
+
+
+@functools.cache
+def _runs() -> list[tuple[str, int, int]]:
+    found, first = [], 0
+    for category, run in itertools.groupby(map(unicodedata.category, map(chr, range(sys.maxunicode + 1)))):
+        count = sum(1 for _ in run)
+        found.append((category, first, first + count - 1))
+        first += count
+    return found

@@ -1,0 +1,108 @@
+"""Validates values by a translated JSON schema.
+
+fastjsonschema generates code that is many times as fast as jsonschema, but it knows only draft 7. So the translation
+is spelled in that draft, and jsonschema takes the schemas that cannot be.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from fractions import Fraction
+from typing import Any
+
+import fastjsonschema
+import jsonschema
+
+from odradek.schemas._json_nodes import NOTHING, Node, Translation, children, mapped
+from odradek.schemas._json_patterns import python_pattern
+
+_DRAFT_7 = "http://json-schema.org/draft-07/schema#"
+_BEYOND_DRAFT_7 = {"unevaluatedItems", "unevaluatedProperties", "minContains", "maxContains"}
+_INLINED_LEVELS = 4
+"""Python limits the nesting of generated code."""
+
+
+def _multiple_of(validator: Any, step: Any, value: Any, _: Node) -> Iterator[Exception]:
+    """The library divides floats, by which 19.99 is no multiple of 0.01."""
+    if validator.is_type(value, "number") and Fraction(str(value)) % Fraction(str(step)):
+        yield jsonschema.ValidationError(f"{value} is not a multiple of {step}")
+
+
+def _pattern(validator: Any, pattern: str, value: Any, _: Node) -> Iterator[Exception]:
+    if validator.is_type(value, "string") and not re.search(python_pattern(pattern), value):
+        yield jsonschema.ValidationError(f"{value!r} does not match {pattern!r}")
+
+
+FullValidator: Any = jsonschema.validators.extend(
+    jsonschema.Draft202012Validator, {"multipleOf": _multiple_of, "pattern": _pattern}
+)
+"""The class that validates by any translated schema."""
+
+
+def compiled(document: Any, references: Iterable[tuple[str, Any]]) -> Callable[[Any], Any]:
+    """A function that raises ValueError for an invalid value, which it calls ``data``.
+
+    Raises ValueError, and re.error for a pattern.
+    """
+    translation = Translation(document, references)
+    nodes, uses = [translation.root], Counter([id(translation.root)])
+    for node in nodes:
+        for each in children(node):
+            uses[id(each)] += 1
+            if uses[id(each)] == 1:
+                nodes.append(each)
+    for node in nodes:
+        python_pattern(node.get("pattern", ""))
+        if "patternProperties" in node:
+            node["patternProperties"] = {python_pattern(key): each for key, each in node["patternProperties"].items()}
+    if any(map(_needs_jsonschema, nodes)):
+        return _by_jsonschema(translation.root)
+    found: Callable[[Any], Any] = fastjsonschema.compile(_in_draft_7(translation, uses), use_default=False)
+    return found
+
+
+def _needs_jsonschema(node: Node) -> bool:
+    """fastjsonschema would follow a ``$ref`` within a listed value."""
+    return not _BEYOND_DRAFT_7.isdisjoint(node) or any(isinstance(each, dict | list) for each in node.get("enum", ()))
+
+
+def _by_jsonschema(root: Node) -> Callable[[Any], Any]:
+    validator = FullValidator(root)
+
+    def validate(value: Any) -> Any:
+        for error in validator.iter_errors(value):
+            raise ValueError(f"data{error.json_path[1:]} breaks the schema's {error.validator}: {error.message[:200]}")
+        return value
+
+    return validate
+
+
+def _in_draft_7(translation: Translation, uses: Counter[int]) -> Node:
+    defined, numbers = [translation.root], {id(translation.root): 0}
+
+    def within(node: Node, level: int) -> Any:
+        if node == NOTHING:
+            return False
+        if uses[id(node)] == 1 and level < _INLINED_LEVELS:
+            return spelled(node, level + 1)
+        if numbers.setdefault(id(node), len(defined)) == len(defined):
+            defined.append(node)
+        return {"$ref": f"#/definitions/n{numbers[id(node)]}"}
+
+    def spelled(node: Node, level: int) -> Node:
+        found = mapped(node, lambda each: within(each, level))
+        if "pattern" in found:
+            found["pattern"] = python_pattern(found["pattern"])
+        if "prefixItems" in found:
+            found["additionalItems"], found["items"] = found.get("items", True), found.pop("prefixItems")
+        for keyword in ("dependentRequired", "dependentSchemas"):
+            if keyword in found:
+                found["allOf"] = [*found.get("allOf", ()), {"dependencies": found.pop(keyword)}]
+        if id(node) in translation.formats:
+            found["format"] = translation.formats[id(node)]
+        return found
+
+    definitions = {f"n{number}": spelled(each, 0) for number, each in enumerate(defined)}
+    return {"$schema": _DRAFT_7, **definitions["n0"], "definitions": definitions}
