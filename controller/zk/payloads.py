@@ -10,7 +10,6 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
 from typing import Any
@@ -387,29 +386,6 @@ def decode_partition_state(data: bytes | None, version: int) -> PartitionState |
         recovery_state=_int(value.get("leader_recovery_state", RECOVERED), what),
         partition_epoch=version,
     )
-
-
-def _encode_eligibility(state: PartitionState) -> bytes:
-    """For a state as it is stored. The epochs make it void once a controller that does not know it writes the state."""
-    return _encode(
-        {
-            "version": 1,
-            "leader_epoch": state.leader_epoch,
-            "partition_epoch": state.partition_epoch,
-            "eligible": list(state._eligibility.replicas),
-            "unclean_epoch": state._eligibility.unclean_epoch,
-        }
-    )
-
-
-def _decode_eligibility(data: bytes | None, state: PartitionState) -> _Eligibility:
-    """Empty if it is void or cannot be read, which only makes an election wait for more replicas."""
-    value, what = _parse(data) or {}, "eligible replicas"
-    if (value.get("leader_epoch"), value.get("partition_epoch")) == (state.leader_epoch, state.partition_epoch):
-        with suppress(PayloadError):
-            eligible = tuple(_int_list(value.get("eligible"), what))
-            return _Eligibility(eligible, _int(value.get("unclean_epoch"), what), is_stored=True)
-    return _Eligibility(is_stored=True)
 
 
 # -- /config/** ----------------------------------------------------------------------------------------------------

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from odradek.controller.zk import paths
@@ -14,8 +15,11 @@ from odradek.controller.zk.payloads import (
     PayloadError,
     ReplicaAssignment,
     TopicZnode,
-    _decode_eligibility,
-    _encode_eligibility,
+    _Eligibility,
+    _encode,
+    _int,
+    _int_list,
+    _parse,
     decode_partition_state,
     decode_partitions,
     decode_reassignment,
@@ -243,6 +247,29 @@ def _state_write(partition: TopicPartition, state: PartitionState) -> SetData | 
         return Multi((write, Delete(paths._eligibility(partition)))) if eligibility.is_stored else write
     store = SetData if eligibility.is_stored else Create
     return Multi((write, store(paths._eligibility(partition), _encode_eligibility(state._once_written()))))
+
+
+def _encode_eligibility(state: PartitionState) -> bytes:
+    """For a state as it is stored. The epochs make it void once a controller that does not know it writes the state."""
+    return _encode(
+        {
+            "version": 1,
+            "leader_epoch": state.leader_epoch,
+            "partition_epoch": state.partition_epoch,
+            "eligible": list(state._eligibility.replicas),
+            "unclean_epoch": state._eligibility.unclean_epoch,
+        }
+    )
+
+
+def _decode_eligibility(data: bytes | None, state: PartitionState) -> _Eligibility:
+    """Empty if it is void or cannot be read, which only makes an election wait for more replicas."""
+    value, what = _parse(data) or {}, "eligible replicas"
+    if (value.get("leader_epoch"), value.get("partition_epoch")) == (state.leader_epoch, state.partition_epoch):
+        with suppress(PayloadError):
+            eligible = tuple(_int_list(value.get("eligible"), what))
+            return _Eligibility(eligible, _int(value.get("unclean_epoch"), what), is_stored=True)
+    return _Eligibility(is_stored=True)
 
 
 def _written(state: PartitionState, answer: Response) -> PartitionState | Code:

@@ -54,7 +54,7 @@ def align(writer: ManifestWriter, reader: Reader) -> None:
     with log.lock:
         start, local_start = log.log_start_offset, log.local_log_start_offset
     leadership.check()
-    aligned = manifest.starting_at(start)
+    aligned = manifest.starting_at(log.recorded_start if manifest.segments else start)
     if common < aligned.end_offset and aligned.segments:
         aligned = _cut(writer, reader, aligned, common)
     if not aligned.segments and aligned.log_start_offset > max(common, local_start):

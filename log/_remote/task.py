@@ -88,13 +88,13 @@ class LeaderTask:
         self._is_aligned = True
 
     def _synchronize(self) -> None:
-        """The higher log start offset wins; a new leader may not have heard of its predecessor's."""
+        """The higher recorded start wins; a new leader may not have heard of its predecessor's."""
         log, manifest = self.leadership.log, self._writer.manifest
         with log.lock:
             self.leadership.check()
             offset = min(manifest.log_start_offset, log.high_watermark)
             log.maybe_increment_log_start_offset(offset, "the remote manifest starts there")
-        updated = manifest.starting_at(log.log_start_offset)
+        updated = manifest.starting_at(log.recorded_start)
         if updated is not manifest or self.leadership.describe() != (manifest.partition_count, manifest.configs):
             self._runs_until_sweep = 0
             with self._counted("Delete", is_request=False):

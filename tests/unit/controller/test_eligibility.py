@@ -7,7 +7,8 @@ from random import Random
 import pytest
 
 from odradek.controller._eligibility import Ballot, with_eligibility
-from odradek.controller.zk.payloads import PartitionState, _decode_eligibility, _Eligibility, _encode_eligibility
+from odradek.controller.zk.payloads import PartitionState, _Eligibility
+from odradek.controller.zk.topics import _decode_eligibility, _encode_eligibility
 from odradek.network.protocol._replica_tags import Doubt, Report
 
 REPLICAS = (1, 2, 3)

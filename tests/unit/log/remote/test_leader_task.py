@@ -376,3 +376,11 @@ def test_an_empty_leader_does_not_reuse_the_offsets_of_expired_records(replica):
     assert a.upload().bounds() == []
     b = replica().lead(1).upload().write(1).upload()
     assert (b.log.log_start_offset, b.remote_values()) == (5, values(1, 5, 6))
+
+
+@pytest.mark.parametrize("is_new_epoch", [False, True])
+def test_a_log_start_that_is_not_recorded_deletes_no_object(replica, is_new_epoch):
+    a = replica().lead(0).write(7, 1, 9).upload()
+    a.log.set_log_start_offset(8)  # as from a damaged checkpoint
+    sweep(a.lead(1) if is_new_epoch else a)
+    assert (a.bounds(), a.remote_values()) == ([(0, 7), (7, 8), (8, 17)], values(0, 0, 17))
