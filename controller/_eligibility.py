@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState, _Eligibility
 from odradek.network.protocol._replica_tags import Doubt, Report
@@ -52,7 +53,7 @@ class Verdict:
     awaited: tuple[int, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Ballot:
     """What is known about a partition without a leader. `reports` are those of the `online` replicas."""
 
@@ -136,19 +137,27 @@ class Ballot:
         heard = [each for each in self.candidates if each in reports]
         if not self._may_be_complete(heard):
             return self._best([*heard, *reports])
-        leader = self._best(each for each in heard if not any(self._lacks_front_of(each, other) for other in heard))
+        leader = self._best(each for each in heard if not any(self._has_lost_more(each, other) for other in heard))
         if len(heard) > 1 and not self._is_empty(leader):
             return leader
         return self._best(
             [leader, *(each for each in reports if reports[each].end_offset > reports[leader].end_offset)]
         )
 
-    def _lacks_front_of(self, broker: int, other: int) -> bool:
-        """Whether `broker` has lost first records that `other` has. A longer log does not make up for that."""
+    def _has_lost_more(self, broker: int, other: int) -> bool:
+        """Whether `broker` has lost earlier records that `other` has. A longer log does not make up for that."""
         lacking, having = self.reports[broker], self.reports[other]
-        other_start = max(having.recorded_start + having.missing_front, lacking.recorded_start)
-        has_more = other_start < lacking.recorded_start + lacking.missing_front
-        return has_more and having.doubt != Doubt.LOST and having.end_offset >= lacking.high_watermark
+        is_whole = having.doubt != Doubt.LOST and having.end_offset >= lacking.high_watermark
+        return is_whole and self._missing(other) < self._missing(broker)
+
+    @cached_property
+    def _deleted(self) -> int:
+        """The highest recorded start."""
+        return max(report.recorded_start for report in self.reports.values())
+
+    def _missing(self, broker: int) -> int:
+        report = self.reports[broker]
+        return max(0, report.recorded_start + report.missing_front - self._deleted) + report.missing_inside
 
     def _may_be_complete(self, brokers: Iterable[int]) -> bool:
         return any(self.reports[each].doubt != Doubt.LOST for each in brokers)
@@ -159,11 +168,10 @@ class Ballot:
     def _best(self, brokers: Iterable[int]) -> int:
         """The first of equals. A log whose records have all been deleted has no last epoch, but is ahead of one that
         ends among them."""
-        deleted = max(report.recorded_start for report in self.reports.values())
 
         def rank(broker: int) -> tuple[int, ...]:
             report = self.reports[broker]
-            reaches = report.end_offset >= deleted
-            return reaches, report.last_epoch, report.end_offset, -report.missing_front, -report.doubt
+            reaches = report.end_offset >= self._deleted
+            return reaches, report.last_epoch, report.end_offset, -self._missing(broker), -report.doubt
 
         return max(brokers, key=rank)

@@ -99,6 +99,7 @@ class BrokerChanges:
             if current[broker].epoch > context.brokers[broker].epoch
         )
         logger.info("Newly added brokers: %s, deleted brokers: %s, bounced brokers: %s", new, dead, bounced)
+        reporting = context._reporting
         if new or bounced:
             self._read_reporting(current)
         for broker in new:
@@ -119,6 +120,19 @@ class BrokerChanges:
         if dead:
             self._forget(dead)
             self._failed(dead)
+        self._announce_beside(reporting ^ context._reporting)
+
+    def _announce_beside(self, brokers: Collection[int]) -> None:
+        """They have changed their release. Tell the other replicas of their partitions whether reports count now."""
+        context = self._core.context
+        replicas = [
+            PartitionReplica(item.partition, other)
+            for item in context.replicas_on(brokers)
+            if not context.is_queued_for_deletion(item.partition.topic)
+            for other in sorted((context.online_replicas(item.partition) & context._reporting).difference(brokers))
+        ]
+        online = [item for item in replicas if context.replica_state(item) is ReplicaStatus.ONLINE]
+        self._core.replicas.change(online, ReplicaStatus.ONLINE)
 
     def registration_changed(self, broker_id: int) -> None:
         """Endpoints or features of a broker changed: everybody has to know."""

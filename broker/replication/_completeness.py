@@ -25,10 +25,17 @@ class Dispute(NamedTuple):
 class Completeness:
     """Of one partition. Guarded by the partition's lock."""
 
-    __slots__ = ("dispute", "doubt", "guidance", "has_eligible", "is_listed", "led_from", "led_up_to", "was_out")
+    __slots__ = (
+        "dispute", "doubt", "gaps", "guidance", "has_eligible", "inherited_start", "is_listed", "led_from", "led_up_to",
+        "was_out",
+    )  # fmt: skip
 
-    def __init__(self) -> None:
-        self.doubt = Doubt.NONE
+    def __init__(self, doubt: Doubt = Doubt.NONE) -> None:
+        self.doubt = doubt
+        self.gaps: tuple[range, ...] = ()
+        """Offsets that a log in doubt had no records for at the start, until a leader has been asked about them."""
+        self.inherited_start = -1
+        """The log start offset that another release left. It is recorded once a second replica has the same."""
         self.guidance = UNGUARDED
         self.is_listed = False
         """Whether the ISR had this replica when the controller last told."""

@@ -91,7 +91,9 @@ def read_entries(
                     partition, params, data, max_bytes, min_one_message, now, is_progress, moved
                 )
         except Exception as error:
-            result = _failure(manager, tp, error, is_follower)
+            result = _failure(manager, tp, error)
+            if is_follower and result.error is ErrorCode.OFFSET_OUT_OF_RANGE and type(partition) is Partition:
+                result.log_start_offset = partition_reads._start_for_lagging(partition, data)
         size = result.size
         if size:
             if is_follower and manager.traffic.holds_back(params, tp):
@@ -109,15 +111,11 @@ def read_entries(
     return results
 
 
-def _failure(manager: Replicas, tp: TopicPartition, error: Exception, is_follower: bool) -> LogReadResult:
+def _failure(manager: Replicas, tp: TopicPartition, error: Exception) -> LogReadResult:
     code, _ = error_of(error)
     if code is ErrorCode.UNKNOWN_SERVER_ERROR and not isinstance(error, ApiError):  # not a client's mistake
         logger.error("reading %s failed", tp, exc_info=error)
     if code in (ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.KAFKA_STORAGE_ERROR):
         manager.metrics.topic(tp.topic).failed_fetch.mark()
         manager.metrics.all_topics.failed_fetch.mark()
-    result = LogReadResult(code)
-    log = manager.partitions.get_log(tp) if is_follower and code is ErrorCode.OFFSET_OUT_OF_RANGE else None
-    if log is not None and log.recorded_start < log.log_start_offset:
-        result.log_start_offset = log.recorded_start  # the follower's records above it may be the last copies
-    return result
+    return LogReadResult(code)

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 
 from odradek.broker.replication.isr.alter_partition import Channel
 from odradek.broker.replication.partition import Partition
-from odradek.log.errors import LogError
-from odradek.log.files.file_records import parse_batch
+from odradek.log.errors import StorageError
+from odradek.log.partition._inspection import stored_epoch
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records.batch import RecordBatch
 from odradek.network.protocol._replica_tags import Doubt, Report, Reports, TopicMinIsr, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.alter_partition import AlterPartitionRequest
@@ -36,33 +36,27 @@ def _report(partition: Partition, leader_epoch: int) -> Report:
     report = Report(topic=topic, partition=number, leader_epoch=leader_epoch, doubt=Doubt.LOST, resigns=own.resigns)
     if log is None:
         return report
-    end = log.log_end_offset
-    if log.gap_offset is not None and log.gap_offset >= partition._first_dirty_offset(log):
+    start, end = log.log_start_offset, log.log_end_offset
+    if log.gap_offset is not None and log.gap_offset >= partition.environment.log_manager.first_dirty_offset(log):
         end = log.gap_offset
-    try:
-        report.last_epoch = _epoch_before(log, end)
-    except LogError:
-        return report
     report.doubt, report.recorded_start, report.led_up_to = own.doubt, log.recorded_start, own.led_up_to
-    report.missing_front = log.log_start_offset - log.recorded_start
-    report.end_offset = end if end > log.log_start_offset else log.recorded_start
-    report.high_watermark = min(log.high_watermark, report.end_offset)
+    report.missing_front = start - log.recorded_start
+    report.missing_inside = sum(len(gap) for gap in own.gaps if gap.stop <= end)
+    # A log start offset raises the end and the high watermark, also if it is false.
+    report.end_offset = end if end > start else log.recorded_start
+    report.high_watermark = min(log.high_watermark, end) if log.high_watermark > start else log.recorded_start
+    report.last_epoch = _epoch_at(log, end - 1) if end > start else -1
     if own.dispute is not None:
         report.disputed_leader, report.dispute_offset = own.dispute
     return report
 
 
-def _epoch_before(log: PartitionLog, end: int) -> int:
-    """The leader epoch of the record before `end`. Its batch has the last word: the epochs' file has no checksum."""
-    if end > log.local_log_start_offset:
-        records = log.read(end - 1, 0, min_one_message=True).records
-        try:
-            batch = parse_batch(memoryview(records.read())) if records.size else None
-        finally:
-            records.release()
-        if isinstance(batch, RecordBatch):
-            return batch.partition_leader_epoch
-    epoch = log.leader_epoch_cache.epoch_at(end - 1) if end > log.log_start_offset else None
+def _epoch_at(log: PartitionLog, offset: int) -> int:
+    """The batch has the last word: the file of the epochs has no checksum."""
+    with suppress(StorageError):
+        if (stored := log.reading(lambda: stored_epoch(log.local.segments, offset))) is not None:
+            return stored.epoch
+    epoch = log.leader_epoch_cache.epoch_at(offset)
     return -1 if epoch is None else epoch
 
 

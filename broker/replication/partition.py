@@ -230,14 +230,10 @@ class Partition:
         leaves such gaps above the checkpointed recovery point. The caller has checked that the leader is alive.
         """
         gap = log.gap_offset
-        if gap is not None and not (in_isr and gap < self._first_dirty_offset(log)):
+        if gap is not None and not (in_isr and gap < self.environment.log_manager.first_dirty_offset(log)):
             self.truncate_to(gap)
         else:
             keep_gap(log)
-
-    def _first_dirty_offset(self, log: PartitionLog) -> int:
-        cleaner = self.environment.log_manager.cleaner
-        return 0 if cleaner is None else cleaner.manager.positions(log.parent_dir).get(self.topic_partition, 0)
 
     def ensure_log(self, state: LeaderAndIsrPartitionState, topic_id: bytes) -> None:
         """Only create the log, for a follower whose leader is not known yet."""

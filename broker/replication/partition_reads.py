@@ -5,6 +5,8 @@ Where the request brings a leader epoch, one that is not current is refused befo
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from odradek.broker.replication._remote_tier import AwaitedRead, RemoteRead, RemoteTier, remote_tier_of
 from odradek.broker.replication.isr.changes import update_follower
 from odradek.broker.replication.partition import NO_EPOCH, Partition
@@ -17,7 +19,7 @@ from odradek.broker.replication.results import (
     FetchPartitionData,
     LogReadResult,
 )
-from odradek.log.errors import OffsetMovedError
+from odradek.log.errors import OffsetMovedError, StorageError
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import (
     EARLIEST_LOCAL_TIMESTAMP,
@@ -137,6 +139,21 @@ def _read_remote(
     if found.records.size:
         result.records, result.size = found.records, found.records.size
     return result
+
+
+def _start_for_lagging(partition: Partition, data: FetchPartitionData) -> int:
+    """The log start offset in a follower's OFFSET_OUT_OF_RANGE: -1, or the recorded start if the log's is not.
+
+    The follower's records above that may be the last copies. If the segments here still have them, it can go on.
+    """
+    log = partition.log
+    if log is None or log.recorded_start == log.log_start_offset:
+        return -1
+    has_records = 0 <= data.log_start_offset < data.fetch_offset
+    if has_records and log.log_start_offset != partition._completeness.inherited_start:
+        with suppress(StorageError):
+            log.lower_unrecorded_start(data.log_start_offset)
+    return log.recorded_start
 
 
 def _negative_limit(max_bytes: int) -> ApiError:

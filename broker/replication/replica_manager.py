@@ -134,6 +134,7 @@ class ReplicaManager:
 
     def checkpoint_high_watermarks(self) -> None:
         self.high_watermarks.write(self.partitions.online())
+        self.doubts.store_losses()
 
     def _checkpoint_soon(self) -> None:
         """A partition is down to one replica or none. Only its high watermark will show a later loss of records."""
@@ -159,12 +160,12 @@ class ReplicaManager:
     def _on_described(self, described: Iterable[TopicPartition]) -> None:
         """Under the state change lock, after UpdateMetadata: replicas that have joined an ISR are in doubt no more."""
         for tp in described:
-            partition = self.partitions.get(tp)
-            if partition is not None and partition._completeness.was_out:
-                known = self.metadata_cache.partition_state(*tp)
-                if known is not None and known.leader_epoch == partition.leader_epoch and self.broker_id in known.isr:
-                    with partition.lock:
-                        partition._completeness.note_isr(is_listed=True)
+            partition, known = self.partitions.get(tp), self.metadata_cache.partition_state(*tp)
+            if partition is None or known is None or known.leader_epoch != partition.leader_epoch:
+                continue
+            if (is_listed := self.broker_id in known.isr) != partition._completeness.is_listed:
+                with partition.lock:
+                    partition._completeness.note_isr(is_listed=is_listed)
 
     def on_brokers_gone(self) -> None:
         """Brokers have left the metadata: those that were not in an ISR hold no high watermark back any more."""
@@ -193,7 +194,7 @@ class ReplicaManager:
     def add_partition(self, tp: TopicPartition) -> Partition:
         """Make the slot of a partition that is new here. Call under the state change lock."""
         partition = Partition(tp, self)
-        partition._completeness.doubt = self.doubts.take(tp)
+        partition._completeness = self.doubts.take(tp)
         self.partitions.put(tp, partition)
         self._partition_metrics.add(partition)
         return partition

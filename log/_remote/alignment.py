@@ -30,8 +30,8 @@ def refuse_wrong_store(manifest: Manifest | None, log: PartitionLog) -> None:
     The setting may name another bucket by mistake. To continue there would split the partition's history.
     """
     with log.lock:
-        start, local_start = log.log_start_offset, log.local_log_start_offset
-    end = start if manifest is None else max(manifest.end_offset, start)
+        start, recorded, local_start = log.log_start_offset, log.recorded_start, log.local_log_start_offset
+    end = start if manifest is None else max(manifest.end_offset, recorded)
     if end < local_start and not (manifest is not None and manifest.was_cut):
         raise StoreError(
             f"the store lacks offsets {end} to {local_start - 1}, which were uploaded and deleted locally; "
@@ -52,9 +52,9 @@ def align(writer: ManifestWriter, reader: Reader) -> None:
             logger.warning("%s: continuing the empty log at offset %d", log.topic_partition, manifest.end_offset)
     common = _common_end(writer, reader, manifest)
     with log.lock:
-        start, local_start = log.log_start_offset, log.local_log_start_offset
+        start, local_start = log.recorded_start, log.local_log_start_offset
     leadership.check()
-    aligned = manifest.starting_at(log.recorded_start if manifest.segments else start)
+    aligned = manifest.starting_at(start)
     if common < aligned.end_offset and aligned.segments:
         aligned = _cut(writer, reader, aligned, common)
     if not aligned.segments and aligned.log_start_offset > max(common, local_start):

@@ -137,7 +137,7 @@ def _expired(log: PartitionLog) -> list[LogSegment]:
 
 def _uploaded(log: PartitionLog, covered_end: Callable[[], int]) -> list[LogSegment]:
     expired = _expired(log)
-    covered = max(covered_end(), log.log_start_offset) if expired else 0
+    covered = max(covered_end(), log.recorded_start) if expired else 0
     return [segment for segment in expired if segment is not log.active_segment and _end_of(log, segment) <= covered]
 
 

@@ -82,6 +82,8 @@ class LeaderTask:
     def _claim(self) -> None:
         self._is_aligned, self._runs_until_sweep = False, 0
         loaded = self._writer.read()
+        if loaded is not None and loaded.manifest.leader_epoch != UNCLAIMED:
+            self.leadership.log.lower_unrecorded_start(loaded.manifest.log_start_offset)
         refuse_wrong_store(None if loaded is None else loaded.manifest, self.leadership.log)
         self._writer.claim(loaded)
         align(self._writer, self._reader)
@@ -158,7 +160,7 @@ class LeaderTask:
             snapshot = producer_snapshot_at(log, closed.end_offset)
             segment = upload.finish(closed.end_offset, closed.aborted, snapshot, self._now_ms())
             with log.lock:
-                start, epochs = log.log_start_offset, log.leader_epoch_cache.entries
+                start, epochs = log.recorded_start, log.leader_epoch_cache.entries
             self._writer.commit(manifest.with_segment(segment, epochs).starting_at(start))
         logger.info("%s: uploaded offsets %d to %d", remote.place, segment.base_offset, segment.end_offset - 1)
         self.has_more = True

@@ -255,11 +255,13 @@ def _read_checked(path: str) -> list[str] | None:
     return data.decode().splitlines()[1:]
 
 
-def _read_recorded_start(directory: str) -> int:
-    """Where retention or DeleteRecords last moved the start of the log in `directory`; 0 without a valid record."""
-    lines = _read_checked(os.path.join(directory, _RECORDED_START))
-    return int(lines[0]) if lines else 0
+def _read_recorded_start(directory: str) -> tuple[int, int]:
+    """Where retention or DeleteRecords last moved the start of a log, 0 without a record; and its leader epoch then."""
+    offset, epoch = _read_checked(os.path.join(directory, _RECORDED_START)) or (0, -1)
+    return int(offset), int(epoch)
 
 
-def _write_recorded_start(directory: str, offset: int) -> None:
-    _write_checked(os.path.join(directory, _RECORDED_START), [str(offset)])
+def _write_recorded_start(directory: str, offset: int, leader_epoch: int | None) -> None:
+    _write_checked(
+        os.path.join(directory, _RECORDED_START), [str(offset), str(-1 if leader_epoch is None else leader_epoch)]
+    )

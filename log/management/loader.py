@@ -5,12 +5,13 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import zip_longest
 from typing import TypeVar
 
 from odradek.log.config import LogConfig
-from odradek.log.errors import CorruptIndexError, OffsetsOutOfOrderError
+from odradek.log.errors import CorruptIndexError, CorruptRecordError, OffsetsOutOfOrderError
 from odradek.log.files._rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
 from odradek.log.files.checkpoint import START_CHECKPOINT, _read_recorded_start, _read_start, _remove_start
 from odradek.log.files.file_records import FileRecords
@@ -39,7 +40,7 @@ from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_ch
 from odradek.log.partition.local_log import LocalLog, LogEnvironment, open_segment
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.recovery import _restore_epochs, _scan_segment
+from odradek.log.partition.recovery import _correct_epochs, _restore_epochs, _scan_segment
 from odradek.log.producers.producer_state import ProducerStateConfig, ProducerStateManager
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.sharing import shared
@@ -150,8 +151,8 @@ class _Loader:
         self.rebuilt_segment = False
         self.was_tiered = False
         self.is_shortened = False
-        self.stored_start = _read_recorded_start(directory)
-        self.recorded_start = max(self.stored_start, 0 if env._records_starts else options.log_start_offset)
+        self.stored_start, self._stored_epoch = _read_recorded_start(directory)
+        self.recorded_start = 0 if env._records_starts else options.log_start_offset
         self.gap_offset: int | None = None
 
     def load(self) -> tuple[int, int, LogOffsetMetadata]:
@@ -171,19 +172,21 @@ class _Loader:
             recovery_point, end = self._load_with_splits(self._recover)
             self.segments.active.become_active()
         active = self.segments.active
-        start_checkpoint = max(self.options.log_start_offset, self.stored_start if self.stored_start <= end else 0)
         self.epochs.truncate_from_end(end)
+        # Another release may have truncated the log below the record, and written other records there.
+        if self.stored_start <= end and (self.epochs.epoch_at(self.stored_start - 1) or -1) <= self._stored_epoch:
+            self.recorded_start = max(self.recorded_start, self.stored_start)
+        start_checkpoint = max(self.options.log_start_offset, self.recorded_start)
         # The records below a start that is not recorded may be served again, and then need their epochs.
-        is_final = self.config.remote_storage_enable
-        self.epochs.truncate_from_start(start_checkpoint if is_final else min(start_checkpoint, self.recorded_start))
+        self.epochs.truncate_from_start(max(self.recorded_start, stored_start or 0))
         first = self.segments.first_base_offset
         assert first is not None
         local_start = max(start_checkpoint, first)
         log_start = local_start
         if self.config.remote_storage_enable:
             log_start = max(start_checkpoint, self._start_by_epochs(first) if stored_start is None else stored_start)
-            if not self.deleting:
-                _restore_epochs(self.epochs, self.segments, local_start, end)
+        if not self.deleting:
+            self._check_epochs(local_start, recovery_point, end)
         if self.was_tiered:
             self.epochs.truncate_from_start(log_start)
         self.producers.remove_stray_snapshots(self.segments.base_offsets())
@@ -191,6 +194,11 @@ class _Loader:
         clean = self.options.clean and not self.rebuilt_segment
         rebuild_producer_state(self.producers, self.segments, log_start, end, self.env.clock.wall_ms(), clean=clean)
         return log_start, max(recovery_point, local_start), LogOffsetMetadata(end, active.base_offset, active.size)
+
+    def _check_epochs(self, start: int, recovery_point: int, end: int) -> None:
+        _restore_epochs(self.epochs, self.segments, start, end)
+        if _correct_epochs(self.epochs, self.segments, start, recovery_point, end):
+            logger.warning("%s: the leader epoch checkpoint did not match the log, and has been rebuilt", self.tp)
 
     def _start_by_epochs(self, first_base_offset: int) -> int:
         """For a tiered log without its own checkpoint. Either it has all its segments, or that file was lost."""
@@ -334,7 +342,9 @@ class _Loader:
     def _check_clean_end(self) -> None:
         """A clean stop leaves the end at the recovery point. A shorter log may end in the middle of a batch."""
         options = self.options
-        end = self.segments.active.read_next_offset()
+        end = self.segments.active.base_offset
+        with suppress(CorruptRecordError):
+            end = self.segments.active.read_next_offset()
         if end < options.recovery_point:
             logger.warning("%s: the log ends at %d, but was flushed up to %d", self.tp, end, options.recovery_point)
             self.options = replace(options, clean=False)

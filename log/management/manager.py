@@ -398,6 +398,10 @@ class LogManager:
         """Live directories, the one with the fewest logs first."""
         return sorted(self.live_log_dirs, key=self._table.count_in)
 
+    def first_dirty_offset(self, log: PartitionLog) -> int:
+        """Below it, compaction may have left gaps."""
+        return 0 if self.cleaner is None else self.cleaner.manager.positions(log.parent_dir).get(log.topic_partition, 0)
+
     def truncate_to(
         self, offsets: Mapping[TopicPartition, int], *, is_future: bool = False, salvages: bool = False
     ) -> None:

@@ -63,7 +63,7 @@ class LogDurability(LogBase):
         with self.io("recording the log start offset"), self.files_lock:
             start = self.recorded_start
             if not self.offline and self._stored_start != start:
-                _write_recorded_start(self.directory, start)
+                _write_recorded_start(self.directory, start, self.latest_epoch)
                 self._stored_start = start
 
     # ---- topic id

@@ -162,9 +162,12 @@ class LogOffsets(LogBase):
             return True
 
     def lower_unrecorded_start(self, offset: int) -> None:
-        """Another replica starts at `offset`: serve again what the segments still have from there on."""
+        """Another replica starts at `offset`: serve again what the segments or the store have from there on."""
         with self.lock:
-            offset = max(offset, self.recorded_start, self.local.segments.first_base_offset or 0)
+            lowest, earliest = self.local.segments.first_base_offset or 0, self.leader_epoch_cache.earliest_entry
+            if self.config.remote_storage_enable and earliest is not None:
+                lowest = min(lowest, earliest.start_offset)
+            offset = max(offset, self.recorded_start, lowest)
             if offset < self.log_start_offset:
                 logger.warning(
                     "%s: log start offset decreased from %d to %d: nothing shows that these records were deleted",

@@ -17,6 +17,7 @@ from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.partition._cuts import IntactPart, cut_segment
+from odradek.log.partition._inspection import stored_epoch
 from odradek.log.partition._producer_replay import load_producers as load_producers
 from odradek.log.partition._producer_replay import rebuild_producer_state as rebuild_producer_state
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
@@ -205,10 +206,11 @@ class _Scan:
 
 
 def _restore_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int, end: int) -> None:
-    """Restore a tiered log's oldest epochs from the batches from `start` on. Raises `OSError` and `StorageError`.
+    """Restore a log's oldest epochs from the batches from `start` on. Raises `OSError` and `StorageError`.
 
-    The epoch file follows a higher log start offset sooner than the checkpoint of that offset does, so a crash can
-    bring back records without their epochs. The manifest would then seem to hold another history.
+    The file may have been lost. It also follows a higher log start offset sooner than the checkpoint of that offset
+    does, so a crash can bring back records without their epochs. A follower, or the manifest of a tiered log, would
+    then be compared with another history.
     """
     known = epochs.entries
     end = known[0].start_offset if known else end
@@ -221,6 +223,22 @@ def _restore_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int,
                 found.append(EpochEntry(epoch, offset))
         if found:
             epochs.replace([*found, *known], start)
+
+
+def _correct_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int, flushed: int, end: int) -> bool:
+    """If the last flushed batch shows the file to be an older one, take the epochs from all batches, and return True.
+
+    Raises `OSError` and `StorageError`.
+    """
+    last = stored_epoch(segments, flushed - 1) if flushed > start else None
+    if last is None or epochs.epoch_at(last.start_offset) == last.epoch:
+        return False
+    with suppress(CorruptRecordError):
+        for epoch, offset in _batch_epochs(segments, start, end):
+            if epoch >= 0:
+                epochs.confirm(epoch, max(start, offset))
+    epochs.flush()
+    return True
 
 
 def _batch_epochs(segments: LogSegments, start: int, end: int) -> Iterator[tuple[int, int]]:

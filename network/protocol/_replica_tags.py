@@ -67,6 +67,8 @@ class Report(Struct):
     """Retention or DeleteRecords has deleted the records below this offset."""
     missing_front: int = int64()
     """The number of offsets between `recorded_start` and its log start offset."""
+    missing_inside: int = int64()
+    """The number of offsets between its segments that it has no records for."""
     resigns: bool = boolean()
     """It is in doubt, and must leave the ISR."""
     dispute_offset: int = int64(default=-1)

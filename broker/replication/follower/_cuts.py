@@ -8,6 +8,7 @@
 | starts after the follower's end, by retention or DeleteRecords    | starts over                                   |
 | starts after the follower's end without a record of why           | sets its log aside, and starts over           |
 | has records before the follower's unrecorded start                | shows them again, or fetches the log again    |
+| has records in a gap between the follower's segments              | sets the rest aside, and fetches from the gap |
 
 It is final after an unclean election, under a controller that takes no reports, and once the leader has committed
 other records at those offsets.
@@ -23,11 +24,17 @@ from odradek.broker.replication._completeness import Dispute
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.truncation_target import truncation_target
 from odradek.broker.replication.partition import Partition
-from odradek.broker.replication.results import EpochEndOffset
+from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
+from odradek.log.partition._inspection import offset_before_segment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.protocol.errors import ApiError
 
 logger = logging.getLogger("broker.replication.follower.fetcher")
+
+
+def is_questionable(partition: Partition, log: PartitionLog) -> bool:
+    """Whether the log may lack records below its end, which only a leader can tell."""
+    return log.recorded_start < log.log_start_offset or bool(partition._completeness.gaps)
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,32 +111,68 @@ class FollowerCuts:
         else:
             partition.truncate_fully_and_start_at(leader_start)
 
-    def restore_front(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:
-        """For a log whose start is not recorded. False if it must not fetch yet, since it would then count as whole."""
-        with partition.lock:
-            log.lower_unrecorded_start(leader_start)
-        start = log.log_start_offset
-        if max(leader_start, log.recorded_start) >= start:
-            return True
-        if self._is_expired(partition, log):
-            log.maybe_increment_log_start_offset(start, "the records before it have expired")
+    def restore(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:
+        """For a log that `is_questionable`. False if it must not fetch yet, since it would then count as whole."""
+        own = partition._completeness
+        missing = self._missing_front(partition, log, leader_start) or self._first_lost(partition, log)
+        if missing is None:
+            own.gaps = ()
             return True
         end = self.common_end(partition, log, log.log_end_offset)
-        if max(end, start) < log.high_watermark and self._disputes(partition, log, end, -1):
+        if max(end, log.log_start_offset) < log.high_watermark and self._disputes(partition, log, end, -1):
             return False
-        own = partition._completeness
         if own.is_listed and not own.guidance.is_guarded:
-            return True  # it could be elected while it is empty
+            return True  # it could be elected before it has its records again
         self._lose(partition)
         if own.is_listed:
             return False
         logger.error(
-            "%s: the records from offset %d to %d are missing; setting this log aside in .salvaged files in %s, and "
-            "fetching it again",
-            partition.topic_partition, leader_start, start - 1, log.directory,
+            "%s: the records from offset %d to %d are missing; setting the log aside from there on, in .salvaged "
+            "files in %s, and fetching it again",
+            partition.topic_partition, missing.start, missing.stop - 1, log.directory,
         )  # fmt: skip
-        partition._start_over(leader_start, salvages=True)
+        offset = log.reading(lambda: offset_before_segment(log.local.segments, missing.start))
+        if offset is None or offset < log.log_start_offset:
+            partition._start_over(min(missing.start, log.log_start_offset), salvages=True)
+        else:
+            partition._truncate(offset, salvages=True)
+        own.gaps = ()
         return True
+
+    def _missing_front(self, partition: Partition, log: PartitionLog, leader_start: int) -> range | None:
+        with partition.lock:
+            if leader_start == log.log_start_offset == partition._completeness.inherited_start:
+                log.maybe_increment_log_start_offset(leader_start, "another replica starts there too")
+            is_raised_by_start = log.high_watermark == log.log_start_offset
+            log.lower_unrecorded_start(leader_start)
+            if is_raised_by_start:
+                log.update_high_watermark(log.log_start_offset)
+        start = log.log_start_offset
+        if max(leader_start, log.recorded_start) >= start:
+            return None
+        if not self._is_expired(partition, log):
+            return range(leader_start, start)
+        if log.env.is_config_current(partition.topic_partition, log.topic_id, log.config):
+            log.maybe_increment_log_start_offset(start, "the records before it have expired")
+        return None
+
+    def _first_lost(self, partition: Partition, log: PartitionLog) -> range | None:
+        """The first gap that the leader has records in."""
+        for gap in partition._completeness.gaps:
+            if log.log_start_offset <= gap.start and gap.stop <= log.log_end_offset:
+                epoch = log.leader_epoch_cache.epoch_at(gap.start - 1)
+                asked = FetchPartitionData(
+                    partition.topic_id,
+                    gap.start,
+                    log.log_start_offset,
+                    1,
+                    partition.leader_epoch,
+                    -1 if epoch is None else epoch,
+                )
+                found = self.leader._next_stored(partition.topic_partition, asked)
+                if found is not None and found < gap.stop:
+                    return gap
+        return None
 
     def _is_expired(self, partition: Partition, log: PartitionLog) -> bool:
         """Whether retention would delete the leader's records before this log's start. Kafka records no starts."""

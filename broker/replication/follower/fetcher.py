@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from odradek.broker.config.versions import MetadataVersion
-from odradek.broker.replication.follower._cuts import FollowerCuts
+from odradek.broker.replication.follower._cuts import FollowerCuts, is_questionable
 from odradek.broker.replication.follower._rebuilds import Finish, Rebuilds
 from odradek.broker.replication.follower.fetch_state import InitialFetchState, PartitionFetchState, ReplicaState
 from odradek.broker.replication.follower.fetch_states import FetchStates, Wanted
@@ -43,7 +43,7 @@ logger = logging.getLogger("broker.replication.follower.fetcher")
 
 LATEST, EARLIEST = -1, -2
 SHUTDOWN_MS = 30_000
-_COMPARING_START = ReplicaState._COMPARING_START
+_COMPARING = ReplicaState._COMPARING
 
 
 class FailedPartitions:
@@ -163,16 +163,16 @@ class ReplicaFetcher:
                 held = self._states.get(tp)
                 if held is not None and held.current_leader_epoch == initial.current_leader_epoch:
                     continue
-                log = self._partitions.get_log(tp)
+                partition, log = self._partition(tp)
                 latest = None if log is None else log.latest_epoch
-                is_guessed = log is not None and log.recorded_start < log.log_start_offset
+                compares = partition is not None and log is not None and is_questionable(partition, log)
                 self._states[tp] = PartitionFetchState(
                     initial.topic_id,
                     initial.init_offset,
                     None,
                     initial.current_leader_epoch,
                     0,
-                    ReplicaState._COMPARING_START if is_guessed else self._first_state(latest),
+                    _COMPARING if compares else self._first_state(latest),
                     -1 if latest is None else latest,
                 )
                 self._lags.add(tp)
@@ -216,12 +216,12 @@ class ReplicaFetcher:
     def _truncate(self) -> None:
         now = self._clock.monotonic_ms()
         asked: dict[TopicPartition, tuple[int, int]] = {}
-        guessed: dict[TopicPartition, int] = {}
+        compared: dict[TopicPartition, int] = {}
         with self._lock:
             for tp, state in self._wanted.unsettled():
                 if not state.is_truncating(now):
-                    if state.state is _COMPARING_START and not state.is_delayed(now):
-                        guessed[tp] = state.current_leader_epoch
+                    if state.state is _COMPARING and not state.is_delayed(now):
+                        compared[tp] = state.current_leader_epoch
                     continue
                 log = self._partitions.get_log(tp)
                 latest = None if log is None else log.latest_epoch
@@ -229,8 +229,8 @@ class ReplicaFetcher:
                     asked[tp] = (state.current_leader_epoch, latest)
                 else:
                     self._truncate_one(tp, state, EpochEndOffset(-1, -1))
-        if guessed:
-            self._compare_starts(guessed)
+        if compared:
+            self._compare(compared)
         if not asked:
             return
         answers: Mapping[TopicPartition, EpochEndOffset | ErrorCode]
@@ -251,7 +251,7 @@ class ReplicaFetcher:
                 else:
                     self._delay(tp)
 
-    def _compare_starts(self, asked: Mapping[TopicPartition, int]) -> None:
+    def _compare(self, asked: Mapping[TopicPartition, int]) -> None:
         answers: Mapping[TopicPartition, int | ErrorCode] = {}
         try:
             answers = self._leader._offsets(asked, EARLIEST)
@@ -264,19 +264,20 @@ class ReplicaFetcher:
                     with self._asking_leader(tp, epoch):
                         if isinstance(answer, ErrorCode):
                             raise ApiError(answer)
-                        self._restore_front(tp, state, answer)
+                        self._restore(tp, state, answer)
         self._worker.wake()
 
-    def _restore_front(self, tp: TopicPartition, state: PartitionFetchState, leader_start: int) -> None:
+    def _restore(self, tp: TopicPartition, state: PartitionFetchState, leader_start: int) -> None:
         partition, log = self._partition(tp)
         if partition is None or log is None:
             self._mark_failed(tp)
             return
         truncations = partition.truncations
-        if not self._cuts.restore_front(partition, log, leader_start):
+        if not self._cuts.restore(partition, log, leader_start):
             self._delay(tp)
         elif partition.truncations != truncations:
-            self._restart_at(tp, state, partition.log or log, leader_start, lag=1)
+            log = partition.log or log
+            self._restart_at(tp, state, log, log.log_end_offset, lag=1)
         else:
             self._states.put_last(tp, state.with_(state=self._first_state(log.latest_epoch)))
 

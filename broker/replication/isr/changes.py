@@ -116,12 +116,14 @@ def _check_front(partition: Partition) -> None:
     if log is None or log.recorded_start == log.log_start_offset:
         return
     with partition.lock:
-        members = (each for broker, each in partition.remote_replicas.items() if broker in partition.isr_state.isr)
+        own, followers = partition._completeness, partition.remote_replicas
+        if any(each.log_start_offset == own.inherited_start == log.log_start_offset for each in followers.values()):
+            log.maybe_increment_log_start_offset(own.inherited_start, "another replica starts there too")
+        members = (each for broker, each in followers.items() if broker in partition.isr_state.isr)
         start = min((each.log_start_offset for each in members if each.log_start_offset >= 0), default=None)
         if start is None or partition.leader_log() is not log:
             return
         log.lower_unrecorded_start(start)
-        own = partition._completeness
         if max(start, log.recorded_start) >= log.log_start_offset or not own.guidance.is_guarded:
             return
         own.lose()
@@ -163,7 +165,8 @@ def propose(
     log = partition.log
     if log is None or log.has_failed:
         return None
-    min_isr = log.config.min_insync_replicas if partition._completeness.guidance.is_guarded else None
+    own = partition._completeness
+    min_isr = log.config.min_insync_replicas if own.guidance.is_guarded or own.has_eligible else None
     proposal = LeaderAndIsr(
         local, partition.leader_epoch, isr, LeaderRecoveryState.RECOVERED, partition.partition_epoch, joins, min_isr
     )
@@ -195,7 +198,7 @@ def _on_answer(partition: Partition, pending: IsrState, answer: LeaderAndIsr | E
     elif effect is not IsrEffect.NOTHING:
         # A member that was dropped or refused is waited for no longer, and the others may have everything already.
         partition.recheck_high_watermark()
-    if effect is IsrEffect.COMMIT:
+    if effect is IsrEffect.COMMIT and partition.isr_state.isr != pending.isr:
         _release_eligible(partition)
         _check_front(partition)
 

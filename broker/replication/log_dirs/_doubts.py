@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import logging
+import threading
 from collections import Counter
 from collections.abc import Iterable
+from contextlib import suppress
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot
+from odradek.broker.replication._completeness import Completeness
 from odradek.broker.replication.log_dirs.high_watermarks import HighWatermarkCheckpoints
 from odradek.broker.replication.partitions import Partitions
-from odradek.log.management._clean_stop import StoppedLog, read_clean_stop, write_clean_stop
+from odradek.log.errors import StorageError
+from odradek.log.management._last_run import StoppedLog, read_clean_stop, read_losses, write_clean_stop, write_losses
 from odradek.log.management.manager import LogManager
+from odradek.log.partition._inspection import gaps_between
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Doubt
@@ -19,12 +24,14 @@ logger = logging.getLogger("broker.replication.replica_manager")
 
 
 class Doubts:
-    """Holds the doubts of a start until the partitions have slots, and stores those that remain at a clean stop."""
+    """Holds what a start has found until the partitions have slots, and stores what the next start must know."""
 
     def __init__(self, logs: LogManager, partitions: Partitions) -> None:
         self._logs = logs
         self._partitions = partitions
-        self._pending: dict[TopicPartition, Doubt] = {}
+        self._pending: dict[TopicPartition, Completeness] = {}
+        self._storing = threading.Lock()
+        self._stored_losses: dict[str, set[TopicPartition]] = {}
 
     def load(
         self, high_watermarks: HighWatermarkCheckpoints, last_broker_epoch: int | None, snapshot: MetadataSnapshot
@@ -32,17 +39,26 @@ class Doubts:
         """Before the first LeaderAndIsr. `snapshot` has the partitions that existed when this broker registered."""
         logs = self._logs
         stopped = {path: read_clean_stop(path, last_broker_epoch) for path in logs.live_log_dirs}
+        self._stored_losses = {path: read_losses(path) for path in logs.live_log_dirs}
         for topic, partitions in snapshot.topics.items():
             for number, metadata in partitions.items():
                 if logs.broker_id in metadata.replicas:
-                    self._pending[TopicPartition(topic, number)] = Doubt.LOST
+                    self._pending[TopicPartition(topic, number)] = Completeness(Doubt.LOST)
         for log in logs.all_logs():
-            if not log.is_future:
-                tp = log.topic_partition
-                self._pending[tp] = _doubt_of(
-                    log, stopped.get(log.parent_dir, {}).get(tp), high_watermarks.initial(log, tp)
-                )
-        counts = Counter(self._pending.values())
+            if log.is_future:
+                continue
+            tp = log.topic_partition
+            was = stopped.get(log.parent_dir, {}).get(tp)
+            own = self._pending[tp] = Completeness(_doubt_of(log, was, high_watermarks.initial(log, tp)))
+            if any(tp in lost for lost in self._stored_losses.values()):
+                own.doubt = Doubt.LOST
+            if last_broker_epoch is None:
+                own.inherited_start = log.log_start_offset
+            metadata_now = snapshot.partition(*tp)
+            if own.doubt and metadata_now is not None and len(metadata_now.replicas) > 1:
+                own.gaps = self._gaps_of(log, has_shrunk=was is not None and log.size < was.size)
+        self.store_losses()
+        counts = Counter(own.doubt for own in self._pending.values())
         if counts[Doubt.LOST] or counts[Doubt.UNSURE]:
             logger.info(
                 "%d logs are missing or shorter than they were, and %d may have lost records; if they have other "
@@ -50,9 +66,37 @@ class Doubts:
                 counts[Doubt.LOST], counts[Doubt.UNSURE],
             )  # fmt: skip
 
-    def take(self, tp: TopicPartition) -> Doubt:
+    def _gaps_of(self, log: PartitionLog, *, has_shrunk: bool) -> tuple[range, ...]:
+        """Those that compaction does not explain; all of them if bytes have gone since a clean stop."""
+        start = log.local_log_start_offset
+        if log.number_of_segments > 1:
+            if log.config.compact and not has_shrunk:
+                start = max(start, self._logs.first_dirty_offset(log))
+            with suppress(StorageError):  # reported: its directory goes offline
+                return tuple(log.reading(lambda: gaps_between(log.local.segments, start)))
+        return ()
+
+    def take(self, tp: TopicPartition) -> Completeness:
         """Under the state change lock, when the partition gets its slot or is deleted."""
-        return self._pending.pop(tp, Doubt.NONE)
+        return self._pending.pop(tp, None) or Completeness()
+
+    def store_losses(self) -> None:
+        """Keep the known losses in every log directory: after a crash, a new log would look merely unsure."""
+        with self._storing:
+            with self._partitions.state_change_lock:
+                known = {
+                    **self._pending,
+                    **{each.topic_partition: each._completeness for each in self._partitions.online()},
+                }
+            lost = {tp for tp, own in known.items() if own.doubt is Doubt.LOST}
+            for path in self._logs.live_log_dirs:
+                if self._stored_losses.get(path, lost) == lost:
+                    continue
+                try:
+                    write_losses(path, lost)
+                    self._stored_losses[path] = lost
+                except OSError as error:
+                    self._logs.report_failure(path, f"recording which logs have lost records: {error}")
 
     def store(self, broker_epoch: int, directory: str, closed: Iterable[PartitionLog]) -> None:
         """At the clean stop of a log directory. Raises `OSError`."""
@@ -61,10 +105,15 @@ class Doubts:
 
     def _doubt_now(self, tp: TopicPartition) -> Doubt:
         partition = self._partitions.get(tp)
-        return self._pending.get(tp, Doubt.UNSURE) if partition is None else partition._completeness.doubt
+        own = self._pending.get(tp) if partition is None else partition._completeness
+        return Doubt.UNSURE if own is None else own.doubt
 
 
 def _doubt_of(log: PartitionLog, stopped: StoppedLog | None, high_watermark: int) -> Doubt:
-    if log.is_shortened or log.log_end_offset < max(high_watermark, 0 if stopped is None else stopped.end_offset):
+    if log.is_shortened or log.log_end_offset < high_watermark:
         return Doubt.LOST
-    return Doubt(stopped.doubt) if stopped is not None and stopped.describes(log) else Doubt.UNSURE
+    if stopped is None:
+        return Doubt.UNSURE
+    if stopped.describes(log):
+        return Doubt(stopped.doubt)
+    return Doubt.LOST if log.log_end_offset < stopped.end_offset or log.size < stopped.size else Doubt.UNSURE

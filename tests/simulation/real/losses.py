@@ -26,7 +26,8 @@ OFFSET_CHECKPOINTS = (
     "recovery-point-offset-checkpoint",
     "log-start-offset-checkpoint",
 )
-OWN_FILES = (".odradek_cleanshutdown", "recorded-log-start")
+UNCOMPACTED = ("queue", "bank", "work")
+OWN_FILES = (".odradek_cleanshutdown", ".odradek_losses", "recorded-log-start")
 
 
 def _partitions(disk: Directory) -> Iterator[tuple[Directory, str]]:
@@ -34,12 +35,12 @@ def _partitions(disk: Directory) -> Iterator[tuple[Directory, str]]:
         yield from ((log_dir, name) for name, node in sorted(log_dir.names.items()) if isinstance(node, Directory))
 
 
-def _some_logs(disk: Directory, rng: Random) -> Iterator[tuple[Directory, list[str]]]:
+def _some_logs(disk: Directory, rng: Random, topics: tuple[str, ...] = ("",)) -> Iterator[tuple[Directory, list[str]]]:
     """Half of the partition directories, each with the base names of its segments."""
     for log_dir, name in _partitions(disk):
         log = log_dir.names[name]
         bases = sorted(each.removesuffix(".log") for each in log.names if each.endswith(".log"))
-        if bases and rng.random() < 0.5:
+        if bases and name.startswith(topics) and rng.random() < 0.5:
             yield log, bases
 
 
@@ -75,6 +76,17 @@ def lose_first_segments(disk: Directory, rng: Random) -> None:
         _remove_segment(log, bases[0], rng)
 
 
+def change_segments(disk: Directory, rng: Random) -> None:
+    """A segment, mostly the first, is emptied, cut or removed. The cleaner's gaps would hide it elsewhere."""
+    for log, bases in _some_logs(disk, rng, UNCOMPACTED):
+        base = rng.choice((bases[0], rng.choice(bases)))
+        content = log.names[f"{base}.log"].durable
+        if rng.random() < 0.3:
+            _remove_segment(log, base, rng)
+        else:
+            log.names[f"{base}.log"] = File(content[: rng.choice((0, rng.randint(0, len(content))))])
+
+
 def lose_checkpoints(disk: Directory, rng: Random) -> None:
     names = (*OFFSET_CHECKPOINTS, *OWN_FILES, "leader-epoch-checkpoint")
     for directory in (*disk.names.values(), *(log_dir.names[name] for log_dir, name in _partitions(disk))):
@@ -104,6 +116,7 @@ DAMAGES: dict[str, Damage | None] = {
     "lost partitions": lose_partitions,
     "lost tails": lose_tails,
     "lost first segments": lose_first_segments,
+    "changed segments": change_segments,
     "lost checkpoints": lose_checkpoints,
     "changed checkpoints": change_checkpoints,
 }

@@ -51,11 +51,15 @@ from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import Client
 from tests.simulation.real.files import Directory, File
 from tests.simulation.real.history import History
+from tests.simulation.tiered.run import CONFIG as TIERED
+from tests.simulation.tiered.run import import_tiering
 from tests.support import wire
 from tests.support.batches import iter_batches
+from tests.support.memory_store import MemoryStore
 
 TP = TopicPartition("queue", 0)
 LIMIT_MS = 20_000
+EPOCHS = "leader-epoch-checkpoint"
 HIGH_WATERMARKS, LOG_STARTS = "replication-offset-checkpoint", "log-start-offset-checkpoint"
 CONFIG = {"auto.leader.rebalance.enable": "false", "log.cleaner.enable": "false", "log.retention.ms": "-1"}
 
@@ -106,7 +110,7 @@ class Site:
         for follower in (2, 3):
             self.cluster.cut(f"broker-{follower}", "broker-1")
         self.cluster.runtime.run_for(300)  # until the fetches that wait have been answered
-        self.ask(1, wire.produce_request(TP.topic, wire.batch([b"never committed"] * 9), acks=1), 9)
+        self.ask(1, wire.produce_request(TP.topic, wire.batch([b"never committed"] * 8), acks=1), 9)
 
     def run(self, work):
         client, results = Client(self.cluster, "client", History(self.cluster.note)), []
@@ -213,6 +217,7 @@ def script(function):
 
 
 def play(name, seed, directory):
+    import_tiering()
     disabled = logging.root.manager.disable
     logging.disable(logging.CRITICAL)
     try:
@@ -333,7 +338,8 @@ def the_last_to_stop_stays_away(site):
 def a_doubt_outlasts_a_clean_stop(site):
     site.begin()
     site.stop(2, 3, 1)
-    site.lose_segments(slice(1, None))
+    with site.disk() as (log_dir, _):
+        del log_dir.names[".odradek_cleanshutdown"]
     site.start(1)
     site.stop(1)
     site.start(1)
@@ -365,6 +371,9 @@ def an_empty_replica_waits_under_weak_settings(site):
     site.begin(min_insync_replicas=1, unclean_leader_election_enable="true")
     site.stop(2, 3, 1)
     site.wipe()
+    site.start(1)
+    site.cluster.runtime.run_for(1_000)
+    site.kill(1)
     site.start(1)
     site.cluster.runtime.run_for(2_000)
     if site.state.leader != -1:
@@ -498,7 +507,7 @@ def a_false_high_watermark_deposes_nobody_who_has_committed_more(site):
     site.produce(4)
     site.stop(2, 3)
     with site.disk() as (log_dir, _):
-        log_dir.names[HIGH_WATERMARKS] = File(b"0\n1\nqueue 0 49\n")
+        log_dir.names[HIGH_WATERMARKS] = File(b"0\n1\nqueue 0 48\n")
     with site.disk(3) as (log_dir, _):
         del log_dir.names[HIGH_WATERMARKS]  # as after a new leader's first moments: its own says nothing
     site.start(3, 1)
@@ -521,7 +530,8 @@ def a_replica_without_its_first_segment_fetches_it_again(site):
 @script
 def a_leader_without_its_first_segment_deletes_nothing_and_yields(site):
     site.begin(min_insync_replicas=1)
-    site.stop(2, 3, 1)
+    site.stop(2, 3)
+    site.kill(1)
     site.lose_segments(slice(0, 1))
     site.start(1)
     site.wait(lambda: site.state.leader == 1)
@@ -534,7 +544,7 @@ def a_follower_behind_an_unrecorded_start_keeps_its_records(site):
     site.begin(4, min_insync_replicas=1)
     site.stop(2, 3)
     site.produce(36)
-    site.stop(1)
+    site.kill(1)
     site.lose_segments(slice(0, 1))
     site.start(1, 2)
     site.settle(1, 2)
@@ -580,6 +590,169 @@ def an_earlier_releases_retention_is_no_loss(site):
     site.settle(1, 2, 3)
     assert site.log(2).recorded_start == site.log(2).log_start_offset > site.log(1).log_start_offset
     assert site.stored(2, "*.salvaged") == []
+
+
+def _all_killed_with_a_long_tail(site, records):
+    site.begin(records)
+    for _ in range(4):
+        site.isolate_leader()
+    site.kill(1, 2, 3, 4)
+    site.cluster.heal()
+
+
+@script
+def an_uncommitted_tail_does_not_make_up_for_a_lost_first_segment(site):
+    _all_killed_with_a_long_tail(site, 6)
+    site.lose_segments(slice(0, 1))
+    site.start(1, 2, 3)
+    site.check_whole(1, 2, 3)
+
+
+@script
+def an_uncommitted_tail_does_not_make_up_for_a_false_start(site):
+    _all_killed_with_a_long_tail(site, 40)
+    with site.disk() as (log_dir, _):
+        log_dir.names[LOG_STARTS] = File(b"0\n1\nqueue 0 49\n")
+    site.start(1, 2, 3)
+    site.check_whole(1, 2, 3)
+
+
+@script
+def a_follower_behind_a_false_start_makes_the_leader_lower_it(site):
+    site.begin(4, min_insync_replicas=1)
+    site.stop(2, 3)
+    site.produce(36)
+    site.stop(1)
+    with site.disk() as (log_dir, _):
+        log_dir.names[LOG_STARTS] = File(b"0\n1\nqueue 0 30\n")
+    site.start(1, 2)
+    site.check_whole(1, 2)
+
+
+@script
+def a_false_start_deletes_nothing_in_the_remote_store(site):
+    objects = {}
+    site.cluster.config = CONFIG | {key: value for key, value in TIERED.items() if "remote" in key or "features" in key}
+    site.cluster.new_store = lambda: MemoryStore(objects)
+    site.begin(remote_storage_enable="true", local_retention_bytes=1, min_insync_replicas=1)
+    site.wait(lambda: site.log(1).number_of_segments == 1)
+    site.stop(2, 3, 1)
+    uploaded = set(objects)
+    with site.disk() as (log_dir, _):
+        log_dir.names[LOG_STARTS] = File(b"0\n1\nqueue 0 38\n")
+    site.start(1)
+    site.cluster.runtime.run_for(8_000)
+    site.start(2, 3)
+    site.settle(1, 2, 3)
+    if not uploaded <= set(objects) or any(site.log(each).log_start_offset for each in (1, 2, 3)):
+        raise InvariantBroken(Invariant.JUSTIFIED_START, "uploaded records are gone")
+
+
+@script
+def a_start_that_two_replicas_have_inherited_is_recorded(site):
+    """An earlier release has deleted records while broker 3 was down."""
+    site.begin()
+    site.stop(3)
+    site.delete_records(25)
+    site.stop(2, 1)
+    for number in (1, 2):
+        site.cluster.zookeeper.apply(0, Delete(f"/brokers/registrations/{number}"), watch=False)
+        with site.disk(number) as (log_dir, log):
+            del log.names["recorded-log-start"], log_dir.names[".odradek_cleanshutdown"]
+    site.start(1, 2)
+    site.settle(1, 2)
+    site.start(3)
+    site.check_whole(1, 2, 3)
+
+
+# -- damage below the end ----------------------------------------------------------------------------------------------
+
+
+def _leads_again_with_all_records(site):
+    site.start(1)
+    site.check_whole(1, 2, 3)
+    assert site.elect(0) == 0
+
+
+@script
+def a_missing_middle_segment_is_fetched_again(site):
+    site.begin(60)
+    site.cluster.runtime.run_for(4_000)  # until the recovery point is checkpointed
+    site.kill(1)
+    site.lose_segments(slice(1, 2))
+    _leads_again_with_all_records(site)
+
+
+@script
+def a_halved_first_segment_is_fetched_again(site):
+    site.begin(60)
+    site.stop(1)
+    with site.disk() as (_, log):
+        content = log.names[f"{0:020d}.log"].durable
+        log.names[f"{0:020d}.log"] = File(content[: len(content) // 2])
+    _leads_again_with_all_records(site)
+
+
+@script
+def a_zeroed_last_segment_is_fetched_again(site):
+    site.begin()
+    site.stop(1)
+    with site.disk() as (_, log):
+        name = max(each for each in log.names if each.endswith(".log"))
+        log.names[name] = File(bytes(len(log.names[name].durable)))
+    _leads_again_with_all_records(site)
+
+
+@script
+def a_log_with_a_gap_loses_the_comparison(site):
+    _all_killed_with_a_long_tail(site, 60)
+    site.lose_segments(slice(1, 2))
+    site.start(1, 2, 3)
+    site.check_whole(1, 2, 3)
+
+
+def _leads_with_its_epochs_changed(site, change):
+    """Broker 1 then returns with an uncommitted tail, which only the right epochs tell from committed records."""
+    site.begin()
+    earlier = File(Path(site.log(2).directory, EPOCHS).read_bytes())
+    site.isolate_leader()
+    site.kill(1)
+    site.cluster.heal()
+    site.produce(20)
+    site.stop(2)
+    with site.disk(2) as (_, log):
+        change(log.names, earlier)
+    site.start(2)
+    site.settle(2, 3)
+    site.stop(3)
+    site.start(3, 1)
+    assert site.state.leader == 2
+    site.check_whole(1, 2, 3)
+
+
+@script
+def lost_leader_epochs_are_rebuilt(site):
+    _leads_with_its_epochs_changed(site, lambda names, earlier: names.pop(EPOCHS))
+
+
+@script
+def older_leader_epochs_are_rebuilt(site):
+    _leads_with_its_epochs_changed(site, lambda names, earlier: names.update({EPOCHS: earlier}))
+
+
+@script
+def replicas_learn_that_the_last_of_them_is_upgraded(site):
+    site.begin()
+    site.stop(3)
+    site.cluster.zookeeper.apply(0, Delete("/brokers/registrations/3"), watch=False)
+    for _ in range(2):
+        site.stop(2)
+        site.start(2)
+        site.settle(1, 2)
+    own = site.cluster.brokers[1].server.replica_manager.partitions.get(TP)._completeness
+    assert not own.guidance.is_guarded
+    site.start(3)
+    site.wait(lambda: own.guidance.is_guarded)
 
 
 # -- mutants -----------------------------------------------------------------------------------------------------------
@@ -684,17 +857,17 @@ def unclean_elections_are_not_stored(patch):
 
 @mutation(Invariant.DURABILITY, a_leader_without_its_first_segment_deletes_nothing_and_yields)
 def any_log_start_counts_as_recorded(patch):
-    patch.setattr(loader, "_read_recorded_start", lambda directory: 2**62)
+    patch.setattr(loader, "_read_recorded_start", lambda directory: (8, 0))
 
 
 @mutation(Invariant.DURABILITY, a_recorded_start_outlasts_the_checkpoint)
 def no_log_start_is_recorded(patch):
-    patch.setattr(loader, "_read_recorded_start", lambda directory: 0)
+    patch.setattr(loader, "_read_recorded_start", lambda directory: (0, -1))
 
 
 @mutation(Invariant.DURABILITY, a_replica_without_its_first_segment_fetches_it_again)
 def missing_first_segments_stay_missing(patch):
-    patch.setattr(FollowerCuts, "restore_front", lambda self, partition, log, leader_start: True)
+    patch.setattr(FollowerCuts, "restore", lambda self, partition, log, leader_start: True)
 
 
 @mutation(Invariant.DURABILITY, a_leader_without_its_first_segment_deletes_nothing_and_yields)
@@ -709,3 +882,24 @@ def a_follower_starts_over_at_any_start(patch):
         partition.truncate_fully_and_start_at(leader_start)
 
     patch.setattr(FollowerCuts, "start_over", start_over)
+
+
+@mutation(Invariant.CLEAN_ELECTION, an_empty_replica_waits_under_weak_settings)
+def a_crash_turns_a_loss_into_a_doubt(patch):
+    patch.setattr(_doubts, "read_losses", lambda directory: set())
+
+
+@mutation(Invariant.DURABILITY, an_uncommitted_tail_does_not_make_up_for_a_lost_first_segment)
+def only_the_ends_of_logs_are_compared(patch):
+    patch.setattr(Ballot, "_has_lost_more", lambda self, broker, other: False)
+
+
+@mutation(Invariant.DURABILITY, a_missing_middle_segment_is_fetched_again)
+def gaps_are_not_looked_for(patch):
+    patch.setattr(_doubts, "gaps_between", lambda segments, start: [])
+
+
+@mutation(Invariant.DURABILITY, lost_leader_epochs_are_rebuilt)
+def the_file_of_leader_epochs_is_believed(patch):
+    patch.setattr(loader, "_restore_epochs", lambda epochs, segments, start, end: None)
+    patch.setattr(loader, "_correct_epochs", lambda epochs, segments, start, flushed, end: False)

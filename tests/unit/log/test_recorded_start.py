@@ -5,7 +5,7 @@ import pytest
 from odradek.log.partition import _cuts
 from odradek.log.partition.retention import delete_old_segments
 from odradek.log.tools.verify import Severity, Verifier
-from tests.unit.log.harness import contents, files_of
+from tests.unit.log.harness import append, contents, files_of
 from tests.unit.log.test_cuts import END, RECORDS, filled, killed_after_each_disk_call
 
 
@@ -80,6 +80,16 @@ def test_a_cut_below_the_recorded_start_lowers_it(tmp_path, cut, offset):
     assert opened(harness, clean=False)._stored_start == offset
 
 
+def test_a_record_is_void_once_another_release_has_rewritten_the_log_below_it(tmp_path):
+    harness = trimmed(tmp_path, 8)
+    harness.env._records_starts = False
+    log = harness.open()
+    _cuts.start_over(log, 0)
+    append(log, *[b"new"] * 10, epoch=9)
+    harness.stop(log)
+    assert [(log.recorded_start, log.log_start_offset) for log in (opened(harness), opened(harness))] == [(0, 0)] * 2
+
+
 def test_a_log_that_ends_within_a_batch_after_a_clean_stop_is_recovered(tmp_path):
     harness = filled(tmp_path)
     last = harness.partition_dir / f"{18:020d}.log"
@@ -87,3 +97,13 @@ def test_a_log_that_ends_within_a_batch_after_a_clean_stop_is_recovered(tmp_path
     log = opened(harness, recovery_point=END)
     assert (log.is_shortened, log.log_end_offset) == (True, END - 2)
     assert log.active_segment.size == (last.with_name(f"{12:020d}.log").stat().st_size // 3) * 2
+
+
+@pytest.mark.parametrize("clean", [True, False])
+@pytest.mark.parametrize("content", [None, "0\n1\n0 0\n", "0\n2\n0 0\n1 6\n", "0\n2\n2 12\n3 18\n"])
+def test_leader_epochs_that_are_lost_or_older_are_rebuilt(tmp_path, content, clean):
+    harness = filled(tmp_path)
+    path = harness.partition_dir / "leader-epoch-checkpoint"
+    path.unlink() if content is None else path.write_text(content)
+    log = opened(harness, clean=clean, recovery_point=END if clean else 18)
+    assert log.leader_epoch_cache.entries == [(0, 0), (1, 6), (2, 12), (3, 18)]

@@ -1,0 +1,77 @@
+"""What a run of the broker leaves in a log directory, so that the next can tell whether each log is complete.
+
+Kafka's marker only says that the files need no recovery. The record of a clean stop names the broker epoch of the run
+that ended, so a directory that is restored from an earlier copy, or has since been used by another release, does not
+pass for current. The list of losses exists only while some log has yet to catch up.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Mapping
+from typing import NamedTuple
+
+from odradek.log.files.checkpoint import _read_checked, _write_checked, fsync_directory
+from odradek.log.files.handles import unlink_if_exists
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.checksum import crc32c
+from odradek.log.topic_partition import TopicPartition
+
+CLEAN_STOP_FILE = ".odradek_cleanshutdown"
+LOSSES_FILE = ".odradek_losses"
+
+
+class StoppedLog(NamedTuple):
+    end_offset: int
+    size: int
+    fingerprint: int
+    doubt: int
+    """The broker's own note: what was already in doubt stays so."""
+
+    def describes(self, log: PartitionLog) -> bool:
+        return (self.end_offset, self.size, self.fingerprint) == (log.log_end_offset, log.size, _fingerprint(log))
+
+
+def write_clean_stop(directory: str, broker_epoch: int, doubts: Mapping[PartitionLog, int]) -> None:
+    """For closed logs. Raises `OSError`."""
+    lines = [
+        " ".join(map(str, (*log.topic_partition, log.log_end_offset, log.size, _fingerprint(log), int(doubt))))
+        for log, doubt in doubts.items()
+    ]
+    _write_checked(os.path.join(directory, CLEAN_STOP_FILE), [str(broker_epoch), *lines])
+
+
+def read_clean_stop(directory: str, broker_epoch: int | None) -> dict[TopicPartition, StoppedLog]:
+    """Empty if the file is missing, unreadable or of another broker epoch."""
+    lines = _lines(directory, CLEAN_STOP_FILE)
+    if lines[:1] != [str(broker_epoch)]:
+        return {}
+    rows = (line.split() for line in lines[1:])
+    return {TopicPartition(topic, int(number)): StoppedLog(*map(int, rest)) for topic, number, *rest in rows}
+
+
+def write_losses(directory: str, lost: Collection[TopicPartition]) -> None:
+    """Raises `OSError`."""
+    path = os.path.join(directory, LOSSES_FILE)
+    if lost:
+        _write_checked(path, [f"{topic} {number}" for topic, number in sorted(lost)])
+    elif unlink_if_exists(path):
+        fsync_directory(directory)
+
+
+def read_losses(directory: str) -> set[TopicPartition]:
+    return {TopicPartition(topic, int(number)) for topic, number in map(str.split, _lines(directory, LOSSES_FILE))}
+
+
+def _lines(directory: str, name: str) -> list[str]:
+    try:
+        return _read_checked(os.path.join(directory, name)) or []
+    except OSError:
+        return []
+
+
+def _fingerprint(log: PartitionLog) -> int:
+    """Of what a restart keeps: it drops a last leader epoch without records."""
+    end = log.log_end_offset
+    epochs = [tuple(entry) for entry in log.leader_epoch_cache.entries if entry.start_offset < end]
+    return crc32c(repr((log.topic_id, log.log_start_offset, epochs)).encode())

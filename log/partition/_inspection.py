@@ -1,0 +1,53 @@
+"""What the segments say about a log, whatever its checkpoints do. Reads only batch headers, and few of them."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from itertools import pairwise
+
+from odradek.log.errors import CorruptRecordError
+from odradek.log.files.segments import LogSegments
+from odradek.log.partition.leader_epoch import EpochEntry
+from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET
+
+
+def stored_epoch(segments: LogSegments, offset: int) -> EpochEntry | None:
+    """The leader epoch and last offset of the batch that holds `offset`, or follows it in its segment.
+
+    None without such a batch, or if it is unreadable or has no epoch. Raises `OSError`.
+    """
+    segment = segments.floor(offset)
+    with suppress(CorruptRecordError):
+        if segment is not None and (batch := segment.translate_offset(offset)) is not None:
+            file = segment.records.open()
+            header = os.pread(file.fd, MAGIC_OFFSET + 1, batch.position)
+            epoch = int.from_bytes(header[LOG_OVERHEAD:MAGIC_OFFSET], signed=True)
+            if header[MAGIC_OFFSET] >= 2 and epoch >= 0:
+                return EpochEntry(epoch, batch.last_offset)
+    return None
+
+
+def gaps_between(segments: LogSegments, start: int) -> list[range]:
+    """The offsets from `start` on that lie between a segment's last batch and the next segment. Raises `OSError`.
+
+    Compaction leaves such gaps, and so does a segment that is missing or has lost its end.
+    """
+    gaps = []
+    for segment, following in pairwise(segments.from_floor(start) or list(segments)):
+        end = segment.base_offset
+        with suppress(CorruptRecordError):
+            end = segment.read_next_offset() if segment.size else end
+        if gap := range(max(start, end), following.base_offset):
+            gaps.append(gap)
+    return gaps
+
+
+def offset_before_segment(segments: LogSegments, offset: int) -> int | None:
+    """Where to cut a log so that the segment of `offset`, which may end in damage, goes whole; None for the first."""
+    segment = segments.floor(offset)
+    previous = None if segment is None else segments.floor(segment.base_offset - 1)
+    if segment is None or previous is None:
+        return None
+    batch = previous.translate_offset(segment.base_offset - 1)
+    return segment.base_offset - 1 if batch is None else batch.offset
