@@ -281,6 +281,8 @@ class Api:
 
     async def _formatted(self, call: Call, version: Version, fields: Json) -> Json:
         if form := call.query.get("format", "").lower():
+            if (form, version.schema.kind) == ("resolved", "AVRO"):
+                await _require_describe(call, rules.referenced_subjects(self._state, version.context, version.schema))
             fields["schema"] = await self._comparisons.formatted(version.context, version.schema, form)
         if call.query.get("referenceFormat", "").lower() == "qualified":
             for each in fields.get("references", ()):

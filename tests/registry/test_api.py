@@ -144,6 +144,15 @@ def test_reasons_do_not_describe_a_denied_reference(api, path):
     assert "salary" not in str(reply)
 
 
+@pytest.mark.parametrize("path", ["/subjects/own/versions/1", "/schemas/ids/2"])
+def test_a_denied_reference_is_not_written_out(api, path):
+    api.register("hidden", avro("Hidden", "salary"))
+    api.register("own", **referring("Own", "Hidden", "hidden"))
+    assert "salary" in api.get(f"{path}?format=resolved")["schema"]
+    api.user.denied = {"hidden"}
+    assert (api.call("GET", path).code, api.call("GET", f"{path}?format=resolved").code) == (200, 40301)
+
+
 def test_a_denied_alias_does_not_name_its_target(api):
     api.ok("PUT", "/config/alias", {"alias": "target"})
     api.user.denied = {"alias", "target"}
