@@ -352,6 +352,10 @@ class BrokerServer:
         """Where clients reach this broker; nothing before it serves them."""
         return self.broker_info.endpoints if self.state is BrokerState.RUNNING else ()
 
+    def _active_faults(self) -> list[str] | None:
+        """For the console. Only the brokers of development clusters have any."""
+        return None
+
     def bound_port(self, listener: str) -> int:
         return self.socket_server.bound_port(listener)
 

@@ -45,6 +45,7 @@ READERS: dict[str, Reader] = {
     "consumers": consumers.consumers,
     "partitions": topics.partitions,
     "sizes": topics.sizes,
+    "record-counts": topics._record_counts,
     "groups": groups.groups,
     "group": groups.group,
     "lags": groups.lags,

@@ -43,6 +43,8 @@ class Parts(Protocol):
 
     def client_endpoints(self) -> Sequence[EndPoint]: ...
 
+    def _active_faults(self) -> list[str] | None: ...
+
 
 def make_console(parts: Parts) -> Console:
     """The broker need not serve yet. Raises `ConfigError` for keys that make no sense."""
@@ -72,6 +74,7 @@ def make_console(parts: Parts) -> Console:
             "max_record_bytes": MAX_RECORD_BYTES,
             "authorizer": has_authorizer,
             "schema_registry": schemas is not None,
+            **({} if (faults := parts._active_faults()) is None else {"faults": faults}),
         }
 
     budget, producer = Budget(), RecordProducer(context.clock, context.chance, registry)

@@ -168,6 +168,8 @@ def _start(
         if registry_port is not None or (by_default and is_installed()):
             registry = stack.enter_context(contextlib.closing(_bind_registry(registry_port, port, ports, listeners)))
         consoles = [] if control else bind_consoles(ports, settings, FIRST_PORT if port else None)
+        if not control and settings.get("odradek.console.access", "").strip() != "any":
+            settings.setdefault("odradek.console.write", "true")
         plan = Plan(
             ports=ports,
             directory=data_dir or Path(temporary),

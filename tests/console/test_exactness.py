@@ -86,14 +86,14 @@ def turn(page, name):
 
 
 class TestDigits:
-    def test_json_is_indented_and_otherwise_unchanged(self, visit, cluster):
+    def test_json_is_indented_and_unescaped_and_otherwise_unchanged(self, visit, cluster):
         topic = cluster.create_topic()
         text = f'{{"id":{BIG},"id":1.10,"2":[1E+400,-0,{{}},[]],"s":"\\u0041 \\"{{,\\\\"}}'
         write(cluster, topic, [text.encode()])
         page = visit.open(f"/records?topic={topic}&record=0-0")
         assert page.locator(".detail pre").inner_text().splitlines() == [
             "{", f'  "id": {BIG},', '  "id": 1.10,', '  "2": [', "    1E+400,", "    -0,", "    {},", "    []", "  ],",
-            '  "s": "\\u0041 \\"{,\\\\"', "}",
+            '  "s": "A \\"{,\\\\"', "}",
         ]  # fmt: skip
 
     def test_message_pack_and_avro_from_a_schema_file(self, visit, cluster):

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from odradek.broker.console.api.groups import _lacks_a_lag
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import LATEST, ask_each, offsets
 from odradek.broker.console.api.topics import visible_topic
@@ -122,6 +123,8 @@ def _row(consumer: _Consumer, ends: dict[int, int]) -> dict[str, Any]:
     row = {"id": consumer.id, "state": consumer.state, "members": consumer.members}
     progress = consumer.progress
     if progress is not None:
+        row |= {"partial": True} if _lacks_a_lag(progress) else {}
         return row | {"share": True, "partitions": len(start_offsets(progress)), "lag": total_lag(progress)}
     lags = [max(0, ends[number] - offset) for number, offset in consumer.committed.items() if number in ends]
+    row |= {"partial": True} if len(lags) < len(consumer.committed) else {}
     return row | {"partitions": len(consumer.committed), "lag": sum(lags) if lags else None}

@@ -42,11 +42,13 @@ def lags(client: ClusterClient, question: Question) -> Any:
     shares = set(question.texts("share", LAGS_AT_ONCE))
     found: dict[str, list[int | None] | None] = dict.fromkeys(names)
     committed: dict[str, dict[TopicPartition, int]] = {}
+    partial = []
     for name in names:
         try:
             if name in shares:
                 progress = progress_of(client, name)
                 found[name] = [total_lag(progress) if progress else 0, len(progress)]
+                partial += [name] if _lacks_a_lag(progress) else []
             else:
                 committed[name] = committed_offsets(client, name)
         except AuthenticationFailed:
@@ -54,7 +56,12 @@ def lags(client: ClusterClient, question: Question) -> Any:
         except (CommandError, ConnectionFailed, ApiError):
             continue
     ends = _ends(client, {tp for each in committed.values() for tp in each})
-    return {"lags": found | {name: _lag(each, ends) for name, each in committed.items()}}
+    partial += [name for name, each in committed.items() if not each.keys() <= ends.keys()]
+    return {"lags": found | {name: _lag(each, ends) for name, each in committed.items()}, "partial": partial}
+
+
+def _lacks_a_lag(progress: GroupProgress) -> bool:
+    return any(each.lag is None for each in progress.values())
 
 
 def group(client: ClusterClient, question: Question) -> Any:

@@ -63,7 +63,24 @@ def sizes(client: ClusterClient, _question: Question) -> Any:
     by_topic: dict[str, int] = {}
     for tp, size in largest.items():
         by_topic[tp.topic] = by_topic.get(tp.topic, 0) + size
-    return {"topics": by_topic, "brokers": by_broker, "silent": silent}
+    partial = {tp.topic for tp in _all_partitions(client.metadata()) if tp not in largest}
+    return {"topics": by_topic, "partial": sorted(partial), "brokers": by_broker, "silent": silent}
+
+
+def _record_counts(client: ClusterClient, _question: Question) -> Any:
+    """The offsets that each topic holds. `partial` names the topics with a partition whose leader did not say."""
+    seen = client.metadata()
+    names = _all_partitions(seen)
+    first, end = (offsets(client, seen, names, mark) for mark in (EARLIEST, LATEST))
+    known = first.keys() & end.keys()
+    by_topic: dict[str, int] = {}
+    for tp in known:
+        by_topic[tp.topic] = by_topic.get(tp.topic, 0) + max(0, end[tp] - first[tp])
+    return {"topics": by_topic, "partial": sorted({tp.topic for tp in names if tp not in known})}
+
+
+def _all_partitions(seen: ClusterMetadata) -> list[TopicPartition]:
+    return [TopicPartition(name, number) for name, each in seen.topics.items() for number in each.partitions]
 
 
 def visible_topic(client: ClusterClient, name: str) -> tuple[ClusterMetadata, TopicMetadata]:

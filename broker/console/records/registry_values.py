@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from odradek.broker.console.records._budget import DECODED_BYTES
+from odradek.broker.console.records._shown_json import shows
 from odradek.broker.console.records.values import AUTO, Decoder, as_json
 from odradek.schemas._identity import Guid, Headers, framed, head, schema_header
 from odradek.schemas.framing import NOT_FRAMED, FrameError, is_framed, schema_id
@@ -96,7 +97,8 @@ class RegistryDecoder(Decoder):
         found = self._result(data)
         if found is None or isinstance(found, str):
             return super().contains(data, text)
-        return text in _text(found, self.framed(data))
+        whole = _text(found, self.framed(data))
+        return shows(whole, text) if len(whole) <= DECODED_BYTES else text in whole
 
     def json_text(self, data: bytes) -> str | None:
         found = self._result(data)

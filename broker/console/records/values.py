@@ -11,6 +11,7 @@ from typing import Any
 
 from odradek.broker.console.records._budget import DECODED_BYTES
 from odradek.broker.console.records._json_pieces import write_json
+from odradek.broker.console.records._shown_json import shows
 from odradek.broker.console.records.avro import AvroError, AvroSchema
 from odradek.broker.console.records.messagepack import MessagePackError, unpack
 from odradek.network.json_text import parse_json
@@ -64,7 +65,10 @@ class Decoder:
         if self.reads_bytes:
             with contextlib.suppress(ValueError, RecursionError):
                 return self._is_in_json(data, text)
-        return text.encode("utf-8", "replace") in data
+        if text.encode("utf-8", "replace") in data:
+            return True
+        may_be_json = self._form == JSON_TEXT or (self._form == AUTO and data[:1] in (b"{", b"["))
+        return may_be_json and len(data) <= DECODED_BYTES and shows(data.decode("utf-8", "replace"), text)
 
     def json_text(self, data: bytes) -> str | None:
         """The text in which a filter looks for a JSON field; None if it is too large to be turned into objects."""

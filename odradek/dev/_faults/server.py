@@ -44,6 +44,9 @@ class DevServer(BrokerServer):
         super().startup()
         Worker("supervisor-questions", self._answer, self.clock).start()  # runs until the process exits
 
+    def _active_faults(self) -> list[str]:
+        return [str(rule) for rule in self._rules.rules() if rule.is_active]
+
     def _with_gate(
         self, config: Any, serve: Callable[[Request], None], *arguments: Any, inline: InlineRule, **options: Any
     ) -> SocketServer:

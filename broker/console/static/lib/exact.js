@@ -20,7 +20,7 @@ export function integer(text) {
 }
 
 // The strings, punctuation, numbers and words of valid JSON, as they were written.
-function* tokens(text) {
+export function* tokens(text) {
   const token = /[^\s"{}[\]:,]+|\S/g;
   for (let found = token.exec(text); found; found = token.exec(text)) {
     if (found[0] === '"') {

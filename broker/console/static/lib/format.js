@@ -45,3 +45,6 @@ export const brokerName = (id) => (id < 0 ? NONE : `Broker ${id}`);
 export const rate = (value) => (value >= 10 || value === 0 ? count(Math.round(value)) : value.toFixed(1));
 
 export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
+
+// A total of which a part is unknown.
+export const atLeast = (text, isPartial) => (isPartial && text !== NONE ? `≥ ${text}` : text);

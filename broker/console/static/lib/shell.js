@@ -59,7 +59,8 @@ export function shell(session) {
   const rail = h("div", { class: "rail" }, brand(), h("nav", { "aria-label": "Views" }, links),
     h("div", { class: "rail-end" },
       h("div", { class: "row wide" }, h("span", null, `Served by broker ${session.broker}`), h("span", { class: "faint" }, session.version)),
-      session.write ? h("div", { class: "row wide" }, h("span", { class: "warn" }, "Write access enabled")) : null,
+      session.write ? h("div", { class: "row wide" }, h("span", { class: "warn" }, "Write access enabled"))
+        : h("div", { class: "row wide" }, h("span", { class: "faint read-only" }, "Read-only. To make changes, start the broker with odradek.console.write=true")),
       session.user ? h("div", { class: "row wide" }, h("span", { class: "clip", title: session.user }, session.user), h("button", { type: "button", onclick: logout }, "Log out")) : null,
       h("div", { class: "row" },
         h("button", { type: "button", class: "quiet wide", onclick: help, title: "Keyboard shortcuts (?)" }, "Shortcuts"),

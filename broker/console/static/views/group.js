@@ -3,7 +3,7 @@
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { largest, minus, total } from "../lib/exact.js";
-import { brokerName, count, NONE, plural } from "../lib/format.js";
+import { atLeast, brokerName, count, NONE, plural } from "../lib/format.js";
 import { topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { empty, head, Notices, stats } from "../lib/widgets.js";
@@ -111,6 +111,7 @@ export async function show({ page, life, args, facts }) {
     const rows = kind.rows(latest);
     const failed = rows.filter((row) => row.error);
     const known = rows.filter((row) => row.lag !== null);
+    const isPartial = Boolean(latest.left_out) || rows.some((row) => row.lag === null && row.offset !== null) || failed.length > 0;
     const worst = largest([0, ...known.map((row) => row.lag)]);
     const strategy = latest.strategy === "-" ? null : latest.strategy || null;
     replace(sub, groupState(latest.state));
@@ -119,8 +120,8 @@ export async function show({ page, life, args, facts }) {
       failed.length ? ["warn", `The lag leaves out ${plural(failed.length, "partition")}: ${failed[0].error}`] : null,
     ]);
     replace(numbers, stats([
-      ["Lag", known.length ? count(total(known.map((row) => row.lag))) : NONE, kind.lag],
-      ["Largest lag", known.length ? count(worst) : NONE, "one partition"],
+      ["Lag", known.length ? atLeast(count(total(known.map((row) => row.lag))), isPartial) : NONE, kind.lag],
+      ["Largest lag", known.length ? atLeast(count(worst), isPartial) : NONE, "one partition"],
       ["Members", count(latest.members.length), TYPES[latest.type]],
       ["Coordinator", brokerName(latest.coordinator), null, "text"],
       ["Assignor", strategy ?? NONE, strategy ? null : "no members", "text"],

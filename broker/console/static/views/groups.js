@@ -2,7 +2,7 @@
 
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
-import { count, plural } from "../lib/format.js";
+import { atLeast, count, plural } from "../lib/format.js";
 import { current, groupAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { choice, empty, filter, head, Notices, state } from "../lib/widgets.js";
@@ -27,7 +27,7 @@ export async function show({ page, main, life }) {
       { key: "type", label: "Type", width: "100px", phone: false },
       { key: "coordinator", label: "Coordinator", width: "104px", phone: false, num: true },
       { key: "partitions", label: "Partitions", width: "96px", phone: false, num: true, sort: false, cell: (row) => count(lags.get(row.id)?.value?.[1]) },
-      { key: "lag", label: "Lag", width: "100px", phoneWidth: "72px", num: true, sort: false, cell: (row) => count(lags.get(row.id)?.value?.[0]) },
+      { key: "lag", label: "Lag", width: "100px", phoneWidth: "72px", num: true, sort: false, cell: (row) => atLeast(count(lags.get(row.id)?.value?.[0]), lags.get(row.id)?.isPartial) },
     ],
     onShow: (rows) => askLags(rows),
     all: () => groups.length,
@@ -45,7 +45,7 @@ export async function show({ page, main, life }) {
     try {
       const share = rows.filter((row) => row.type === "share" && wanted.includes(row.id)).map((row) => row.id);
       const found = await get("lags", { groups: wanted.join("\n"), share: share.join("\n") }, life.signal);
-      for (const id of wanted) lags.set(id, { at: performance.now(), value: found.lags[id] });
+      for (const id of wanted) lags.set(id, { at: performance.now(), value: found.lags[id], isPartial: found.partial.includes(id) });
     } catch {
       for (const id of wanted) lags.set(id, { at: performance.now(), value: null });
     } finally {

@@ -1,6 +1,6 @@
 // The cluster at a glance: numbers, and a row for each broker.
 
-import { get } from "../lib/api.js";
+import { get, session } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { brokerName, bytes, count, NONE, plural } from "../lib/format.js";
 import { address } from "../lib/router.js";
@@ -32,11 +32,13 @@ export async function show({ page, life, facts }) {
   await life.every(4000, async () => {
     try {
       const seen = await get("overview", null, life.signal);
+      const faults = facts.faults ? (await session()).faults ?? [] : [];
       const away = seen.brokers.filter((broker) => !broker.alive).map((broker) => broker.id);
       notices.show([
         away.length ? ["bad", `${away.length === 1 ? "Broker" : "Brokers"} ${away.join(", ")} ${away.length === 1 ? "is" : "are"} offline. Leadership has moved to other brokers where an in-sync replica was available.`] : null,
         seen.controller < 0 ? ["bad", "The cluster has no controller at the moment."] : null,
         ...notices.waits(seen.waits),
+        ...faults.map((text) => ["warn", "An injected fault is active: ", text, ". To remove it, run ", "odradek dev faults clear"]),
       ]);
       sub.textContent = `Cluster ${seen.cluster_id}`;
       replace(numbers, stats([

@@ -1,11 +1,12 @@
 // One record, whole.
 
 import { h, replace } from "../lib/dom.js";
-import { indented } from "../lib/exact.js";
 import { bytes, count, plural, time } from "../lib/format.js";
+import { coloured, readable } from "../lib/json.js";
 import { note, say } from "../lib/widgets.js";
 
 const BLOCK_LINES = 200;
+const JSON_FORMS = ["json", "msgpack", "avro", "protobuf"];
 const OUTCOMES = {
   aborted: ["bad", "The transaction was aborted. Consumers with isolation.level=read_committed skip this record."],
   pending: ["warn", "This transaction, or an earlier one in the partition, is still open. Consumers with isolation.level=read_committed do not see this record yet."],
@@ -19,7 +20,7 @@ export function detail(aside, row, { load, close, resend }) {
       h("h2", null, `Offset ${count(record.offset)}`),
       h("div", { class: "tools" },
         resend ? h("button", { type: "button", class: "quiet", onclick: resend }, "Send again") : null,
-        h("button", { type: "button", class: "quiet", onclick: copyLink }, "Copy link"),
+        h("button", { type: "button", class: "quiet", onclick: () => copy(location.href, "Link copied.", "Copy the link from the address bar.") }, "Copy link"),
         h("button", { type: "button", class: "quiet icon", onclick: close, "aria-label": "Close" }, "✕")),
       h("div", { class: "muted" }, `Partition ${record.partition} · ${time(record.time)}`, record.transaction === "committed" ? " · committed transaction" : null)),
     OUTCOMES[record.transaction] ? note(...OUTCOMES[record.transaction]) : null,
@@ -36,10 +37,14 @@ export function detail(aside, row, { load, close, resend }) {
 
 function part(label, content) {
   if (content === null) return h("section", null, h("h3", null, label), h("p", { class: "faint" }, "null"));
+  const isJson = JSON_FORMS.includes(content.form) && !content.cut;
+  const text = isJson ? readable(content.text) : content.text;
+  const copier = h("button", { type: "button", class: "quiet", "aria-label": `Copy the ${label.toLowerCase()}`, onclick: () => copy(text, `${label} copied.`, "Select the text to copy it.") }, "Copy");
   return h("section", null,
-    h("div", { class: "detail-label" }, h("h3", null, label), h("span", { class: "faint" }, content.form, "schema_id" in content ? ` · schema ${content.schema_id}` : null, ` · ${bytes(content.size)}`)),
+    h("div", { class: "detail-label" }, h("h3", null, label), h("span", { class: "faint" }, content.form, "schema_id" in content ? ` · schema ${content.schema_id}` : null, ` · ${bytes(content.size)}`),
+      content.size && !content.cut ? copier : null),
     content.problem ? h("p", { class: "warn" }, content.problem) : null,
-    content.size === 0 ? h("p", { class: "faint" }, "empty") : h("pre", { class: "content", tabindex: "0" }, inBlocks(shown(content))),
+    content.size === 0 ? h("p", { class: "faint" }, "empty") : h("pre", { class: isJson ? "content json" : "content", tabindex: "0" }, (isJson && coloured(text)) || inBlocks(text)),
     content.cut ? h("p", { class: "faint" }, "Only the beginning is shown.") : null);
 }
 
@@ -51,8 +56,6 @@ function headers(record) {
       h("dt", { class: "mono" }, name), h("dd", { class: "mono" }, value === null ? "null" : `${value.text}${value.cut ? "…" : ""}`)])));
 }
 
-const shown = ({ form, text, cut }) => (["json", "msgpack", "avro", "protobuf"].includes(form) && !cut ? indented(text) : text);
-
 // The browser lays out only the blocks in sight; a megabyte in hex would otherwise freeze the page.
 export function inBlocks(text) {
   const lines = text.split(/(?<=\n)/);
@@ -60,11 +63,11 @@ export function inBlocks(text) {
   return Array.from({ length: Math.ceil(lines.length / BLOCK_LINES) }, (_, block) => h("span", { class: "lines" }, lines.slice(block * BLOCK_LINES, (block + 1) * BLOCK_LINES).join("")));
 }
 
-async function copyLink() {
+async function copy(text, done, otherwise) {
   try {
-    await navigator.clipboard.writeText(location.href);
-    say("Link copied.");
+    await navigator.clipboard.writeText(text);
+    say(done);
   } catch {
-    say("Copy the link from the address bar.");
+    say(otherwise);
   }
 }

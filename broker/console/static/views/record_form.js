@@ -46,7 +46,6 @@ export function form(life, { names, ask, hasRegistry }) {
   const more = h("details", { class: "more" }, h("summary", null, "Filters and formats"),
     h("div", { class: "fields" },
       h("label", null, "Key contains", text("key")),
-      h("label", null, "Value contains", text("text")),
       h("label", { class: "wide" }, "JSON field", text("field", { placeholder: "order.id = 42", title: "A path, optionally with =, !=, <, <=, >, >= or ~ (contains) and a value" })),
       h("label", null, "Header", text("header", { placeholder: "name=text", title: "name=text, or text in any name or value" })),
       h("label", null, "Decode keys as", select("keys", formatsOf("keys"), "auto")),
@@ -57,7 +56,8 @@ export function form(life, { names, ask, hasRegistry }) {
   const element = h("form", { class: "record-form" },
     h("div", { class: "fields first" },
       h("label", { class: "grow" }, "Topic", topic, list), h("label", null, "Partition", partition),
-      h("label", null, "Start", start), place, button),
+      h("label", null, "Start", start), place,
+      h("label", { class: "grow" }, "Value contains", text("text", { type: "search", placeholder: "Search" })), button),
     more);
   let partitions = new Map();
 

@@ -4,6 +4,7 @@ import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { integer } from "../lib/exact.js";
 import { count, plural, time } from "../lib/format.js";
+import { unescaped } from "../lib/json.js";
 import { idOf, Pager } from "../lib/pager.js";
 import { current, setParameters } from "../lib/router.js";
 import { Table } from "../lib/table.js";
@@ -249,5 +250,7 @@ function preview(part) {
   if (part === null) return h("span", { class: "faint" }, "null");
   if (part.size === 0) return h("span", { class: "faint" }, "empty");
   const text = part.form === "hex" ? part.text.split("\n", 1)[0].replace(/^\w+ {2}/, "") : part.text;
-  return h("span", { class: "mono" }, text.slice(0, 240).replace(/\s+/g, " "));
+  // A long value arrives cut, and so as text.
+  const isJson = part.form === "json" || (part.cut && /^[{[]/.test(text));
+  return h("span", { class: "mono" }, (isJson ? unescaped(text) : text).slice(0, 240).replace(/\s+/g, " "));
 }

@@ -3,7 +3,7 @@
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { largest, minus, total } from "../lib/exact.js";
-import { bytes, count, NONE, plural } from "../lib/format.js";
+import { atLeast, bytes, count, NONE, plural } from "../lib/format.js";
 import { address, current, topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { empty, head, leader, Notices, replicas, stats, tabs } from "../lib/widgets.js";
@@ -70,7 +70,7 @@ export async function show({ page, life, args, facts }) {
     }
     const { partitions } = latest;
     const known = partitions.filter((each) => each.first !== null && each.end !== null);
-    const sum = (of) => total(partitions.map((row) => of(row) ?? 0));
+    const sum = (of) => atLeast(bytes(total(partitions.map((row) => of(row) ?? 0))), partitions.some((row) => (of(row) ?? null) === null));
     const isSized = partitions.some((row) => row.copies.length);
     const isTiered = partitions.some((row) => "upload_lag" in row);
     const sized = partitions.filter((row) => (row.remote_size ?? null) !== null);
@@ -80,9 +80,9 @@ export async function show({ page, life, args, facts }) {
     replace(numbers, stats([
       ["Partitions", count(partitions.length), plural(Math.max(0, ...partitions.map((row) => row.replicas.length)), "replica") + " each"],
       ["Offsets held", known.length ? count(total(known.map((row) => minus(row.end, row.first)))) : NONE, known.length < partitions.length ? `of ${plural(known.length, "partition")}` : "from first to end"],
-      [isTiered ? "Local size" : "Size", isSized ? bytes(sum(sizeOf)) : NONE, isSized ? "of one replica" : "needs Describe on the cluster"],
-      isTiered && ["Remote size", sized.length ? bytes(sum((row) => row.remote_size)) : NONE, sized.length < partitions.length ? `of ${plural(sized.length, "partition")}` : "in the store"],
-      isTiered && ["Upload lag", bytes(sum((row) => row.upload_lag)), "in closed segments"],
+      [isTiered ? "Local size" : "Size", isSized ? sum(sizeOf) : NONE, isSized ? "of one replica" : "needs Describe on the cluster"],
+      isTiered && ["Remote size", sized.length ? sum((row) => row.remote_size) : NONE, sized.length < partitions.length ? `of ${plural(sized.length, "partition")}` : "in the store"],
+      isTiered && ["Upload lag", sum((row) => row.upload_lag), "in closed segments"],
       ["In sync", count(partitions.length - behind), behind ? `${count(behind)} under-replicated` : "all partitions", behind ? "warn" : null],
     ]));
     if (produce) produce.hidden = latest.internal;

@@ -2,7 +2,7 @@
 
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
-import { bytes, count, NONE, plural } from "../lib/format.js";
+import { atLeast, bytes, count, plural } from "../lib/format.js";
 import { current, setParameters, topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { choice, empty, filter, head, Notices, state, tabs } from "../lib/widgets.js";
@@ -10,12 +10,14 @@ import { choice, empty, filter, head, Notices, state, tabs } from "../lib/widget
 export const title = "Topics";
 export const TABS = [["topics", "Topics", "#/topics"], ["partitions", "Partitions", "#/partitions"]];
 const KINDS = [["", "All topics"], ["user", "Exclude internal"], ["trouble", "With problems"]];
+const RECORDS = "End offsets minus first offsets. Compacted records and transaction markers count too.";
 
 export async function show({ page, main, life, facts }) {
   main.className = "fixed";
   const notices = new Notices();
   let topics = [];
   let sizes = null;
+  let records = null;
   const table = new Table({
     label: "Topics", life, key: (row) => row.name, open: (row) => topicAddress(row.name),
     foot: (rows) => (rows.length === topics.length ? plural(topics.length, "topic") : `${count(rows.length)} of ${plural(topics.length, "topic")}`),
@@ -24,7 +26,8 @@ export async function show({ page, main, life, facts }) {
       { key: "state", label: "State", width: "minmax(112px, 1fr)", phoneWidth: "minmax(76px, 1.2fr)", value: trouble, cell: topicState },
       { key: "partitions", label: "Partitions", width: "96px", phoneWidth: "68px", num: true, cell: (row) => count(row.partitions) },
       { key: "factor", label: "Replicas", width: "90px", phone: false, num: true, cell: (row) => count(row.factor) },
-      { key: "size", label: "Size", width: "100px", phone: false, num: true, value: (row) => sizes?.[row.name] ?? null, cell: (row) => bytes(sizes?.[row.name]) },
+      { key: "records", label: "Records", width: "110px", phone: false, num: true, value: (row) => totalOf(records, row), cell: (row) => h("span", { title: RECORDS }, shown(records, row, count)) },
+      { key: "size", label: "Size", width: "100px", phone: false, num: true, value: (row) => totalOf(sizes, row), cell: (row) => shown(sizes, row, bytes) },
     ],
     all: () => topics.length,
     empty: h("div", null, empty("No topics yet", "Produce to a topic to create it, if auto-creation is enabled, or run:", h("code", null, "odradek topics create orders --partitions 3"))),
@@ -49,16 +52,16 @@ export async function show({ page, main, life, facts }) {
   }
 
   await life.every(5000, load);
-  life.every(20000, async () => {
-    try {
-      const found = await get("sizes", null, life.signal);
-      sizes = found.topics;
-      table.refresh();
-    } catch {
-      sizes = null;
-    }
-  });
+  const totals = async (question) => {
+    const found = await get(question, null, life.signal).catch(() => null);
+    return found && { topics: new Map(Object.entries(found.topics)), partial: new Set(found.partial) };
+  };
+  life.every(10000, async () => ((records = await totals("record-counts")), life.signal.aborted || table.refresh()));
+  life.every(20000, async () => ((sizes = await totals("sizes")), life.signal.aborted || table.refresh()));
 }
+
+const totalOf = (totals, row) => totals?.topics.get(row.name) ?? null;
+const shown = (totals, row, format) => atLeast(format(totalOf(totals, row)), totals?.partial.has(row.name));
 
 function chosen(topics) {
   const { parameters } = current();
