@@ -19,6 +19,9 @@ if TYPE_CHECKING:
 PACKAGES = frozenset({"broker", "controller", "log", "network", "spark_jobs", "timer"})
 
 MOVED = {
+    # Private, but pickles of `Record` and `SchemaRegistry` name them.
+    "_record": "_values",
+    "_schema_registry": "_values",
     "broker.__main__": "__main__",
     "broker.admin.cures": "client.cures",
     "broker.admin.group_offsets": "client.group_offsets",

@@ -6,6 +6,7 @@ import pickle
 import pytest
 
 from _odradek_aliases import PACKAGES
+from odradek import cluster
 from odradek.spark_jobs.package import build_zip
 from tests.installation.environments import Environment, write
 from tests.support.paths import ROOT
@@ -119,6 +120,11 @@ def test_a_pickle_that_names_a_top_level_package_needs_the_aliases(python):
     program = f"import pickle\ntry: print(pickle.loads({pickled}).__module__)\nexcept ImportError as e: print(e)"
     assert python("-c", program) == "odradek.timer.clock"
     assert python("-c", program, **OFF) == "No module named 'timer'"
+
+
+@pytest.mark.parametrize(("module", "name"), [("_record", "Record"), ("_schema_registry", "SchemaRegistry")])
+def test_a_pickle_of_a_public_class_finds_it_in_its_earlier_private_module(module, name):
+    assert pickle.loads(pickle.GLOBAL + f"odradek.{module}\n{name}\n".encode() + pickle.STOP) is getattr(cluster, name)
 
 
 @pytest.mark.system
