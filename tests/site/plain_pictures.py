@@ -18,6 +18,7 @@ def request() -> str:
     api = d.box(Box(820, 180, 160, 46, ("broker/api", "one file a request"), is_accent=True))
     log = d.box(Box(820, 285, 100, 36, ("log",)))
     waiting = d.box(Box(570, 250, 160, 46, ("purgatory", "until done or due")))
+    turns = d.box(Box(290, 285, 170, 46, ("broker/turns", "request groups"), is_accent=True))
     d.arrow(clients, acceptor, ("connect",))
     d.arrow(acceptor, processor)
     d.arrow(clients, processor, (), bend=-14)
@@ -29,6 +30,8 @@ def request() -> str:
     d.arrow(waiting, processor, ("answer later",), bend=10)
     d.arrow(api, processor, ("answer: gathered write, sendfile",))
     d.arrow(processor, clients, (), bend=-14)
+    d.arrow(processor, turns, ("most Produce, Fetch", "and OffsetCommit requests"))
+    d.arrow(turns, log, ("read, append",), at=0.15)
     return d.render()
 
 
