@@ -145,7 +145,7 @@ BOOTSTRAP = $$(eval "$$(sed -n 's/^\(PORT_[0-9]\)=\(.*\)/: $${\1:=\2}/p' docker/
 COMMA := ,
 wheelhouse: $(VENV)/.dev
 	rm -rf docker/wheelhouse && mkdir -p docker/wheelhouse
-	$(BIN)/python -m pip wheel --quiet --disable-pip-version-check --use-pep517 --wheel-dir docker/wheelhouse '.[security,oauth,zookeeper-sasl,s3,schemas$(subst ],,$(subst [,$(COMMA),$(EXTRAS)))]'
+	$(BIN)/python -m pip wheel --quiet --disable-pip-version-check --use-pep517 --wheel-dir docker/wheelhouse '.[security,oauth,regex,zookeeper-sasl,s3,schemas$(subst ],,$(subst [,$(COMMA),$(EXTRAS)))]'
 
 cluster-up: wheelhouse
 	$(CLUSTER) up -d --build

@@ -1,14 +1,19 @@
-"""Build hook: compiles the C record walk if that is possible, and otherwise leaves the wheel pure Python."""
+"""Build hook: compiles the C record walk if that is possible, and otherwise leaves the wheel pure Python.
+
+It also adds the `regex` extra to the dependencies where that has wheels: no environment marker can exclude musl.
+"""
 
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import shutil
 import subprocess
 import sys
 import sysconfig
 import tempfile
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +22,7 @@ from packaging.tags import platform_tags
 
 SOURCE = "log/records/_walk.c"
 MODULE = "log/records/_walk.abi3.so"
+_RE2_PLATFORMS = r"(manylinux_2_28|macosx_13_0)_(x86_64|aarch64|arm64)"
 
 
 def compile_walk(source: Path, target: Path) -> str | None:
@@ -37,8 +43,15 @@ def compile_walk(source: Path, target: Path) -> str | None:
     return f"{command[0]} exited with {done.returncode}\n{done.stderr}" if done.returncode else None
 
 
+def has_re2_wheel(platforms: Iterable[str], *, is_free_threaded: bool) -> bool:
+    """By the tags that this machine accepts, which include those of all earlier systems."""
+    return not is_free_threaded and any(re.fullmatch(_RE2_PLATFORMS, each) for each in platforms)
+
+
 class WalkHook(BuildHookInterface):  # type: ignore[type-arg]
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
+        if has_re2_wheel(platform_tags(), is_free_threaded=bool(sysconfig.get_config_var("Py_GIL_DISABLED"))):
+            build_data["dependencies"] += self.metadata.core.optional_dependencies["regex"]
         self._scratch = tempfile.TemporaryDirectory()
         built = Path(self._scratch.name, Path(MODULE).name)
         in_checkout = Path(self.root, MODULE)

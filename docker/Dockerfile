@@ -14,7 +14,7 @@ RUN set -- /wheelhouse/odradek-*.whl \
     && wheel="/tmp/$(basename "$1" | cut -d- -f1,2)-py3-none-any.whl" && cp "$1" "$wheel" \
     && python3 -m venv /opt/odradek \
     && /opt/odradek/bin/python -m pip install --no-cache-dir --disable-pip-version-check --find-links /wheelhouse ${PIP_ARGS} \
-        "$wheel[security,oauth,zookeeper-sasl$(echo "${EXTRAS}" | tr '[' , | tr -d ']')]" \
+        "$wheel[security,oauth,regex,zookeeper-sasl$(echo "${EXTRAS}" | tr '[' , | tr -d ']')]" \
     && /opt/odradek/bin/python -m pip uninstall --yes --quiet pip setuptools
 # The C module is compiled here if the wheel has none that this platform loads. The compiler stays in this stage.
 RUN cd /opt/odradek/lib/python3*/site-packages && python=/opt/odradek/bin/python \

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import socket
+import sys
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -28,3 +29,26 @@ def listen_on(host: str, port: int, listen: Callable[[socket.AddressFamily, Any]
             if error.errno not in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):
                 raise
     return listen(last[0], last[4])
+
+
+def create_server(family: socket.AddressFamily, address: Any, backlog: int | None = None) -> socket.socket:
+    """`socket.create_server` after `check_wildcard`."""
+    check_wildcard(address[1], family)
+    return socket.create_server(address, family=family, backlog=backlog)
+
+
+def check_wildcard(port: int, family: socket.AddressFamily) -> None:
+    """Raises `OSError` if another program has the port on every address.
+
+    Linux then refuses the port on each address. The BSDs and macOS allow it with `SO_REUSEADDR`, and give that
+    program's connections to the newcomer. The probe never listens.
+    """
+    if not port or sys.platform == "linux":
+        return
+    try:
+        with socket.socket(family) as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            probe.bind(("", port))
+    except OSError as error:
+        if error.errno == errno.EADDRINUSE:
+            raise OSError(error.errno, f"{error.strerror}: port {port} is held on the wildcard address") from None

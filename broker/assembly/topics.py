@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import os
+from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from odradek.broker.topics.topic_admin import TopicAdmin, _CreationRetries, validator
-from odradek.controller.zk.admin import AdminZkClient
+from odradek.controller.zk.admin import AdminZkClient, Assignment
+from odradek.controller.zk.client import ZkClient
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
 from odradek.timer.timer import SystemTimer
@@ -15,10 +19,29 @@ if TYPE_CHECKING:
     from odradek.broker.requests.context import BrokerContext
 
 
+class _LocalAdmin(AdminZkClient):
+    """Also refuses a topic that would share its directories with another, as on macOS's usual file system."""
+
+    def __init__(self, log_dirs: Sequence[str], zk: ZkClient, **options: Any) -> None:
+        super().__init__(zk, **options)
+        self._log_dirs, self._zk = log_dirs, zk
+
+    def validate_new_topic(self, topic: str, assignment: Assignment, config: Mapping[str, str]) -> None:
+        super().validate_new_topic(topic, assignment, config)
+        if any(os.path.exists(os.path.join(each, "META.PROPERTIES")) for each in self._log_dirs):
+            for other in self._zk.topic_names():
+                if other != topic and other.lower() == topic.lower():
+                    raise ApiError(
+                        ErrorCode.INVALID_TOPIC_EXCEPTION,
+                        f"Topic '{topic}' collides with existing topic '{other}': the file system ignores letter case.",
+                    )
+
+
 def make_zk_admin(context: BrokerContext) -> AdminZkClient:
     """The writer of topics and configs in ZooKeeper."""
     config = context.config
-    return AdminZkClient(
+    return _LocalAdmin(
+        config.log_dirs,
         context.zk,
         chance=context.chance,
         use_topic_ids=config.version.uses_topic_ids,

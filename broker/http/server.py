@@ -17,7 +17,7 @@ from http import HTTPStatus
 import h11
 
 from odradek.broker.http.messages import Handler, HttpRequest, HttpResponse, text_response
-from odradek.network.addresses import listen_on
+from odradek.network.addresses import create_server, listen_on
 from odradek.timer.clock import SystemClock
 from odradek.timer.news import News
 
@@ -86,7 +86,7 @@ class HttpServer:
         self._socket = listener or listen_on(
             self._host or "0.0.0.0",
             self._wanted_port,
-            lambda family, address: socket.create_server(address, family=family, backlog=_BACKLOG),
+            lambda family, address: create_server(family, address, _BACKLOG),
         )
         self._thread = threading.Thread(target=self._run, name="http", daemon=True)
         self._thread.start()

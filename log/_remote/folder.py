@@ -20,6 +20,7 @@ from pathlib import Path
 from odradek.log._remote.store import Conflict, NotFound, Stored, StoreError, is_name, names_of, names_of_prefix
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import write_fully
+from odradek.timer._disk import full_sync
 from odradek.timer.clock import Clock
 
 _OWN_FOLDER = ".odradek"
@@ -167,7 +168,7 @@ class FolderStore:
                 try:
                     os.ftruncate(fd, 0)
                     write_fully(fd, memoryview(data))
-                    os.fsync(fd)
+                    full_sync(fd)
                     yield path
                 finally:
                     if _is_named(fd, path):

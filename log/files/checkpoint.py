@@ -16,6 +16,7 @@ from odradek.log.files.handles import NamedFile, unlink_if_exists, write_fully
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
 from odradek.log.records.checksum import crc32c
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._disk import full_sync
 from odradek.timer.sharing import shared
 
 logger = logging.getLogger("log.management.loader")
@@ -49,7 +50,7 @@ def fsync_directory(path: str | os.PathLike[str]) -> None:
     """Makes the names in a directory durable. Raises OSError."""
     fd = open_with_spare(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        os.fsync(fd)
+        full_sync(fd)
     finally:
         os.close(fd)
 
@@ -69,7 +70,7 @@ def replace_file(
     try:
         write_fully(fd, data)
         if sync:
-            os.fsync(fd)
+            full_sync(fd)
     except BaseException:
         # A half-written temporary is of no use, and on a full disk its space is.
         with contextlib.suppress(OSError):

@@ -19,6 +19,7 @@ from odradek.log.files.handles import MovableFile, pwrite_fully, unlink_if_exist
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
 from odradek.log.records.batch import MAGIC_OFFSET, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
+from odradek.timer._disk import full_sync
 
 LOG_OVERHEAD = 12
 HEADER_TO_MAGIC = 17
@@ -135,7 +136,7 @@ class FileRecords(MovableFile):
         # Before the sync: an append beside it makes the file dirty again.
         self.dirty = False
         try:
-            os.fsync(file.fd)
+            full_sync(file.fd)
         except OSError:
             self.dirty = True
             raise

@@ -20,6 +20,7 @@ from typing import ClassVar
 from odradek.log.errors import CorruptIndexError, LogError
 from odradek.log.files.handles import MovableFile, pread_fully, pwrite_fully, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within, with_descriptor
+from odradek.timer._disk import full_sync
 
 WARM_BYTES = 8192
 
@@ -127,7 +128,7 @@ class IndexFile(MovableFile):
             fd = self._open(os.O_RDWR) if self._fd < 0 else with_descriptor(self._bound, self, lambda: os.dup(self._fd))
             token = self._dirty = object()
         try:
-            os.fsync(fd)
+            full_sync(fd)
         finally:
             os.close(fd)
         with self._lock:

@@ -12,6 +12,7 @@ from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import write_fully
 from odradek.log.files.names import CLEANED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, offset_file
+from odradek.timer._disk import full_sync
 
 MAX_RELATIVE_OFFSET = 0x7FFFFFFF
 _COPY_BYTES = 1 << 20
@@ -58,6 +59,6 @@ def copy_range(source: FileRecords, start: int, end: int, path: str) -> None:
             data = os.pread(file.fd, min(_COPY_BYTES, end - position), position)
             write_fully(fd, data)
             position += len(data)
-        os.fsync(fd)
+        full_sync(fd)
     finally:
         os.close(fd)

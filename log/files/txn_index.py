@@ -17,6 +17,7 @@ from odradek.log.errors import CorruptIndexError, InconsistentMetadataError
 from odradek.log.files.file_range import OpenFile
 from odradek.log.files.handles import MovableFile, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
+from odradek.timer._disk import full_sync
 
 ENTRY = struct.Struct(">hqqqq")
 ENTRY_SIZE = ENTRY.size
@@ -137,7 +138,7 @@ class TransactionIndex(MovableFile):
                 return
             file = self._open(os.O_RDWR)
             token = self._dirty = object()
-        os.fsync(file.fd)
+        full_sync(file.fd)
         with self._lock:
             if self._dirty is token:
                 self._dirty = False

@@ -17,6 +17,7 @@ from odradek.log.files.checkpoint import (
 )
 from odradek.log.files.handles import unlink_if_exists
 from odradek.log.files.names import CLEAN_SHUTDOWN_FILE, LOCK_FILE
+from odradek.timer._disk import full_sync
 
 logger = logging.getLogger("log.management.log_dir")
 
@@ -96,7 +97,7 @@ class LogDir:
         fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
         try:
             os.write(fd, json.dumps({"version": 0, "brokerEpoch": -1}, separators=(",", ":")).encode())
-            os.fsync(fd)
+            full_sync(fd)
         finally:
             os.close(fd)
         fsync_directory(self.path)

@@ -374,6 +374,8 @@ class LogManager:
         name = renamed_dir_name(tp, DirectoryKind.FUTURE, self.env.chance) if is_future else current_dir_name(tp)
         failure: Exception | None = None
         for parent in candidates:
+            if os.path.lexists(os.path.join(parent, name)) and name not in os.listdir(parent):
+                raise StorageError(f"cannot create a log for {tp}: {parent} has its directory in another letter case")
             try:
                 log = open_log(
                     os.path.join(parent, name),

@@ -17,6 +17,7 @@ from odradek.log.files.names import offset_in
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
 from odradek.log.producers.producer_entry import BatchMetadata, ProducerStateEntry
 from odradek.log.records.checksum import crc32c
+from odradek.timer._disk import full_sync
 
 SNAPSHOT_SUFFIX = ".snapshot"
 VERSION = 1
@@ -92,7 +93,7 @@ def write_snapshot(path: str | os.PathLike[str], entries: Iterable[ProducerState
     try:
         write_fully(fd, data)
         if sync:
-            os.fsync(fd)
+            full_sync(fd)
     finally:
         os.close(fd)
 

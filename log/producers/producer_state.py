@@ -36,6 +36,7 @@ from odradek.log.producers.unstable_transactions import UnstableTransactions
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._disk import full_sync
 from odradek.timer.clock import Clock
 
 __all__ = [
@@ -372,7 +373,7 @@ class ProducerStateManager:
         with contextlib.suppress(FileNotFoundError):
             fd = open_with_spare(self.snapshot_path(offset), os.O_RDONLY)
             try:
-                os.fsync(fd)
+                full_sync(fd)
             finally:
                 os.close(fd)
 

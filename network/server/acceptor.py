@@ -13,7 +13,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from odradek.network.addresses import listen_on
+from odradek.network.addresses import check_wildcard, listen_on
 from odradek.network.server.connection_budget import CONTENDED_PROVISIONAL_MS, ConnectionBudget
 from odradek.network.server.connection_quotas import ConnectionQuotas, ConnectionRateExceeded, TooManyConnections
 from odradek.network.server.wake_up import WakeUp
@@ -57,6 +57,7 @@ def _listen(
         if receive_buffer_bytes != _UNSET:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer_bytes)
         try:
+            check_wildcard(listener.port, family)
             sock.bind(address)
         except OSError as error:
             where = f"{host or '*'}:{listener.port}"

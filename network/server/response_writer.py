@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import select
+import socket
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -29,7 +30,7 @@ logger = logging.getLogger("network.server.response_writer")
 _WARM_CHUNK = 256 << 10
 _SHORT = 1024
 _AWAITS_RESPONSE: Final = mute.MUTED_AND_RESPONSE_PENDING
-_HUNG_UP = getattr(select, "POLLRDHUP", select.POLLHUP)
+_HUNG_UP = getattr(select, "POLLRDHUP", None)
 
 
 def _after_response(state: int) -> int:
@@ -321,10 +322,19 @@ class ResponseWriter:
 
 def _has_hung_up(fd: int) -> bool:
     """Whether the peer has closed the connection, or at least its half of it, whatever bytes still wait before that.
-    Where the system does not tell (other than Linux) only of a broken connection."""
-    poll = select.poll()
-    poll.register(fd, _HUNG_UP)
-    return bool(poll.poll(0))
+    Other systems than Linux tell only when no bytes wait."""
+    if _HUNG_UP is not None:
+        poll = select.poll()
+        poll.register(fd, _HUNG_UP)
+        return bool(poll.poll(0))
+    try:
+        borrowed = socket.socket(fileno=fd)
+        try:
+            return not borrowed.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT)
+        finally:
+            borrowed.detach()
+    except OSError as error:
+        return not isinstance(error, BlockingIOError | TimeoutError)
 
 
 def _read_through(fd: int, position: int, size: int) -> None:

@@ -19,7 +19,7 @@ from odradek.cli.server import LOG_LEVELS
 from odradek.client.errors import CommandError, MissingPrerequisiteError
 from odradek.dev._registry import NEEDS_EXTRA, READY, is_installed
 from odradek.network._hosts import host_name
-from odradek.network.addresses import listen_on
+from odradek.network.addresses import create_server, listen_on
 from odradek.network.client._mechanisms import client_mechanism
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.librdkafka_keys import overlay, with_java_keys
@@ -129,7 +129,7 @@ def command(
 def _listener(host: str, port: int) -> socket.socket:
     """Connections wait in its backlog while the topic is loaded."""
     try:
-        return listen_on(host, port, lambda family, address: socket.create_server(address, family=family))
+        return listen_on(host, port, create_server)
     except (OSError, UnicodeError) as error:
         raise CommandError(f"cannot listen on {host}:{port}: {getattr(error, 'strerror', error)}") from None
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import select
+import selectors
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -199,10 +199,10 @@ class Fetcher(Generic[T]):
         if not waiting:
             pause(self._clock, min(timeout_ms, self._client.retry_backoff_ms) if self.positions else timeout_ms)
             return []
-        poller = select.poll()
-        for descriptor in waiting:
-            poller.register(descriptor, select.POLLIN)
-        ready = dict(poller.poll(timeout_ms))
+        with getattr(selectors, "PollSelector", selectors.DefaultSelector)() as selector:  # poll needs no descriptor
+            for descriptor in waiting:
+                selector.register(descriptor, selectors.EVENT_READ)
+            ready = {key.fd for key, _ in selector.select(timeout_ms / 1000)}
         found: list[T] = []
         oldest_ns = self._clock.monotonic_ns() - (self._settings.wait_ms + self._request_timeout_ms) * 1_000_000
         for descriptor, route in waiting.items():

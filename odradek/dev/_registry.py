@@ -25,6 +25,7 @@ from odradek.dev.private_files import write_private
 from odradek.dev.processes import ODRADEK, ManagedProcess
 from odradek.dev.restarts import Restarts
 from odradek.log.files.properties_text import format_properties
+from odradek.network.addresses import create_server
 from odradek.timer.clock import Clock
 
 if TYPE_CHECKING:
@@ -82,7 +83,7 @@ class RegistrySockets:
 
 def _listen(host: str, port: int) -> socket.socket:
     try:
-        return socket.create_server((host, port), backlog=_BACKLOG)
+        return create_server(socket.AF_INET, (host, port), _BACKLOG)
     except OSError:
         return socket.create_server((host, 0), backlog=_BACKLOG)
 

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from odradek.client.errors import CommandError
 from odradek.dev.cluster import HOST
-from odradek.network.addresses import listen_on
+from odradek.network.addresses import create_server, listen_on
 
 FIRST_PORT = 8080
 
@@ -29,7 +29,7 @@ def bind_consoles(
 
 def _bind(host: str, port: int) -> socket.socket:
     try:
-        return listen_on(host, port, lambda family, address: socket.create_server(address, family=family))
+        return listen_on(host, port, create_server)
     except (OSError, UnicodeError) as error:
         if port:
             return _bind(host, 0)

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from odradek.client.errors import CommandError
 from odradek.dev.parent import tie
+from odradek.network.addresses import check_wildcard
 from odradek.timer.chance import SystemChance
 from odradek.timer.plurals import counted
 
@@ -135,6 +136,7 @@ def _is_free(host: str, port: int) -> bool:
     with socket.socket() as listener:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
+            check_wildcard(port, socket.AF_INET)
             listener.bind((host, port))
         except OSError:
             return False

@@ -1,7 +1,7 @@
 """Waiting for a state in tests, with one generous deadline."""
 
 import contextlib
-import select
+import selectors
 import time
 
 TIMEOUT_S = 150
@@ -25,6 +25,6 @@ def eventually(condition, what="the condition", timeout_s=TIMEOUT_S, *, ignoring
 
 def is_readable(source, timeout_s=0):
     """Unlike `select.select`, this works with descriptors above 1023, which a long test run reaches."""
-    poller = select.poll()
-    poller.register(source, select.POLLIN)
-    return bool(poller.poll(timeout_s * 1000))
+    with getattr(selectors, "PollSelector", selectors.DefaultSelector)() as selector:
+        selector.register(source, selectors.EVENT_READ)
+        return bool(selector.select(timeout_s))

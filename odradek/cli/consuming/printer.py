@@ -103,9 +103,10 @@ class Printer:
 
 
 def _watched_pipe(out: BinaryIO) -> select.poll | None:
-    """Reports a pipe whose reader has exited, also while there is nothing to write."""
+    """Reports a pipe whose reader has exited, also while there is nothing to write. Without `poll`, only a write
+    finds that out."""
     try:
-        if not stat.S_ISFIFO(os.fstat(out.fileno()).st_mode):
+        if not hasattr(select, "poll") or not stat.S_ISFIFO(os.fstat(out.fileno()).st_mode):
             return None
     except (OSError, ValueError):  # a stream in memory
         return None

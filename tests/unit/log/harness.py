@@ -22,6 +22,7 @@ from odradek.timer.chance import SeededChance
 from odradek.timer.clock import ManualClock
 from odradek.timer.scheduler import ManualScheduler
 from tests.support.batches import build_batch
+from tests.support.platforms import path_of
 
 TP = TopicPartition("topic", 0)
 SMALL = LogConfig(segment_bytes=1000, index_interval_bytes=200, segment_index_bytes=1200)
@@ -118,7 +119,7 @@ def syncs(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     really = os.fsync
 
     def noted(fd: int) -> None:
-        synced.append(Path(f"/proc/self/fd/{fd}").readlink().name)
+        synced.append(path_of(fd).name)
         really(fd)
 
     monkeypatch.setattr(os, "fsync", noted)

@@ -17,6 +17,7 @@ from odradek.log.partition.leader_epoch import leader_epoch_checkpoint
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.retention import delete_old_segments
 from odradek.log.partition.truncation import truncate_fully_and_start_at, truncate_to
+from tests.support.platforms import path_of
 from tests.unit.log.harness import Harness, append, segment_bases, syncs
 
 
@@ -60,7 +61,7 @@ def watch_syncs(monkeypatch, log):
     before(
         monkeypatch,
         "fsync",
-        lambda fd: seen.append((Path(f"/proc/self/fd/{fd}").readlink().name, are_free(*loop_locks(log)))),
+        lambda fd: seen.append((path_of(fd).name, are_free(*loop_locks(log)))),
     )
     return seen
 

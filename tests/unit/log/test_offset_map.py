@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.log.cleaner.offset_map import OffsetMap
+from tests.support.platforms import linux_only
 
 
 @given(st.lists(st.binary(max_size=3), max_size=60))
@@ -22,6 +23,7 @@ def test_offset_map_is_a_map(keys: list[bytes]) -> None:
         assert offsets.get(key) == model.get(key, -1)
 
 
+@linux_only("reads the resident memory from /proc")
 def test_few_keys_take_little_of_the_memory_that_a_map_may_have() -> None:
     def resident_kb() -> int:
         status = Path("/proc/self/status").read_text()

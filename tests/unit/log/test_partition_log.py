@@ -27,6 +27,7 @@ from odradek.log.partition.truncation import truncate_fully_and_start_at, trunca
 from odradek.log.producers.producer_entry import VerificationGuard
 from odradek.log.records.record import ControlType, EndTxnMarker, build_end_txn_marker
 from odradek.log.records.validation import AppendOrigin
+from tests.support.platforms import path_of
 from tests.unit.log.harness import Harness, append, batch, contents, segment_bases
 
 
@@ -510,7 +511,7 @@ def test_only_what_was_written_is_synced(harness: Harness, log: PartitionLog, mo
     fsync = os.fsync
 
     def watched(fd: int) -> None:
-        synced.append(os.path.basename(os.readlink(f"/proc/self/fd/{fd}")))
+        synced.append(path_of(fd).name)
         fsync(fd)
 
     monkeypatch.setattr("os.fsync", watched)

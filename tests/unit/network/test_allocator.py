@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from tests.support.paths import ROOT
+from tests.support.platforms import linux_only
 
 PROGRAM = """
 import resource
@@ -54,6 +55,7 @@ for _ in range(3):
 """
 
 
+@linux_only("glibc's allocator")
 def test_holes_are_returned_when_the_process_is_quiet_and_not_before() -> None:
     done = subprocess.run([sys.executable, "-c", HOLES], cwd=ROOT, capture_output=True, text=True, timeout=60)
     kept, *pages = done.stdout.split()

@@ -18,6 +18,7 @@ from odradek.broker.http.messages import HttpRequest
 from odradek.broker.http.series import Series, series_of
 from odradek.broker.metrics import Metric, MetricName, MetricsRegistry
 from tests.support.paths import ROOT
+from tests.support.platforms import linux_only
 
 ASKED = HttpRequest("/metrics", {}, {})
 
@@ -76,6 +77,7 @@ def test_a_family_is_described_once_and_stands_together() -> None:
     assert text.count("# TYPE kafka_log_log_size ") == 1
 
 
+@linux_only("the process metrics come from /proc")
 def test_the_process_and_its_collector_are_shown() -> None:
     text = page(Exposition(MetricsRegistry()))
     assert value(text, "process_resident_memory_bytes") > 1_000_000
@@ -99,6 +101,7 @@ print(*counts, open_files(Path("/proc/self/task")), len(os.listdir("/proc/self/t
 """
 
 
+@linux_only("the process metrics come from /proc")
 def test_open_files_are_counted_by_either_way() -> None:
     """In a process of its own: here threads of other tests open and close files meanwhile. A directory of a file system
     whose directories have no size is one of an older kernel."""

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from odradek.log.records.record import ControlType
+from tests.support.platforms import path_of
 from tests.unit.log.harness import Harness, append, end_transaction
 
 INDEXES = (".index", ".timeindex", ".txnindex")
@@ -31,7 +32,7 @@ def states_during_start(harness, paths, monkeypatch):
     states = set()
 
     def sync(fd):
-        synced = Path(f"/proc/self/fd/{fd}").readlink()
+        synced = path_of(fd)
         for path in paths:
             if synced == path:
                 possible[path] &= {None, read(path)}

@@ -209,3 +209,14 @@ def test_move_between_directories(tmp_path: Path) -> None:
     assert again is not None
     assert again.parent_dir == str(y)
     assert contents(again)[-1] == (30, b"more")
+
+
+def test_a_directory_in_another_letter_case_is_not_shared(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    manager = Broker(tmp_path).start()
+    new(manager, A0)
+    lexists = os.path.lexists
+    monkeypatch.setattr(os.path, "lexists", lambda path: lexists(tmp_path / os.path.basename(path).lower()))
+    with pytest.raises(StorageError, match="another letter case"):
+        new(manager, TopicPartition(A0.topic.upper(), 0))
+    assert not manager.offline_log_dirs
+    manager.shutdown()

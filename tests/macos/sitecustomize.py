@@ -1,0 +1,75 @@
+"""Imitates macOS in every Python process that has this folder on `PYTHONPATH`.
+
+It hides `/proc` and the calls that macOS lacks, and adds two that it has. Only this repository's code is told that the
+platform is "darwin", because the standard library and the installed wheels remain those of Linux.
+"""
+
+import errno
+import fcntl
+import os
+import select
+import socket
+import sys
+
+del select.epoll, select.POLLRDHUP
+import selectors  # noqa: E402, F401 (its poll selector stands for kqueue)
+
+del select.poll
+_ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+_HIDDEN = {
+    os: "memfd_create posix_fadvise posix_fallocate fdatasync eventfd pidfd_open pipe2 splice copy_file_range "
+    "sched_getaffinity sched_setaffinity RWF_NOWAIT O_DIRECT O_PATH",
+    socket: "MSG_MORE MSG_CMSG_CLOEXEC TCP_CORK TCP_QUICKACK TCP_KEEPIDLE TCP_USER_TIMEOUT SO_PEERCRED",
+}
+for _module, _names in _HIDDEN.items():
+    for _name in _names.split():
+        vars(_module).pop(_name, None)
+    _module.__all__ = [each for each in _module.__all__ if each in vars(_module)]
+
+_readlink, _fcntl = os.readlink, fcntl.fcntl
+fcntl.F_GETPATH, fcntl.F_FULLFSYNC = 50, 51
+
+
+def _darwin_fcntl(fd, command, argument=0):
+    if command == fcntl.F_GETPATH:
+        return os.fsencode(_readlink(f"/proc/self/fd/{fd}")).ljust(len(argument), b"\0")
+    return 0 if command == fcntl.F_FULLFSYNC else _fcntl(fd, command, argument)
+
+
+def _hide_proc(path):
+    if isinstance(path, str | os.PathLike) and f"{path}/".startswith("/proc/"):
+        raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), str(path))
+
+
+def _without_proc(function):
+    def call(path, *arguments, **options):
+        _hide_proc(path)
+        return function(path, *arguments, **options)
+
+    for able in (os.supports_fd, os.supports_dir_fd, os.supports_follow_symlinks):
+        if function in able:
+            able.add(call)
+    return call
+
+
+def _audit(event, arguments):
+    if event in ("open", "os.listdir", "os.scandir"):
+        _hide_proc(arguments[0])
+
+
+class _System(type(sys)):
+    @property
+    def platform(self):
+        caller = sys._getframe(1).f_code.co_filename
+        is_ours = caller.startswith(_ROOT) and "site-packages" not in caller
+        return "darwin" if is_ours and vars(sys)["platform"] == "linux" else vars(sys)["platform"]
+
+    @platform.setter
+    def platform(self, name):
+        vars(sys)["platform"] = name
+
+
+fcntl.fcntl = _darwin_fcntl
+os.stat, os.readlink = _without_proc(os.stat), _without_proc(os.readlink)
+sys.addaudithook(_audit)
+sys.__class__ = _System
