@@ -11,7 +11,6 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from random import Random
 
-from odradek.controller.zk import paths
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
 from tests.simulation.real.brokers import Cluster, SimBroker
@@ -21,6 +20,8 @@ from tests.simulation.real.znodes import Znodes, partition_of
 
 LOSS = "loss"
 STEP_MS = 12_000
+PASSING = "passing-"
+"""The topics that the operator creates and deletes throughout."""
 OFFSET_CHECKPOINTS = (
     "replication-offset-checkpoint",
     "recovery-point-offset-checkpoint",
@@ -195,7 +196,7 @@ class Losses:
             self._stop(victim)
         disk = cluster.disk.copy(victim.directory)
         for log_dir, name in list(_partitions(disk)):
-            if name.startswith("passing-"):
+            if name.startswith(PASSING):
                 del log_dir.names[name]
         if not victim.up:
             victim.start()
@@ -231,19 +232,14 @@ class Losses:
         broker.kill()
 
     def _await_leaders(self, victim: SimBroker, others: list[SimBroker]) -> None:
-        """The good replicas suffice, if they stopped cleanly."""
+        """The good replicas suffice, if they stopped cleanly. A topic created meanwhile never had them in sync."""
         were_clean = all(each.stopped for each in others)
         for other in others:
             other.start()
 
         def leaderless() -> list[str]:
             states = self._znodes.states.items()
-            deleted = {path.rpartition("/")[2] for path in self._cluster.zookeeper.nodes if paths.DELETE_TOPICS in path}
-            return [
-                path
-                for path, state in states
-                if state.leader in (-1, victim.id) and partition_of(path)[0] not in deleted
-            ]
+            return [path for path, state in states if state.leader in (-1, victim.id) and PASSING not in path]
 
         if not self._cluster.runtime.poll(lambda: not leaderless(), 2 * STEP_MS) and were_clean:
             raise InvariantBroken(Invariant.GOOD_REPLICAS_LEAD, f"without {victim.host}: {leaderless()}")
