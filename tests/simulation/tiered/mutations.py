@@ -91,6 +91,8 @@ def a_deposed_leader_claims_the_manifest_again(patch: Patch) -> None:
 
 @MUTATIONS.add(Invariant.MANIFEST_OBJECTS)
 def a_sweep_takes_the_objects_of_later_leaders(patch: Patch) -> None:
+    """The deposed leaders here cannot reach ZooKeeper, and would delete nothing for that reason alone."""
+    patch.setattr(task.LeaderTask, "_is_current", lambda self, config: True)
     unlisted = task.unlisted
     patch.setattr(
         task,
