@@ -172,6 +172,7 @@ class RequestBatch:
             standing.fallback = ballot.fallback(is_forced=True)
             if standing.fallback in ballot.reports:
                 standing.fallback_end_offset = ballot.reports[standing.fallback].end_offset
+                standing.fallback_missing = ballot._missing(standing.fallback)
         return tags_of(standing)
 
     # -- sending -------------------------------------------------------------------------------------------------------

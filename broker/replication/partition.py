@@ -383,11 +383,8 @@ class Partition:
             log.flush()
         return info
 
-    def truncate_to(self, offset: int, *, is_future: bool = False) -> None:
-        """Cut the log, and with it a future log; or only the future log."""
-        self._truncate(offset, is_future=is_future)
-
-    def _truncate(self, offset: int, *, is_future: bool = False, salvages: bool = False) -> None:
+    def truncate_to(self, offset: int, *, is_future: bool = False, salvages: bool = False) -> None:
+        """Cut the log, and with it a future log; or only the future log. See `LogManager.truncate_to`."""
         with self.lock:
             self.truncations += 1
             if not is_future:
@@ -396,11 +393,8 @@ class Partition:
                 with self._future_log_errors(is_future):
                     self.environment.log_manager.truncate_to({self.topic_partition: offset}, is_future=True)
 
-    def truncate_fully_and_start_at(self, offset: int, *, is_future: bool = False) -> None:
+    def truncate_fully_and_start_at(self, offset: int, *, is_future: bool = False, salvages: bool = False) -> None:
         """Empty the log, and with it a future log; or only the future log."""
-        self._start_over(offset, is_future=is_future)
-
-    def _start_over(self, offset: int, *, is_future: bool = False, salvages: bool = False) -> None:
         manager, tp = self.environment.log_manager, self.topic_partition
         with self.lock:
             self.truncations += 1

@@ -100,6 +100,8 @@ class Standing(Message, flexible=0):
     fallback: int = int32(default=-1)
     """The replica that an unclean election would choose."""
     fallback_end_offset: int = int64(default=-1)
+    fallback_missing: int = int64()
+    """The number of offsets before that end which its log lacks for no recorded reason."""
 
 
 def tags_of(message: Message) -> dict[int, bytes]:

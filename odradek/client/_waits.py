@@ -63,11 +63,15 @@ def _way_out(tp: TopicPartition, standing: Standing) -> str:
     if standing.fallback < 0:
         return ""
     end = standing.fallback_end_offset
-    log = "is of unknown length" if end < 0 else f"ends at offset {end}"
+    log, given_up = "is of unknown length" if end < 0 else f"ends at offset {end}", "Later records"
+    if end == 0:
+        log, given_up = "is empty", "All records"
+    elif standing.fallback_missing:
+        log, given_up = f"{log} and lacks {counted(standing.fallback_missing, 'earlier offset')}", "Records"
     command = f"odradek elect-leaders --type unclean --topic {tp.topic} --partition {tp.partition}"
     return (
         f" Start the awaited brokers, or end the wait with `{command}`. That elects broker {standing.fallback}, whose "
-        f"log {log}. Later records that only the awaited brokers have are given up, and set aside in .salvaged files "
+        f"log {log}. {given_up} that only the awaited brokers have are given up, and set aside in .salvaged files "
         "when those return."
     )
 

@@ -3,6 +3,7 @@
 | the leader                                                        | the follower                                  |
 |-------------------------------------------------------------------|-----------------------------------------------|
 | lacks records above the follower's high watermark                 | truncates                                     |
+| the same, but may itself have lost committed records              | sets them aside, and truncates                |
 | lacks committed records, and another replica can still take over  | keeps them, stops fetching and reports        |
 | lacks committed records, and that is final                        | sets them aside, truncates and reports        |
 | starts after the follower's end, by retention or DeleteRecords    | starts over                                   |
@@ -27,6 +28,7 @@ from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
 from odradek.log.partition._inspection import offset_before_segment
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.network.protocol._replica_tags import Doubt
 from odradek.network.protocol.errors import ApiError
 
 logger = logging.getLogger("broker.replication.follower.fetcher")
@@ -50,9 +52,7 @@ class FollowerCuts:
         """Cut the log at `offset`; False if it keeps its records and waits for another leader."""
         tp, high_watermark = partition.topic_partition, log.high_watermark
         if max(offset, log.log_start_offset) >= high_watermark:
-            if offset < log.log_end_offset:
-                logger.info("%s: truncating from %d to %d", tp, log.log_end_offset, offset)
-            partition.truncate_to(offset)
+            self._cut_above_high_watermark(partition, log, offset)
             return True
         if self._disputes(partition, log, offset, leader_high_watermark):
             return False
@@ -62,9 +62,28 @@ class FollowerCuts:
             tp, offset, high_watermark, partition.leader_id, log.directory,
         )  # fmt: skip
         self._lose(partition)
-        self.on_set_aside(high_watermark - max(offset, log.log_start_offset))
-        partition._truncate(offset, salvages=True)
+        self.on_set_aside(log.log_end_offset - max(offset, log.log_start_offset))
+        partition.truncate_to(offset, salvages=True)
         return True
+
+    def _cut_above_high_watermark(self, partition: Partition, log: PartitionLog, offset: int) -> None:
+        """A high watermark lags, after a crash by seconds. Only a complete leader shows that nothing was committed."""
+        tp, end, own = partition.topic_partition, log.log_end_offset, partition._completeness
+        count = end - max(offset, log.log_start_offset)
+        is_unclean = own.guidance.unclean_epoch > (log.leader_epoch_cache.epoch_at(offset) or 0)
+        is_proven = own.guidance.is_guarded and log.config.min_insync_replicas > 1
+        salvages = count > 0 and (is_unclean or (own.doubt is not Doubt.NONE and not is_proven))
+        if salvages:
+            logger.warning(
+                "%s: truncating from %d to %d; these records may have been committed, so they are set aside in "
+                ".salvaged files in %s",
+                tp, end, offset, log.directory,
+            )  # fmt: skip
+            if is_unclean:
+                self.on_set_aside(count)
+        elif offset < end:
+            logger.info("%s: truncating from %d to %d", tp, end, offset)
+        partition.truncate_to(offset, salvages=salvages)
 
     def _disputes(self, partition: Partition, log: PartitionLog, offset: int, leader_high_watermark: int) -> bool:
         own = partition._completeness
@@ -107,7 +126,7 @@ class FollowerCuts:
         if recorded_start >= 0 and max(recorded_start, log.local_log_start_offset) < end:
             logger.error("%s: the leader cannot show that these records were deleted, so they are set aside", tp)
             self.on_set_aside(end - max(recorded_start, log.local_log_start_offset))
-            partition._start_over(leader_start, salvages=True)
+            partition.truncate_fully_and_start_at(leader_start, salvages=True)
         else:
             partition.truncate_fully_and_start_at(leader_start)
 
@@ -133,9 +152,9 @@ class FollowerCuts:
         )  # fmt: skip
         offset = log.reading(lambda: offset_before_segment(log.local.segments, missing.start))
         if offset is None or offset < log.log_start_offset:
-            partition._start_over(min(missing.start, log.log_start_offset), salvages=True)
+            partition.truncate_fully_and_start_at(min(missing.start, log.log_start_offset), salvages=True)
         else:
-            partition._truncate(offset, salvages=True)
+            partition.truncate_to(offset, salvages=True)
         own.gaps = ()
         return True
 

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
 from odradek.broker.cluster.metadata_cache import MetadataSnapshot
@@ -19,8 +18,11 @@ from odradek.log.partition._inspection import gaps_between
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Doubt
+from odradek.timer.plurals import counted
 
 logger = logging.getLogger("broker.replication.replica_manager")
+
+_NAMED = 10
 
 
 class Doubts:
@@ -54,17 +56,10 @@ class Doubts:
                 own.doubt = Doubt.LOST
             if last_broker_epoch is None:
                 own.inherited_start = log.log_start_offset
-            metadata_now = snapshot.partition(*tp)
-            if own.doubt and metadata_now is not None and len(metadata_now.replicas) > 1:
+            if own.doubt and _is_replicated(snapshot, tp):
                 own.gaps = self._gaps_of(log, has_shrunk=was is not None and log.size < was.size)
         self.store_losses()
-        counts = Counter(own.doubt for own in self._pending.values())
-        if counts[Doubt.LOST] or counts[Doubt.UNSURE]:
-            logger.info(
-                "%d logs are missing or shorter than they were, and %d may have lost records; if they have other "
-                "replicas, they lead only after they have caught up or have been compared with those",
-                counts[Doubt.LOST], counts[Doubt.UNSURE],
-            )  # fmt: skip
+        _log_doubts({tp: own.doubt for tp, own in self._pending.items() if _is_replicated(snapshot, tp)})
 
     def _gaps_of(self, log: PartitionLog, *, has_shrunk: bool) -> tuple[range, ...]:
         """Those that compaction does not explain; all of them if bytes have gone since a clean stop."""
@@ -117,3 +112,17 @@ def _doubt_of(log: PartitionLog, stopped: StoppedLog | None, high_watermark: int
     if stopped.describes(log):
         return Doubt(stopped.doubt)
     return Doubt.LOST if log.log_end_offset < stopped.end_offset or log.size < stopped.size else Doubt.UNSURE
+
+
+def _is_replicated(snapshot: MetadataSnapshot, tp: TopicPartition) -> bool:
+    metadata = snapshot.partition(*tp)
+    return metadata is not None and len(metadata.replicas) > 1
+
+
+def _log_doubts(doubts: Mapping[TopicPartition, Doubt]) -> None:
+    until = "each leads only after it has caught up, or has been compared with the other replicas"
+    if lost := sorted(tp for tp, doubt in doubts.items() if doubt is Doubt.LOST):
+        names = ", ".join(map(str, lost[:_NAMED])) + (", ..." if len(lost) > _NAMED else "")
+        logger.warning("%s missing or incomplete (%s); %s", counted(len(lost), "log"), names, until)
+    if unsure := sum(doubt is Doubt.UNSURE for doubt in doubts.values()):
+        logger.info("%s not known to be as at a clean stop; %s", counted(unsure, "log"), until)

@@ -282,9 +282,7 @@ def all_are_killed_and_the_empty_one_returns_first(site):
     site.begin()
     site.kill(1, 2, 3, 4)
     site.wipe()
-    for number in (2, 3):
-        with site.disk(number) as (log_dir, _):
-            del log_dir.names[HIGH_WATERMARKS]  # so no follower objects
+    _forget_high_watermarks(site, 2, 3)  # so no follower objects
     site.start(1)
     site.cluster.runtime.run_for(2_000)
     site.start(2)
@@ -317,9 +315,7 @@ def a_longer_log_of_an_older_epoch_loses(site):
     site.produce(4)
     site.settle(1, 2, 3)
     site.kill(1, 2, 3, 4)
-    for number in (2, 3):
-        with site.disk(number) as (log_dir, _):
-            del log_dir.names[HIGH_WATERMARKS]
+    _forget_high_watermarks(site, 2, 3)
     site.cluster.disk.put(site.cluster.brokers[1].directory, earlier)
     site.start(1, 2)
     site.check_whole(1, 2)
@@ -494,6 +490,41 @@ def followers_set_aside_under_a_controller_that_takes_no_reports(site):
     site.stop(2, 3, 1)
     site.wipe()
     site.start(1, 2, 3)
+    site.settle(1, 2, 3)
+    site.check_set_aside(site.values, 2, 3)
+
+
+def _forget_high_watermarks(site, *numbers):
+    for number in numbers:
+        with site.disk(number) as (log_dir, _):
+            del log_dir.names[HIGH_WATERMARKS]
+
+
+@script
+def an_unclean_election_deletes_nothing_above_a_stale_high_watermark(site):
+    site.begin(20)
+    site.stop(3)
+    site.produce(20)
+    site.kill(1, 2)
+    _forget_high_watermarks(site, 1, 2)
+    site.start(3)
+    site.wait(lambda: site.standing().fallback_end_offset == 20)
+    assert site.elect(1) == 0
+    site.start(1, 2)
+    site.settle(1, 2, 3)
+    site.check_set_aside(site.values[20:], 1, 2)
+
+
+@script
+def followers_with_a_stale_high_watermark_set_aside_in_a_mixed_cluster(site):
+    site.patch(ControllerConfig, "_takes_reports", False)
+    site.begin()
+    site.kill(1, 2, 3, 4)
+    site.wipe()
+    _forget_high_watermarks(site, 2, 3)
+    site.start(1)
+    site.wait(lambda: site.state.isr == (1,))
+    site.start(2, 3)
     site.settle(1, 2, 3)
     site.check_set_aside(site.values, 2, 3)
 
@@ -903,3 +934,10 @@ def gaps_are_not_looked_for(patch):
 def the_file_of_leader_epochs_is_believed(patch):
     patch.setattr(loader, "_restore_epochs", lambda epochs, segments, start, end: None)
     patch.setattr(loader, "_correct_epochs", lambda epochs, segments, start, flushed, end: False)
+
+
+@mutation(Invariant.KEPT_COPIES, an_unclean_election_deletes_nothing_above_a_stale_high_watermark)
+def nothing_above_the_high_watermark_is_set_aside(patch):
+    patch.setattr(
+        FollowerCuts, "_cut_above_high_watermark", lambda self, partition, log, offset: partition.truncate_to(offset)
+    )

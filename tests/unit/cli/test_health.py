@@ -22,7 +22,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode
 LIMITS = Limits(disk_warning=85, disk_critical=95, skew_warning=10)
 WAY_OUT = (
     "Start the awaited brokers, or end the wait with `odradek elect-leaders --type unclean --topic t --partition 3`. "
-    "That elects {}. Later records that only the awaited brokers have are given up, and set aside in .salvaged files "
+    "That elects {}. {} that only the awaited brokers have are given up, and set aside in .salvaged files "
     "when those return."
 )
 
@@ -77,13 +77,19 @@ def texts_of_waits(*partitions):
             [0],
             {"awaited": [0], "last_known": [1], "fallback": 2, "fallback_end_offset": 0},
             "broker 0: broker 1 may have lost records; broker 2 fell out of sync and may lack committed records. "
-            + WAY_OUT.format("broker 2, whose log ends at offset 0"),
+            + WAY_OUT.format("broker 2, whose log is empty", "All records"),
         ),
         (
             [2],
             {"awaited": [1], "eligible": [0], "fallback": 1},
             "broker 1: broker 0 must first be compared with the other replicas; broker 1 must first report to the "
-            "controller. " + WAY_OUT.format("broker 1, whose log is of unknown length"),
+            "controller. " + WAY_OUT.format("broker 1, whose log is of unknown length", "Later records"),
+        ),
+        (
+            [0, 2],
+            {"awaited": [0], "last_known": [1], "fallback": 1, "fallback_end_offset": 90, "fallback_missing": 24},
+            "broker 0: broker 1 may have lost records. "
+            + WAY_OUT.format("broker 1, whose log ends at offset 90 and lacks 24 earlier offsets", "Records"),
         ),
     ],
 )
