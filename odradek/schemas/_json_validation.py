@@ -6,6 +6,7 @@ is spelled in that draft, and jsonschema takes the schemas that cannot be.
 
 from __future__ import annotations
 
+import functools
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
@@ -35,8 +36,21 @@ def _pattern(validator: Any, pattern: str, value: Any, _: Node) -> Iterator[Exce
         yield jsonschema.ValidationError(f"{value!r} does not match {pattern!r}")
 
 
+def _format(validator: Any, name: str, value: Any, _: Node) -> Iterator[Exception]:
+    try:
+        _format_check(name)(value)
+    except fastjsonschema.JsonSchemaValueException:
+        yield jsonschema.ValidationError(f"{value!r} is not a valid {name}")
+
+
+@functools.lru_cache(64)
+def _format_check(name: str) -> Any:
+    """The two libraries check different formats, and by different rules."""
+    return fastjsonschema.compile({"$schema": _DRAFT_7, "format": name})
+
+
 FullValidator: Any = jsonschema.validators.extend(
-    jsonschema.Draft202012Validator, {"multipleOf": _multiple_of, "pattern": _pattern}
+    jsonschema.Draft202012Validator, {"multipleOf": _multiple_of, "pattern": _pattern, "format": _format}
 )
 """The class that validates by any translated schema."""
 
@@ -56,10 +70,22 @@ def compiled(document: Any, references: Iterable[tuple[str, Any]]) -> Callable[[
     for node in nodes:
         python_pattern(node.get("pattern", ""))
         if "patternProperties" in node:
-            node["patternProperties"] = {python_pattern(key): each for key, each in node["patternProperties"].items()}
+            node["patternProperties"] = _by_python_pattern(node["patternProperties"])
+        if id(node) in translation.formats:
+            node["format"] = translation.formats[id(node)]
     if any(map(_needs_jsonschema, nodes)):
         return _by_jsonschema(translation.root)
     found: Callable[[Any], Any] = fastjsonschema.compile(_in_draft_7(translation, uses), use_default=False)
+    return found
+
+
+def _by_python_pattern(schemas: dict[str, Node]) -> dict[str, Node]:
+    found: dict[str, Node] = {}
+    for pattern, node in schemas.items():
+        key = python_pattern(pattern)
+        while key in found:  # two patterns may have one spelling in Python
+            key += "(?:)"
+        found[key] = node
     return found
 
 
@@ -100,8 +126,6 @@ def _in_draft_7(translation: Translation, uses: Counter[int]) -> Node:
         for keyword in ("dependentRequired", "dependentSchemas"):
             if keyword in found:
                 found["allOf"] = [*found.get("allOf", ()), {"dependencies": found.pop(keyword)}]
-        if id(node) in translation.formats:
-            found["format"] = translation.formats[id(node)]
         return found
 
     definitions = {f"n{number}": spelled(each, 0) for number, each in enumerate(defined)}
