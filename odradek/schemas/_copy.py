@@ -186,4 +186,7 @@ def _holds(target: RegistryAdmin, version: Version, content: Json) -> bool:
     if {**version.content, "schema": ""} != {**content, "schema": ""}:
         return False
     found = target.look_up(version.subject, content, deleted=True)
-    return found is not None and found.id == version.id
+    if found is None:
+        return False
+    # Several ids may have one schema in different layouts, and a lookup returns only one of them.
+    return found.id == version.id or found == target.look_up(version.subject, version.content, deleted=True)

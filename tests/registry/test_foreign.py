@@ -14,6 +14,7 @@ from odradek.cli._schema_files import read_schema
 from odradek.client.errors import CommandError
 from odradek.schemas._admin import RegistryAdmin
 from odradek.schemas._copy import Report, carry_out, plan_copy
+from odradek.schemas.errors import RegistryError
 from tests.registry.test_api import InProcess, referring
 from tests.registry.topics import encoded
 from tests.support.registry import avro
@@ -234,6 +235,17 @@ def test_a_copy_takes_everything_goes_on_after_a_refusal_and_can_be_repeated(mak
     store(source, "later", 9, '"int"')
     count, report = copy(admin(source), admin(target))
     assert (count, report.failed, len(report.uncompared)) == (1, [], 1)
+
+
+def test_a_copy_of_versions_that_differ_only_in_layout_can_be_repeated(make):
+    source, target = make(), make()
+    store(source, "s", 1, '{"a": 1, "b": 2}', schemaType="JSON")
+    store(source, "s", 2, '{"a":1,  "b":2}', version=2, schemaType="JSON")
+    assert [copy(admin(source), admin(target)) for _ in range(2)] == [(2, Report()), (0, Report())]
+    store(source, "s", 1, "{}", schemaType="JSON")
+    store(target, "s", 3, "{}", version=3, schemaType="JSON")
+    with pytest.raises(RegistryError, match="the id 1 belongs to another schema"):
+        copy(admin(source), admin(target))
 
 
 def test_a_saved_response_stands_for_its_schema(api, tmp_path):
