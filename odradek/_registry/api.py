@@ -166,6 +166,9 @@ class Api:
         async def prepare() -> Callable[[], settings.Change]:
             subject = await self._subject(call, Operation.WRITE)  # the alias is current only after catching up
             schema, wanted = await self._given(call, subject)
+            if not schema.text:  # the response has the latest version's schema
+                for latest in self._state.versions(subject)[-1:]:
+                    await self._require_format(call, latest)
             normalize = self._normalizes(call, subject)
             return await self._comparisons.prepare(call.caller, subject, schema, wanted, normalize=normalize)
 
@@ -279,10 +282,14 @@ class Api:
     async def _described(self, call: Call, version: Version) -> Json:
         return await self._formatted(call, version, _fields(version))
 
+    async def _require_format(self, call: Call, version: Version) -> None:
+        """Writing out a schema's references reveals them."""
+        if (call.query.get("format", "").lower(), version.schema.kind) == ("resolved", "AVRO"):
+            await _require_describe(call, rules.referenced_subjects(self._state, version.context, version.schema))
+
     async def _formatted(self, call: Call, version: Version, fields: Json) -> Json:
         if form := call.query.get("format", "").lower():
-            if (form, version.schema.kind) == ("resolved", "AVRO"):
-                await _require_describe(call, rules.referenced_subjects(self._state, version.context, version.schema))
+            await self._require_format(call, version)
             fields["schema"] = await self._comparisons.formatted(version.context, version.schema, form)
         if call.query.get("referenceFormat", "").lower() == "qualified":
             for each in fields.get("references", ()):

@@ -97,6 +97,15 @@ def test_an_avro_schema_with_its_references_written_out_is_the_same_schema(api):
     assert api.register(":.eu:van", avro("Van", {"name": "part", "type": avro("Part", "x")})) != schema_id
 
 
+def test_a_registration_of_metadata_does_not_write_out_a_denied_reference(api):
+    api.register("part", avro("Part"))
+    api.register("van", **referring("Van", "Part", "part"))
+    api.user.denied, body = {"part"}, {"metadata": {"properties": {"a": "b"}}}
+    assert api.call("POST", "/subjects/van/versions?format=resolved", body).code == 40301
+    assert api.get("/subjects/van/versions") == [1]
+    assert api.ok("POST", "/subjects/van/versions", body)["version"] == 2
+
+
 @pytest.mark.parametrize("option", ["", "option (undefined) = 1;"])
 def test_a_lookup_finds_protobuf_text_that_another_registry_has_rearranged(api, option):
     def text(fields, messages):
