@@ -56,7 +56,8 @@ class Front:
         self._pending = self._pending_bytes = 0
 
     async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
-        if self._hosts is not None and not is_own_host(request.headers.get("Host", ""), self._hosts):
+        host = request.headers.get("Host")  # a browser always sends it, a load balancer's health check may not
+        if host and self._hosts is not None and not is_own_host(host, self._hosts):
             text = "The registry is not served under this host name; add the name with --allowed-host"
             return _failure(RestError(Code.MISDIRECTED, text))
         if request.rel_url.raw_path == "/metrics" and request.method in ("GET", "HEAD"):

@@ -199,6 +199,10 @@ def test_only_its_own_host_names_are_served(api):
         assert [api.call("GET", path, headers={"Host": each}).status for each in hosts] == [200, 200, 200, 421, 421]
 
 
+def test_a_health_check_without_a_host_name_is_served(api):
+    assert api.call("GET", "/health", headers={"Host": ""}).status == 200
+
+
 def test_metrics(api):
     api.register("s", '"int"')
     api.call("GET", "/schemas/ids/9")
