@@ -17,7 +17,7 @@ from odradek._registry.names import context_of
 from odradek._registry.records import Json, Schema, Version
 from odradek._registry.settings import Change
 from odradek._registry.state import State
-from odradek.schemas._protobuf_dialect import spells_map_entries
+from odradek.schemas._protobuf_dialect import declared_paths, spells_map_entries
 
 logger = logging.getLogger("registry")
 
@@ -83,7 +83,9 @@ class Comparisons:
             parsed = await self._pool.parse(rules.source(state, context, schema))
             found, inherited = [], settings.completed(schema, _latest(versions), config)
             for by_normalized in (False, True):
-                found = found or await self._matches(versions, schema, parsed, inherited, normalize=by_normalized)
+                if not found or any(_distance(found[0].schema, schema)):  # the looser form may have a closer match
+                    more = await self._matches(versions, schema, parsed, inherited, normalize=by_normalized)
+                    found = min(filter(None, (found, more)), key=lambda x: _distance(x[0].schema, schema), default=[])
             if not found and parsed.outline:
                 found = await self._matches(versions, schema, parsed, inherited, normalize=True, by_outline=True)
         if not found:
@@ -189,6 +191,9 @@ class Comparisons:
     async def _text_to_store(self, source: Source, parsed: Parsed, *, normalize: bool) -> str:
         """The printed text if it parses to the same schema, else the given one, which does."""
         text = parsed.normalized if normalize else parsed.canonical
+        is_spelled = source.kind == "PROTOBUF" and spells_map_entries(source.text)
+        if is_spelled and not declared_paths(text).items() <= declared_paths(source.text).items():
+            return source.text  # without its entry messages, others would have new indexes
         try:
             again = parsed if text == source.text else await self._pool.parse(source._replace(text=text))
             if again.normalized == parsed.normalized:

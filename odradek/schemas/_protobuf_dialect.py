@@ -73,6 +73,14 @@ def spells_map_entries(text: str) -> bool:
     return "map_entry" in text and "option map_entry = true" in " ".join(tokens_of(text))
 
 
+def declared_paths(text: str) -> dict[str, tuple[int, ...]]:
+    """The indexes of each `message` of the text, by its name within the package."""
+    pending: list[tuple[_Statement, str, tuple[int, ...]]] = [(_parsed(text), "", ())]
+    for scope, name, path in pending:
+        pending += [(each, f"{name}.{each.words[-1]}", (*path, n)) for n, each in enumerate(scope.within("message"))]
+    return {name[1:]: path for _, name, path in pending[1:]}
+
+
 def respelled(text: str, *, rooted: bool = False) -> str:
     """The same declarations, with ``map`` for spelled entries and without repeated imports.
 

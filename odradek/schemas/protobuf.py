@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from odradek.schemas._protobuf_dialect import spells_map_entries
+from odradek.schemas._protobuf_dialect import declared_paths, spells_map_entries
 from odradek.schemas.errors import UnsupportedSchemaError, missing
 from odradek.schemas.protobuf_files import MAIN, files_of, is_descriptor
 from odradek.schemas.registry import Schema
@@ -29,7 +29,10 @@ def compile_schema(schema: Schema) -> Any:
 
 def message_paths(schema: Schema, file: Any) -> dict[str, tuple[int, ...]]:
     """The path in the frame for each message of a compiled schema, by full name."""
-    return _names(file, entries=is_descriptor(schema.text) or spells_map_entries(schema.text))
+    found = _names(file, entries=is_descriptor(schema.text))
+    # A spelled map entry counts where the text has it, while protoc puts it where the field is.
+    declared = declared_paths(schema.text) if spells_map_entries(schema.text) else {}
+    return {name: declared.get(name.removeprefix(f"{file.package}."), path) for name, path in found.items()}
 
 
 def messages_by_path(schema: Schema, file: Any) -> dict[tuple[int, ...], str]:

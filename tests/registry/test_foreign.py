@@ -15,6 +15,8 @@ from odradek.client.errors import CommandError
 from odradek.schemas._admin import RegistryAdmin
 from odradek.schemas._copy import Report, carry_out, plan_copy
 from odradek.schemas.errors import RegistryError
+from odradek.schemas.protobuf import compile_schema, messages_by_path
+from odradek.schemas.registry import Schema
 from tests.registry.test_api import InProcess, referring
 from tests.registry.topics import encoded
 from tests.support.registry import avro
@@ -97,6 +99,14 @@ def test_an_avro_schema_with_its_references_written_out_is_the_same_schema(api):
     assert api.register(":.eu:van", avro("Van", {"name": "part", "type": avro("Part", "x")})) != schema_id
 
 
+def test_a_version_with_the_types_written_out_keeps_its_lookups(api):
+    van, inlined = referring("Van", "Part", "part"), avro("Van", {"name": "part", "type": avro("Part")})
+    store(api, "part", 1, avro("Part"))
+    store(api, "van", 2, json.loads(van["schema"]) | {"a": 1, "b": 2}, references=van["references"])
+    store(api, "van", 3, inlined | {"a": 1, "b": 2}, version=2)
+    assert api.ok("POST", "/subjects/van", {"schema": json.dumps(inlined | {"b": 2, "a": 1})})["id"] == 3
+
+
 def test_a_registration_of_metadata_does_not_write_out_a_denied_reference(api):
     api.register("part", avro("Part"))
     api.register("van", **referring("Van", "Part", "part"))
@@ -104,6 +114,19 @@ def test_a_registration_of_metadata_does_not_write_out_a_denied_reference(api):
     assert api.call("POST", "/subjects/van/versions?format=resolved", body).code == 40301
     assert api.get("/subjects/van/versions") == [1]
     assert api.ok("POST", "/subjects/van/versions", body)["version"] == 2
+
+
+@pytest.mark.parametrize("is_import", [False, True])
+@pytest.mark.parametrize("order", ["EAB", "AEB", "ABE"])
+def test_records_count_a_spelled_map_entry_where_the_text_has_it(api, order, is_import):
+    bodies = {"E": "option map_entry = true; string key = 1; int32 value = 2;"}
+    nested = " ".join(f"message {each} {{ {bodies.get(each, '')} }}" for each in order)
+    text = f'syntax = "proto3"; package p; message M {{ repeated E e = 1; {nested} }}'
+    api.ok("PUT", "/mode", {"mode": "IMPORT" if is_import else "READWRITE"})
+    api.register("s", text, schemaType="PROTOBUF", **({"id": 1} if is_import else {}))
+    stored = Schema(1, "PROTOBUF", api.get("/schemas/ids/1")["schema"])
+    names = messages_by_path(stored, compile_schema(stored))
+    assert [names[0, order.index(each)] for each in "AB"] == ["p.M.A", "p.M.B"]
 
 
 @pytest.mark.parametrize("option", ["", "option (undefined) = 1;"])
