@@ -39,14 +39,25 @@ class _Resolution:
         self._reader = reader
         self._writer = writer
         self._results: dict[tuple[object, ...], list[Reason]] = {}
+        self._compatible: list[tuple[object, ...]] = []
+        """In the order in which they were found."""
+        self._reused: set[tuple[object, ...]] = set()
 
     def compare(self, reader: Type, writer: Type) -> list[Reason]:
         """The places are relative to the two types."""
         pair = tuple(each if isinstance(each, str) else id(each) for each in (reader, writer))
-        if pair not in self._results:
-            self._results[pair] = []  # a pair that is met again inside itself counts as compatible
-            self._results[pair] = below("", list(self._differences(reader, writer)))
-        return self._results[pair]
+        if pair in self._results:
+            self._reused.add(pair)
+            return self._results[pair]
+        earlier = len(self._compatible)
+        self._results[pair] = []  # a pair that is met again inside itself counts as compatible
+        self._results[pair] = found = below("", list(self._differences(reader, writer)))
+        if not found:
+            self._compatible.append(pair)
+        elif pair in self._reused:  # Java keeps the verdicts that relied on this pair, and so misses a breaking change
+            while len(self._compatible) > earlier:
+                del self._results[self._compatible.pop()]
+        return found
 
     def _differences(self, reader: Type, writer: Type) -> Iterator[Reason]:
         read, written = _expanded(self._reader, reader), _expanded(self._writer, writer)

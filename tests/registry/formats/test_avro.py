@@ -135,3 +135,15 @@ def test_every_reason_has_its_place():
 
 def test_the_reasons_are_bounded_where_a_type_is_used_in_very_many_places():
     assert len(reasons(source(doubling(50, "int")), source(doubling(50, "long")))) == MAX_REASONS
+
+
+def test_a_type_is_not_excused_by_a_recursion_that_turns_out_incompatible():
+    def named(name, **fields):
+        return {"type": "record", "name": name, "fields": [{"name": n, "type": each} for n, each in fields.items()]}
+
+    def outer(kind):
+        return named("A", b=["null", named("B", a="A")], x=kind)
+
+    writer = named("Top", u=outer("string"), v="B")
+    reader = named("Top", u=[outer("int"), named("Other") | {"aliases": ["A"]}], v="B")
+    assert any(each.startswith("TYPE_MISMATCH at Top.v.a.x") for each in reasons(source(reader), source(writer)))
