@@ -116,7 +116,11 @@ class JsonDecoder:
         if kind == "object" and schema.get("properties"):
             return self._struct(schema["properties"], within, limits)
         if kind == "object":
-            inner, read = self._type(schema.get("additionalProperties", True), within, limits.others or Limits())
+            others = schema.get("additionalProperties", True)
+            allowed = (self._kinds(others, ()) or set()) | {"null"}
+            patterns = [self._kinds(each, ()) for each in (schema.get("patternProperties") or {}).values()]
+            has_more = any(each is None or _common(each, allowed) != each for each in patterns)
+            inner, read = self._type(has_more or others, within, limits.others or Limits())
             return pa.map_(pa.string(), inner), _map(read)
         return pa.string(), as_text
 

@@ -271,6 +271,18 @@ CLICK = {
 }
 
 
+@pytest.mark.parametrize(("kind", "value", "read"), [("string", "x", ['"x"', "1"]), ("integer", 2, [2, 1.0])])
+def test_a_map_holds_the_values_of_pattern_properties_too(kind: str, value: Any, read: list[Any]) -> None:
+    schema = {
+        "type": "object",
+        "patternProperties": {"^a": {"type": kind}},
+        "additionalProperties": {"type": "number"},
+    }
+    record = framed(1, json.dumps({"a": value, "b": 1}).encode())
+    _, rows, errors = decode({1: Schema(1, JSON, json.dumps(schema))}, 1, [record])
+    assert (rows, errors) == ([list(zip("ab", read, strict=True))], {})
+
+
 def test_json_is_checked_by_the_writers_schema_and_read_by_the_readers() -> None:
     loose = {"type": "object", "properties": {"id": {"type": ["integer", "string"]}}}
     schemas = {1: Schema(1, JSON, json.dumps(CLICK)), 2: Schema(2, JSON, json.dumps(loose))}
