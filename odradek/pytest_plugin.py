@@ -117,7 +117,8 @@ class _Changes:
 
 
 def _is_running(cluster: Cluster) -> bool:
-    return cluster._connection is not None
+    """False once it has been stopped; the plugin sees a cluster only after its start."""
+    return cluster._connection is not None or not cluster._description
 
 
 class _FixtureUsers:
