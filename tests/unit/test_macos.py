@@ -12,6 +12,7 @@ from packaging.tags import mac_platforms
 
 from hatch_build import has_re2_wheel
 from odradek.broker.assembly.topics import _LocalAdmin
+from odradek.controller.zk.embedded.frames import write_durably
 from odradek.network.addresses import check_wildcard, create_server
 from odradek.network.protocol.errors import ApiError
 from odradek.network.server import response_writer
@@ -36,6 +37,14 @@ def test_a_sync_empties_the_drives_cache_and_hides_no_failure(monkeypatch, tmp_p
         else:
             full_sync(file.fileno())
     assert commands == [51]
+
+
+def test_the_embedded_zookeeper_empties_the_drives_cache(monkeypatch, tmp_path):
+    commands = []
+    monkeypatch.setattr(fcntl, "F_FULLFSYNC", 51, raising=False)
+    monkeypatch.setattr(fcntl, "fcntl", lambda _, command: commands.append(command))
+    write_durably(tmp_path / "snapshot", b"")
+    assert commands == [51, 51]  # the file and its directory
 
 
 def test_a_port_that_is_held_on_the_wildcard_address_is_not_taken(monkeypatch):

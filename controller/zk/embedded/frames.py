@@ -12,6 +12,8 @@ import zlib
 from collections.abc import Iterator
 from pathlib import Path
 
+from odradek.timer._disk import full_sync
+
 _FRAME = struct.Struct(">4sII")
 _MARK = b"\xd2ZKf"
 
@@ -72,7 +74,7 @@ def write_durably(path: Path, data: bytes) -> None:
     with temporary.open("wb") as file:
         file.write(data)
         file.flush()
-        os.fsync(file.fileno())
+        full_sync(file.fileno())
     temporary.replace(path)
     sync_directory(path.parent)
 
@@ -81,6 +83,6 @@ def sync_directory(directory: Path) -> None:
     """So that names in it are durable too."""
     descriptor = os.open(directory, os.O_RDONLY)
     try:
-        os.fsync(descriptor)
+        full_sync(descriptor)
     finally:
         os.close(descriptor)

@@ -16,6 +16,7 @@ from odradek.controller.zk.embedded.machine import Limits, Machine
 from odradek.controller.zk.embedded.sessions import Sessions
 from odradek.controller.zk.embedded.snapshots import LOG_MAGIC, file_name, files
 from odradek.controller.zk.embedded.transactions import Transaction
+from odradek.timer._disk import full_sync
 from odradek.timer.chance import Chance
 
 __all__ = ["FileStore", "StoreError"]
@@ -109,7 +110,7 @@ class FileStore:
     def write(self, data: bytes) -> None:
         assert self._file is not None
         _write_all(self._file, data)
-        os.fdatasync(self._file.fileno()) if hasattr(os, "fdatasync") else os.fsync(self._file.fileno())
+        os.fdatasync(self._file.fileno()) if hasattr(os, "fdatasync") else full_sync(self._file.fileno())
         self._written += len(data)
 
     # -- files
@@ -121,7 +122,7 @@ class FileStore:
         self._file = path.open("ab", buffering=0)
         if self._file.tell() == 0:
             _write_all(self._file, LOG_MAGIC)
-            os.fsync(self._file.fileno())
+            full_sync(self._file.fileno())
             sync_directory(self.directory)
         self._written = self._file.tell()
 
