@@ -79,6 +79,9 @@ def test_a_total_that_lacks_a_part_says_so(visit):
     partial = {"topics": {"names": 2}, "partial": ["names"]}
     visit.page.route("**/api/record-counts*", lambda route: route.fulfill(json=partial))
     expect(visit.open("/topics").get_by_title("End offsets minus first offsets")).to_have_text("≥ 2")
+    sizes = {"topics": {}, "partial": [], "brokers": {"0": 5}, "partial_brokers": [0], "silent": {}}
+    visit.page.route("**/api/sizes*", lambda route: route.fulfill(json=sizes))
+    expect(visit.open("/").get_by_text("≥ 5")).to_be_visible()
 
 
 def test_the_overview_lists_active_faults(visit):

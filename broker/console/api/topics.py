@@ -64,7 +64,9 @@ def sizes(client: ClusterClient, _question: Question) -> Any:
     for tp, size in largest.items():
         by_topic[tp.topic] = by_topic.get(tp.topic, 0) + size
     partial = {tp.topic for tp in _all_partitions(client.metadata()) if tp not in largest}
-    return {"topics": by_topic, "partial": sorted(partial), "brokers": by_broker, "silent": silent}
+    failed = [each for each, answer in answers.items() if any(result.error_code for result in answer.results)]
+    found = {"topics": by_topic, "partial": sorted(partial), "brokers": by_broker, "partial_brokers": failed}
+    return found | {"silent": silent}
 
 
 def _record_counts(client: ClusterClient, _question: Question) -> Any:

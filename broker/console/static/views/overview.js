@@ -2,7 +2,7 @@
 
 import { get, session } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
-import { brokerName, bytes, count, NONE, plural } from "../lib/format.js";
+import { atLeast, brokerName, bytes, count, NONE, plural } from "../lib/format.js";
 import { address } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { head, Notices, state, stats, tag } from "../lib/widgets.js";
@@ -23,7 +23,7 @@ export async function show({ page, life, facts }) {
       { key: "state", label: "State", width: "minmax(90px, 1fr)", phoneWidth: "minmax(152px, 2fr)", value: (row) => (row.alive ? (row.lagging ? 1 : 0) : 2), cell: brokerState },
       { key: "leaders", label: "Leaders", width: "80px", phoneWidth: "52px", num: true, cell: (row) => count(row.leaders) },
       { key: "replicas", label: "Replicas", width: "80px", num: true, phone: false, cell: (row) => count(row.replicas) },
-      { key: "size", label: "Size", width: "90px", phone: false, num: true, value: (row) => sizes?.[row.id] ?? null, cell: (row) => bytes(sizes?.[row.id]) },
+      { key: "size", label: "Size", width: "90px", phone: false, num: true, value: (row) => sizes?.brokers[row.id] ?? null, cell: (row) => atLeast(bytes(sizes?.brokers[row.id]), sizes?.partial_brokers?.includes(row.id)) },
     ],
   });
   replace(page, head({ title: "Overview", sub }), notices.element, numbers, h("section", { class: "section" }, h("h2", null, "Brokers"), table.element),
@@ -56,7 +56,7 @@ export async function show({ page, life, facts }) {
   });
   life.every(20000, async () => {
     try {
-      sizes = (await get("sizes", null, life.signal)).brokers;
+      sizes = await get("sizes", null, life.signal);
       table.refresh();
     } catch {
       sizes = null;
