@@ -19,7 +19,7 @@ class Fault:
     def __init__(self, ask: Callable[..., Any], rule: dict[str, Any]) -> None:
         self._ask = ask
         self._id: int = rule["id"]
-        self._text: str = rule["text"]
+        self._rule = rule
         self._final_hits: int | None = None
 
     @property
@@ -44,6 +44,12 @@ class Fault:
         if self._final_hits is None:
             self._final_hits = self._ask("remove_fault", id=self._id)
 
+    def _end(self) -> None:
+        """Remove it, and serve the requests that it still delays, so that none takes effect in a later test."""
+        self.remove()
+        if self._rule.get("delay") and self.hits:
+            self._ask("release", id=self._id)
+
     def __enter__(self) -> Fault:
         return self
 
@@ -62,4 +68,4 @@ class Fault:
         return f"{self!r} never fired: no request matched it"
 
     def __repr__(self) -> str:
-        return f"Fault({self._text})"
+        return f"Fault({self._rule['text']})"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 import warnings
 from collections.abc import Callable, Iterable, Mapping
@@ -24,6 +25,8 @@ __all__ = ["Cluster", "ClusterError", "Fault", "Record", "SchemaRegistry"]
 
 
 _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
+_FAULT_NUMBERS = itertools.count(1)
+"""With the process id, they give ids that are unique among all who share a cluster."""
 
 
 class Cluster:
@@ -382,11 +385,17 @@ class Cluster:
         for name, value in rule.items():
             if not isinstance(value, str | int | float | None) or (isinstance(value, float) and not isfinite(value)):
                 raise InvalidFaultError(f"{name} must be a string or a finite number, not {value!r}")
-        added = self._ask("inject", rule=rule)
-        if "refused" in added:
-            raise InvalidFaultError(added["refused"])
+        added: dict[str, Any] = {"id": os.getpid() * 10**9 + next(_FAULT_NUMBERS), "text": api}
         fault = Fault(self._ask, added)
-        self._on_change(fault)
+        self._on_change(fault)  # first, because an interrupted call is still carried out
+        try:
+            added |= self._ask("inject", rule=rule | {"id": added["id"]})
+        except ClusterError:
+            fault._final_hits = 0
+            raise
+        if "refused" in added:
+            fault._final_hits = 0
+            raise InvalidFaultError(added["refused"])
         return fault
 
     def _ask(self, do: str, **arguments: Any) -> Any:

@@ -113,7 +113,7 @@ class _Changes:
         with contextlib.ExitStack() as stack:
             for cluster, change in made:
                 if _is_running(cluster):
-                    stack.callback(change if callable(change) else change.remove)
+                    stack.callback(change if callable(change) else change._end)
 
 
 def _is_running(cluster: Cluster) -> bool:

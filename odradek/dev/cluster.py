@@ -115,11 +115,11 @@ class DevBroker:
         for each in inherited:
             each.close()
 
-    def _ask(self, question: str, group: str) -> bool:
+    def _ask(self, question: str, subject: str | int) -> bool:
         """A question to `odradek.dev._faults.server.DevServer`. Raises OSError."""
         assert self._control is not None
         self._questions += 1
-        self._control.sendall(json.dumps([self._questions, question, group]).encode() + b"\n")
+        self._control.sendall(json.dumps([self._questions, question, subject]).encode() + b"\n")
         with self._control.makefile("rb") as lines:
             for number, answer in map(json.loads, lines):
                 if number == self._questions:  # an earlier answer may come after its timeout

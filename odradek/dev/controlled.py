@@ -16,7 +16,6 @@ from odradek.dev._faults.rules import Rule
 from odradek.dev.control import FIRST_CONNECTION_MS, ControlServer
 from odradek.dev.stop_request import StopRequest
 from odradek.dev.supervisor import Plan, Supervisor
-from odradek.network.protocol.errors import ApiError
 from odradek.timer.clock import Clock
 
 # So often the processes are looked at while nobody asks for anything.
@@ -87,7 +86,7 @@ class ControlledCluster:
             return {"ok": self._do(request)}
         except CommandError as error:
             return {"error": str(error)}
-        except (OSError, ApiError, KeyError, TypeError, ValueError) as error:
+        except Exception as error:  # one test's wrong argument must not end the cluster of all
             return {"error": f"{type(error).__name__}: {error}"}
 
     def _do(self, request: dict[str, Any]) -> Any:
@@ -139,11 +138,13 @@ class ControlledCluster:
                 return sum(rule.hits for rule in supervisor._faults.rules() if rule.id == request["id"])
             case "remove_fault":
                 return sum(rule.hits for rule in supervisor._faults.remove([request["id"]]))
+            case "release":
+                return [each._ask("release", request["id"]) for each in supervisor.cluster.brokers if each.is_active]
             case other:
                 raise CommandError(f"unknown request {other!r} to the dev cluster's supervisor")
 
     def _add(self, rule: Rule) -> dict[str, Any]:
-        return {"id": self._supervisor._faults.add(rule).id, "text": str(rule)}
+        return {"id": self._supervisor._faults.add(rule).id, "text": str(rule), "delay": rule.delay}
 
     def _describe(self) -> dict[str, Any]:
         """What the cluster is; answered once it serves."""

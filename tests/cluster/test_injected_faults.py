@@ -18,6 +18,7 @@ from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.api_versions import ApiVersionsRequest
 from odradek.network.protocol.messages.list_groups import ListGroupsRequest
+from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.timer.clock import SystemClock
 from tests.support.polling import eventually
 from tests.support.wire import batch, fetch_request, fresh_name, produce_request
@@ -109,6 +110,19 @@ def test_every_version_of_every_api_carries_the_error(cluster, target, api):
         assert fault.hits == len(versions)
 
 
+@pytest.mark.parametrize("api", [name for name, spec in CLIENT_APIS.items() if "topic" in selectors_of(spec)])
+def test_an_error_of_partitions_is_not_given_to_the_group_or_the_response(cluster, target, api):
+    name, topic_id, served = target
+    spec, error = CLIENT_APIS[api], ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    last = 3 if api == "AddPartitionsToTxn" else served[spec.key].max_version
+    with cluster.inject(api, error=error.name, times=None), connect(cluster) as connection:
+        for version in range(served[spec.key].min_version, last + 1):
+            response = connection.call(filled(spec.request, version, name, topic_id), version)
+            assert error in codes(response), (version, response)
+            above = [getattr(each, "error_code", 0) for each in (response, *getattr(response, "groups", ()))]
+            assert (error in above) == (api == "ShareFetch"), (version, response)
+
+
 @pytest.mark.parametrize("applied", [False, True])
 @pytest.mark.parametrize("version", [3, 9, 12])
 def test_only_the_selected_partition_fails(cluster, topic, applied, version):
@@ -129,6 +143,43 @@ def test_only_the_selected_partition_fails(cluster, topic, applied, version):
         with cluster.inject("Fetch", partition=1, error=ERROR.name, applied=applied):
             (answer,) = connection.call(fetch, 12).responses
         assert [(each.error_code, bool(each.records)) for each in answer.partitions] == [(0, True), (ERROR, False)]
+
+
+@pytest.mark.parametrize(
+    ("first", "code", "stored"),
+    [
+        ({"error": ERROR.name}, ERROR, [b"2"]),
+        ({"error": ERROR.name, "applied": True}, ERROR, [b"0", b"2"]),
+        ({"delay": 0.01}, 0, [b"0", b"2"]),
+    ],
+)
+def test_each_part_of_a_request_gets_the_oldest_fault_that_selects_it(cluster, first, code, stored):
+    cluster.create_topic(topic := fresh_name(), 3)
+    request = produce_request(topic, None)
+    partitions = request.topic_data[0].partition_data = []
+    for number in range(3):
+        cluster.move_leader(topic, number, to=0)
+        partitions += produce_request(topic, batch([b"%d" % number]), partition=number).topic_data[0].partition_data
+    with (
+        cluster.inject("Produce", topic=topic, partition=0, **first),
+        cluster.inject("Produce", topic=topic, partition=0, error="INVALID_RECORD") as queued,
+        cluster.inject("Produce", topic=topic, partition=1, error="MESSAGE_TOO_LARGE"),
+        connect(cluster) as connection,
+    ):
+        (answer,) = connection.call(request, 9).responses
+        found = {each.index: each.error_code for each in answer.partition_responses}
+        assert (found, queued.hits) == ({0: code, 1: ErrorCode.MESSAGE_TOO_LARGE, 2: 0}, 0)
+        assert sorted(values(cluster, topic)) == stored
+        assert ErrorCode.INVALID_RECORD in codes(connection.call(request, 9))
+
+
+def test_a_metadata_fault_adds_no_topics_to_the_response(cluster, topic):
+    cluster.create_topic("_schemas")  # which alice may not describe
+    with cluster.inject("Metadata", topic=topic, error=ERROR.name, times=None), connect(cluster) as connection:
+        found = AdminClient(cluster.client_config_of("alice")).list_topics(timeout=30).topics
+        assert [name for name in found if found[name].error] == [topic]
+        response = connection.call(MetadataRequest(topics=[MetadataRequestTopic(name=topic)]), 0)
+        assert [(each.name, each.error_code) for each in response.topics] == [(topic, ERROR)]
 
 
 def test_a_fetch_session_is_hit_too(cluster, topic):
@@ -193,6 +244,8 @@ def test_librdkafka_reports_the_errors(cluster, topic):
         with fault, pytest.raises(KafkaException) as refusal:
             consumer.committed([TopicPartition(topic, 0)], 30)
         assert refusal.value.args[0].code() == KafkaError.GROUP_AUTHORIZATION_FAILED
+        with cluster.inject("OffsetFetch", group=topic, error="UNSTABLE_OFFSET_COMMIT"):  # which it retries
+            assert consumer.committed([TopicPartition(topic, 0)], 30)[0].error is None
     producer = Producer(cluster.client_config)
     with cluster.inject("Produce", topic=topic, error="NOT_ENOUGH_REPLICAS", times=2) as fault:
         producer.produce(topic, "a")
@@ -224,6 +277,9 @@ def test_a_fault_that_never_fired_fails(cluster):
         ("Produce", {"delay": float("inf")}, "delay must be"),
         ("Produce", {"delay": 1, "times": 0}, "times must be"),
         ("Produce", {"delay": 1, "broker": 2}, "broker must be"),
+        ("Produce", {"disconnect": "no"}, "disconnect must be"),
+        ("Produce", {"delay": 1, "applied": "false"}, "applied must be"),
+        ("Produce", {"delay": -1}, "delay must be"),
         ("Produce", {"delay": 1, "topic": 1}, "topic must be"),
         ("Produce", {"delay": 1, "topic": b"t"}, "topic must be"),
     ],
@@ -269,6 +325,23 @@ def test_a_stopped_broker_hands_over_and_obeys_faults_when_it_is_back(cluster, t
         cluster.start_broker(stopped)
         with connect(cluster, stopped) as connection, pytest.raises(ConnectionFailed):
             connection.call(ListGroupsRequest(), 0)
+
+
+@pytest.mark.parametrize(
+    ("call", "arguments"),
+    [
+        ("leader", [1]),
+        ("coordinator", [None]),
+        ("rebalance", ["\ud800"]),
+        ("fence", ["x" * 70_000]),
+        ("create_topic", ["wide", 2**40]),
+        ("delete_topic", [5]),
+    ],
+)
+def test_a_wrong_argument_does_not_end_the_cluster(cluster, call, arguments):
+    with pytest.raises(ClusterError):
+        getattr(cluster, call)(*arguments)
+    assert cluster.running() == [0, 1]
 
 
 def test_a_production_broker_does_not_load_the_faults():

@@ -48,6 +48,26 @@ def test_a_fault_without_a_block_never_fires(kafka):
 def test_the_fault_has_ended(kafka, kafka_topic):
     assert works(kafka, kafka_topic)
 
+@pytest.mark.xfail(strict=True)
+def test_interrupted_while_it_injects(kafka, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr("odradek.supervisor.Connection._answer_to", lambda *_: pytest.fail("Timeout"))
+        kafka.inject("Produce", error="INVALID_RECORD", times=None)
+
+@pytest.fixture(scope="module")
+def lasting(kafka):
+    kafka.create_topic("lasting")
+    return Producer({{**kafka.client_config, "message.timeout.ms": 0}})
+
+def test_leaves_a_request_waiting(kafka, lasting):
+    with kafka.inject("Produce", topic="lasting", delay=3600) as fault:
+        lasting.produce("lasting", "a")
+        fault.wait()
+    assert kafka.consume("lasting") == []
+
+def test_the_request_was_served_when_its_test_ended(kafka, lasting):
+    assert lasting.flush(20) == 0
+
 class TestWiderFixture:
     @pytest.fixture(scope="class")
     @staticmethod
@@ -112,7 +132,7 @@ def test_needs_an_aim(kafka, kafka_topic):
 
 def test_outages_faults_and_interrupted_calls_end_with_their_test(tmp_path):
     shown = run_pytest(tmp_path, SUITE, passes=False)
-    assert "1 failed, 12 passed, 1 xfailed in" in shown, shown
+    assert "1 failed, 14 passed, 2 xfailed in" in shown, shown
     assert "Fault(Produce, error='INVALID_RECORD', times=None) never fired" in shown
 
 

@@ -1,7 +1,8 @@
 """Applies fault rules to the requests of a broker, between its socket server and its dispatcher.
 
 While a rule waits for an API, that API's requests leave the event loop for the handler pool. One that is hit is served
-as a copy, without its failing parts unless the fault is `applied`, and the copy's response comes back here.
+as a copy, without its failing parts unless the fault is `applied`, and the copy's response comes back here. Later
+rules may hit the copy's other parts.
 """
 
 from __future__ import annotations
@@ -14,8 +15,10 @@ from functools import partial
 from typing import Any, Final
 
 from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.group_checks import may
 from odradek.broker.requests.registry import HANDLERS, Call
-from odradek.dev._faults.parts import Selection
+from odradek.broker.security.authorization import Operation, ResourceType
+from odradek.dev._faults.parts import OF_PARTITIONS, Selection
 from odradek.dev._faults.rules import Rule, RuleFile
 from odradek.network.protocol._file_range import release_parts
 from odradek.network.protocol.api import ApiKey
@@ -45,6 +48,8 @@ _OF_THE_REQUEST: Final = {
 """In these APIs, all other errors belong to partitions or topics, although the response has a code of its own."""
 _WITH_SESSIONS: Final = (ApiKey.SHARE_FETCH, ApiKey.SHARE_ACKNOWLEDGE)
 _NO_SESSION: Final = -1
+_OPTIONAL_CREATION: Final = 4
+"""The first version of Metadata that can ask for topics without creating them."""
 
 Later = Callable[[Callable[[], None], int], object]
 """Runs a function after so many milliseconds."""
@@ -59,6 +64,26 @@ class Gate:
         self._broker = broker
         self._serve = serve
         self._later = later
+        self._held: dict[Callable[[], None], int] = {}
+        """The work that waits for a delay, with the id of its rule. Lock-free: whoever pops it runs it."""
+
+    def release(self, rule_id: int) -> bool:
+        """End the delays that the rule has begun. Returns whether there were any."""
+        held = [work for work, each in self._held.copy().items() if each == rule_id]
+        for work in held:
+            self._let_go(work)
+        return bool(held)
+
+    def _after_delay(self, rule: Rule, work: Callable[[], None]) -> None:
+        if rule.delay:
+            self._held[work] = rule.id
+            self._later(partial(self._let_go, work), round(rule.delay * 1000))
+        else:
+            work()
+
+    def _let_go(self, work: Callable[[], None]) -> None:
+        if self._held.pop(work, None) is not None:
+            work()
 
     def inline(self, rule: InlineRule) -> InlineRule:
         """`rule`, except for the APIs that a fault waits for."""
@@ -114,23 +139,54 @@ class Gate:
             return True
         if header.api_key == ApiKey.FETCH:
             message.session_epoch = _NO_SESSION
-        named = self._with_all_topics(message, header.api_version) if header.api_key == ApiKey.METADATA else message
-        for rule in rules:
-            name_of = self._broker.metadata_cache.topic_name
-            selection = Selection(request.spec, header.api_version, named, rule.wanted, name_of)
-            hit = _Hit(request, message, rule, selection, self._broker, self._serve, self._later)
-            if hit.is_possible() and self._rules.hit(rule.id):
-                logger.info("fault %d (%s) hits %r", rule.id, rule, request)
-                hit.begin()
-                return True
+        if self._hits(request, message, rules):
+            return True
         if header.api_key == ApiKey.FETCH:
             self._serve(_copy(request, message, _Relay(request)))
         return header.api_key == ApiKey.FETCH
 
-    def _with_all_topics(self, message: Any, version: int) -> Any:
-        if message.topics is None or (version == 0 and not message.topics):
-            message = copy.copy(message)
-            message.topics = [MetadataRequestTopic(name=name) for name in self._broker.metadata_cache.snapshot.topics]
+    def _hits(self, request: Request, message: Any, rules: list[Rule]) -> bool:
+        """Apply the first of the rules that selects the request."""
+        named = self._with_all_topics(request, message)
+        for index, rule in enumerate(rules):
+            selection = self._select(request, named, rule)
+            serve = partial(self._serve_under, rules[index + 1 :], selection.rest)
+            hit = _Hit(request, message, rule, selection, self._broker, serve, partial(self._after_delay, rule))
+            if hit.is_possible() and self._rules.hit(rule.id):
+                logger.info("fault %d (%s) hits %r", rule.id, rule, request)
+                hit.begin()
+                return True
+        return False
+
+    def _serve_under(self, rules: list[Rule], rest: Any, request: Request) -> None:
+        """Serve the copy of a request that has been hit, under the rules that select only parts of its `rest`."""
+        named = self._with_all_topics(request, request.message)
+        apart = [
+            rule
+            for rule in rules
+            if not rule.is_drawn
+            and (parts := self._select(request, rest, rule).parts)
+            and parts == self._select(request, named, rule).parts
+        ]
+        if not self._hits(request, request.message, apart):
+            self._serve(request)
+
+    def _select(self, request: Request, message: Any, rule: Rule) -> Selection:
+        name_of = self._broker.metadata_cache.topic_name
+        return Selection(request.spec, request.header.api_version, message, rule.wanted, name_of)
+
+    def _with_all_topics(self, request: Request, message: Any) -> Any:
+        """A Metadata request for all topics becomes one that names those which the client may see."""
+        version = request.header.api_version
+        if request.header.api_key != ApiKey.METADATA or message.topics or (version and message.topics is not None):
+            return message
+        call, message = Call(request, message, self._broker), copy.copy(message)
+        message.topics = [
+            MetadataRequestTopic(name=name)
+            for name in self._broker.metadata_cache.snapshot.topics
+            if may(call, Operation.DESCRIBE, ResourceType.TOPIC, name, explicit=False)
+        ]
+        message.allow_auto_topic_creation = version < _OPTIONAL_CREATION  # a topic may be deleted during a delay
         return message
 
 
@@ -191,11 +247,11 @@ class _Hit(_Relay):
         selection: Selection,
         broker: BrokerContext,
         serve: Callable[[Request], None],
-        later: Later,
+        after_delay: Callable[[Callable[[], None]], None],
     ) -> None:
         super().__init__(request)
         self._message, self._rule, self._selection = message, rule, selection
-        self._broker, self._serve, self._later = broker, serve, later
+        self._broker, self._serve, self._after_delay = broker, serve, after_delay
         self._key = request.header.api_key
         self._code = ErrorCode[rule.error or "NONE"]
         self._is_unanswered = self._key == ApiKey.PRODUCE and message.acks == 0
@@ -209,6 +265,8 @@ class _Hit(_Relay):
             and self._selection.parts
             and code.name not in _OF_THE_REQUEST[ApiKey(self._key)]
         ):
+            return None
+        if code in OF_PARTITIONS and self._selection.parts and self._key != ApiKey.SHARE_FETCH:  # it would be applied
             return None
         response = HANDLERS[self._key].error_form(Call(request, self._message, self._broker), code, code.message)
         if response is None:
@@ -232,12 +290,6 @@ class _Hit(_Relay):
             self._serve(_copy(self._request, self._message, self))
         else:
             self._after_delay(self._refuse)
-
-    def _after_delay(self, work: Callable[[], None]) -> None:
-        if self._rule.delay:
-            self._later(work, round(self._rule.delay * 1000))
-        else:
-            work()
 
     def _refuse(self) -> None:
         selection, rest = self._selection, self._selection.rest
@@ -265,5 +317,7 @@ class _Hit(_Relay):
         if self._failure is not None:
             response = self._failure
         elif self._code:
+            if self._key == ApiKey.METADATA and response is not None and self._selection.leaves_nothing:
+                response.topics = []  # in version 0, a request without topics is one for all
             self._selection.fail_in(response, self._code, self._broker.metadata_cache.topic_id)
         self._request.respond(response)

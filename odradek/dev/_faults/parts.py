@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from odradek.network.protocol.api import ApiSpec
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.fields import Field
 from odradek.network.protocol.uuids import ZERO_UUID
 
@@ -91,6 +92,15 @@ _UNKNOWN: Final = (
     "leader_id", "leader_epoch",
 )  # fmt: skip
 """The fields that are -1 beside an error."""
+OF_PARTITIONS: Final = frozenset(
+    ErrorCode[name]
+    for name in (
+        "UNSTABLE_OFFSET_COMMIT", "TOPIC_AUTHORIZATION_FAILED", "UNKNOWN_TOPIC_OR_PARTITION", "UNKNOWN_TOPIC_ID",
+        "GROUP_SUBSCRIBED_TO_TOPIC", "INVALID_RECORD_STATE", "NOT_LEADER_OR_FOLLOWER", "ELECTION_NOT_NEEDED",
+        "PREFERRED_LEADER_NOT_AVAILABLE", "INVALID_REPLICA_ASSIGNMENT", "NO_REASSIGNMENT_IN_PROGRESS",
+    )
+)  # fmt: skip
+"""The errors that clients expect of a topic or a partition, also where a group or the response has a code."""
 
 
 def selectors_of(spec: ApiSpec) -> set[str]:
@@ -194,7 +204,8 @@ class Selection:
             identity = self._facts(entry, level.kind)
             found = [each for each in entries if self._facts(each, level.kind) == identity]
             error = next((name for name in _ERRORS if name in self._fields(entry)), None)
-            if error is not None and self._wanted.keys() <= facts.keys():
+            is_too_high = code in OF_PARTITIONS and part.parts
+            if error is not None and self._wanted.keys() <= facts.keys() and not is_too_high:
                 setattr(entry, error, code)
                 entries[:] = [each for each in entries if each not in found] + [entry]
                 continue

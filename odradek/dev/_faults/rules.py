@@ -88,6 +88,9 @@ class Rule:
         for name in ("topic", "group", "transactional_id", "client_id"):
             if not isinstance(value := getattr(self, name), str | None):
                 raise _refused(f"{name} must be a string, not {value!r}")
+        for name in ("disconnect", "applied"):
+            if (value := getattr(self, name)) not in (True, False, None):
+                raise _refused(f"{name} must be True or False, not {value!r}")
         if self.delay is not None and (type(self.delay) not in (int, float) or not 0 < self.delay <= MAX_DELAY_S):
             raise _refused(f"delay must be above 0 and at most {MAX_DELAY_S} seconds, not {self.delay!r}")
         if error is None and self.delay is None and not self.disconnect:

@@ -1,4 +1,4 @@
-"""The broker of a development cluster: it obeys fault rules, and answers its supervisor's questions about groups."""
+"""The broker of a development cluster: it obeys fault rules, and answers its supervisor's questions."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ _OF_MEMBERS: Final = frozenset(
 
 
 class DevServer(BrokerServer):
-    """`directory` is the cluster's. Each line on the socket `control` is `[NUMBER, QUESTION, GROUP]`, and is answered
-    with `[NUMBER, BOOLEAN]`."""
+    """`directory` is the cluster's. Each line on the socket `control` is `[NUMBER, QUESTION, SUBJECT]`, and is
+    answered with `[NUMBER, BOOLEAN]`."""
 
     def __init__(self, directory: Path, control: int, config: KafkaConfig, must_stop: Callable[[], bool]) -> None:
         super().__init__(config, must_stop=must_stop, make_socket_server=self._with_gate)
@@ -51,6 +51,7 @@ class DevServer(BrokerServer):
         self, config: Any, serve: Callable[[Request], None], *arguments: Any, inline: InlineRule, **options: Any
     ) -> SocketServer:
         gate = Gate(self._rules, self.context, serve, lambda work, ms: self.scheduler.schedule_once("fault", work, ms))
+        self._release = gate.release
 
         def handle(request: Request) -> None:
             if request.header.api_key in _OF_MEMBERS:
@@ -74,7 +75,11 @@ class DevServer(BrokerServer):
     def _answer(self) -> float | None:
         if not (line := self._questions.readline()):
             return None
-        number, question, group = json.loads(line)
-        do = {"is_connected": self._is_connected, "rebalance": self.context.group_coordinator.rebalance}[question]
-        self._control.sendall(json.dumps([number, do(group)]).encode() + b"\n")
+        number, question, subject = json.loads(line)
+        answers: dict[str, Callable[[Any], bool]] = {
+            "is_connected": self._is_connected,
+            "rebalance": self.context.group_coordinator.rebalance,
+            "release": self._release,
+        }
+        self._control.sendall(json.dumps([number, answers[question](subject)]).encode() + b"\n")
         return 0
