@@ -107,7 +107,8 @@ class OneSessionThreads(SequentialThreadingHandler):  # type: ignore[misc]
         """What has been decrypted already can be read at once. Raises `KazooTimeoutError` for a silent server."""
         decrypted = [each for each in readers if isinstance(each, ssl.SSLSocket) and each.pending()]
         # Unlike the epoll that kazoo would create for each call, poll needs no file descriptor.
-        with self.waiting_for_network(), selectors.PollSelector() as selector:
+        kind = getattr(selectors, "PollSelector", selectors.DefaultSelector)
+        with self.waiting_for_network(), kind() as selector:
             for each in {*readers, *writers}:
                 events = selectors.EVENT_READ * (each in readers) | selectors.EVENT_WRITE * (each in writers)
                 selector.register(each, events)

@@ -20,7 +20,10 @@ from tests.support import wire
 from tests.support.certificates import PASSWORD, Authority
 from tests.support.container import Container
 from tests.support.paths import ROOT
+from tests.support.platforms import linux_only
 from tests.support.polling import eventually
+
+pytestmark = linux_only("the container image")
 
 
 @pytest.fixture

@@ -16,6 +16,7 @@ from odradek.network.protocol.messages.metadata import MetadataRequest, Metadata
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster, running_cluster
 from tests.support.configs import change_configs
+from tests.support.platforms import linux_only
 
 TOPIC, BROKER = 2, 4
 WAIT_MS = 60_000
@@ -68,6 +69,7 @@ def connections(follower: Broker, leader: Broker) -> int:
     return sum(row[2].endswith(port) and f"socket:[{row[9]}]" in sockets for row in rows)
 
 
+@linux_only("reads a process's connections from /proc")
 @pytest.mark.parametrize("level", ["own", "all"])
 def test_how_many_fetch_from_a_leader(cluster: Cluster, level: str) -> None:
     """Each has a connection of its own, and a partition of sixteen finds its way to every one of two."""

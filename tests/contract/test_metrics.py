@@ -37,6 +37,7 @@ from tests.support.error_cases import CASES, EMPTY, EXISTING, LIMITED
 from tests.support.mbeans import MBean, Sample, read_mbeans, show_by_jmx
 from tests.support.metrics_page import metrics_page, reason_for_none
 from tests.support.paths import ROOT
+from tests.support.platforms import linux_only
 from tests.support.prerequisites import require
 from tests.support.transactions import transactional_producer
 from tests.support.versions import versions_without_kafka4
@@ -373,6 +374,7 @@ def test_health_follows_the_broker(odradek: tuple[Broker, int]) -> None:
     assert set(ready["checks"].values()) == {"ok"}
 
 
+@linux_only("reads the listening sockets from /proc")
 def test_it_listens_on_loopback_only(odradek: tuple[Broker, int]) -> None:
     broker, port = odradek
     assert broker.process is not None

@@ -12,9 +12,9 @@ import socket
 import sys
 
 del select.epoll, select.POLLRDHUP
-import selectors  # noqa: E402, F401 (its poll selector stands for kqueue)
+import selectors  # noqa: E402 (its poll selector, the default now, stands for kqueue)
 
-del select.poll
+del select.poll, selectors.PollSelector
 _ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 _HIDDEN = {
     os: "memfd_create posix_fadvise posix_fallocate fdatasync eventfd pidfd_open pipe2 splice copy_file_range "

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import signal
+import subprocess
+import sys
 from pathlib import Path
 
 from odradek.dev.polling import wait_until
@@ -23,6 +25,9 @@ def suspend(pid: int) -> None:
 
 def _states(pid: int) -> set[str]:
     """One letter for each thread, as proc(5) has them; those that end meanwhile are left out."""
+    if sys.platform != "linux":
+        listed = subprocess.run(["ps", "-o", "state=", "-p", str(pid)], capture_output=True, text=True, check=True)
+        return {listed.stdout.strip()[0]}
     found = set()
     for task in Path(f"/proc/{pid}/task").iterdir():
         try:

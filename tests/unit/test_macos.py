@@ -3,6 +3,7 @@
 import errno
 import fcntl
 import os
+import selectors
 import socket
 import sys
 from types import SimpleNamespace
@@ -13,6 +14,7 @@ from packaging.tags import mac_platforms
 from hatch_build import has_re2_wheel
 from odradek.broker.assembly.topics import _LocalAdmin
 from odradek.controller.zk.embedded.frames import write_durably
+from odradek.controller.zk.kazoo_threads import OneSessionThreads
 from odradek.network.addresses import check_wildcard, create_server
 from odradek.network.protocol.errors import ApiError
 from odradek.network.server import response_writer
@@ -40,11 +42,19 @@ def test_a_sync_empties_the_drives_cache_and_hides_no_failure(monkeypatch, tmp_p
 
 
 def test_the_embedded_zookeeper_empties_the_drives_cache(monkeypatch, tmp_path):
-    commands = []
+    synced = []
     monkeypatch.setattr(fcntl, "F_FULLFSYNC", 51, raising=False)
-    monkeypatch.setattr(fcntl, "fcntl", lambda _, command: commands.append(command))
-    write_durably(tmp_path / "snapshot", b"")
-    assert commands == [51, 51]  # the file and its directory
+    monkeypatch.setattr(fcntl, "fcntl", lambda fd, _: synced.append(os.fstat(fd).st_ino))
+    write_durably(tmp_path / "snapshot", b"data")
+    assert synced == [(tmp_path / "snapshot").stat().st_ino, tmp_path.stat().st_ino]
+
+
+def test_the_zookeeper_client_waits_without_poll(monkeypatch):
+    monkeypatch.delattr(selectors, "PollSelector", raising=False)
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        theirs.send(b"x")
+        assert OneSessionThreads(None, None).select([ours], [], [], 30) == ([ours], [], [])
 
 
 def test_a_port_that_is_held_on_the_wildcard_address_is_not_taken(monkeypatch):

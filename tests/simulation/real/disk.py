@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import shutil
+import sys
 from collections.abc import Callable
 from functools import lru_cache, partial
 from pathlib import Path
@@ -12,6 +13,7 @@ from random import Random
 from typing import Any
 
 from tests.simulation.real.files import Directory, File, Node
+from tests.support.platforms import path_of
 
 _REAL_OPEN, _REAL_WRITE, _REAL_PWRITE = os.open, os.write, os.pwrite
 _REAL_TRUNCATE, _REAL_FTRUNCATE = os.truncate, os.ftruncate
@@ -29,7 +31,7 @@ def _split(absolute: str) -> tuple[str, str]:
 
 
 def _path_of(fd: int) -> str:
-    return os.readlink(f"/proc/self/fd/{fd}")
+    return os.readlink(f"/proc/self/fd/{fd}") if sys.platform == "linux" else str(path_of(fd))
 
 
 class Disk:
@@ -55,7 +57,7 @@ class Disk:
 
     def install(self, patch: Callable[[Any, str, Any], None]) -> None:
         self._register(self._root, self._tree)
-        for name in _CALLS:
+        for name in filter(partial(hasattr, os), _CALLS):
             patch(os, name, partial(self._call, name))
 
     def _call(self, name: str, file: Any, *rest: Any, **named: Any) -> Any:
