@@ -7,15 +7,18 @@ from collections.abc import Callable, Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
+from odradek.log._remote.layout import SNAPSHOT_FILE, part_file
 from odradek.log._remote.lineage import verified_end
 from odradek.log._remote.manifest import Manifest, Segment
+from odradek.log._remote.reader import Reader
 from odradek.log._remote.remote_logs import RemoteLog
+from odradek.log._remote.store import Damaged, NotFound, StoreError
 from odradek.log._remote.writer import Leadership
 from odradek.log.errors import OffsetMovedError
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.retention import _sync_start_for_deletion, deletable, delete_oldest, over_size, too_old
+from odradek.log.partition.retention import _sync_start_for_deletion, deletable, delete_oldest, over_size
 
 
 class Span(NamedTuple):
@@ -36,8 +39,40 @@ def apply_local_retention(log: PartitionLog, remote: RemoteLog, is_in_use: Calla
     if not is_in_use():
         return 0
     truncations = log.local.truncations
-    end = 0 if manifest is None else verified_end(manifest, log)
-    return delete_uploaded_segments(log, lambda: end if log.local.truncations == truncations else 0)
+    end, loss = (0, None) if manifest is None else _stored_end(log, remote, manifest)
+    if not is_in_use():
+        return 0
+    deleted = delete_uploaded_segments(log, lambda: end if log.local.truncations == truncations else 0)
+    if loss is not None:
+        raise loss
+    return deleted
+
+
+def _stored_end(log: PartitionLog, remote: RemoteLog, manifest: Manifest) -> tuple[int, StoreError | None]:
+    """The offset below which the store has the objects of the expired local segments, and what it lacks there."""
+    covered = verified_end(manifest, log)
+    with log.io(f"applying local retention to {log.topic_partition}"), log.lock:
+        doomed = _uploaded(log, lambda: covered)
+        start, end = log.recorded_start, _end_of(log, doomed[-1]) if doomed else 0
+    for segment in manifest.segments[manifest.position_of(max(start, doomed[0].base_offset)) :] if doomed else ():
+        if segment.base_offset >= end:
+            break
+        try:
+            _check_objects(remote, segment)
+        except (NotFound, Damaged) as error:
+            kept = f"keeping the local records from offset {segment.base_offset} on, since {error}"
+            return segment.base_offset, StoreError(kept)
+    return end, None
+
+
+def _check_objects(remote: RemoteLog, segment: Segment) -> None:
+    """Raises `NotFound` if an object of the segment is missing, and `Damaged` for its index."""
+    store, place = remote.store, remote.place
+    index = Reader(store).index(place, segment)  # not from a cache
+    files = {SNAPSHOT_FILE, *(part_file(chunk.part) for chunk in index.chunks)}
+    missing = {place.key(segment.name, file) for file in files}.difference(store.keys(place.key(segment.name)))
+    if missing:
+        raise NotFound(f"{min(missing)} does not exist in the store")
 
 
 def apply_total_retention(leadership: Leadership, manifest: Manifest | None) -> bool:
@@ -126,11 +161,15 @@ def _expired(log: PartitionLog) -> list[LogSegment]:
         return []
     by_size = deletable(log, over_size(log, config.local_size_limit))
     # Size goes first, as in total retention: an old segment behind younger ones goes when those have gone.
-    is_old = too_old(log, config.local_age_limit_ms)
+    age_limit_ms, now_ms = config.local_age_limit_ms, log.env.clock.wall_ms()
     kept_from = _end_of(log, by_size[-1]) if by_size else -1
 
     def is_expired(segment: LogSegment, following: LogSegment | None) -> bool:
-        return segment.base_offset < kept_from or segment.size == 0 or is_old(segment, following)
+        if segment.base_offset < kept_from or segment.size == 0:
+            return True
+        # A record dated ahead would keep all later segments on the disk.
+        written_ms = segment.largest_timestamp if segment.largest_timestamp <= now_ms else segment.modified_ms
+        return 0 <= age_limit_ms < now_ms - written_ms
 
     return deletable(log, is_expired)
 

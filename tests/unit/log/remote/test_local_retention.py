@@ -1,0 +1,45 @@
+"""When the last local copy of uploaded records goes."""
+
+import pytest
+
+from odradek.log._remote.layout import INDEX_FILE, SNAPSHOT_FILE, part_file
+from odradek.log._remote.store import StoreError
+from tests.unit.log.harness import append, contents
+from tests.unit.log.remote.replicas import values
+
+DAY_MS = 86_400_000
+
+
+@pytest.mark.parametrize("file", [INDEX_FILE, SNAPSHOT_FILE, part_file(0)])
+def test_records_stay_on_every_disk_while_an_object_is_missing(replica, file):
+    leader = replica().lead(0).write(3, 3, 3).upload()
+    follower = replica().follow(leader, 2, 4, 9)
+    key = leader.place.key(leader.stored.segments[1].name, file)
+    data = leader.store.get(key).data
+    leader.store.delete([key])
+    for replica, kept_from in ((leader, 3), (follower, 2)):
+        with pytest.raises(StoreError, match=f"keeping the local records from offset 3 on, since .*{file}"):
+            replica.trim()
+        assert replica.log.local_log_start_offset == kept_from
+        assert [value for _, value in contents(replica.log, 3)] == values(0, 3, 9)
+    leader.store.put(key, data)
+    assert (leader.trim(), follower.trim()) == (9, 9)
+
+
+def test_deleting_the_records_of_a_missing_object_frees_the_disk(replica):
+    leader = replica().lead(0).write(3, 3, 3).upload()
+    leader.store.delete([leader.place.key(leader.stored.segments[1].name, part_file(0))])
+    leader.log.maybe_increment_log_start_offset(6, "DeleteRecords")
+    assert leader.trim() == 9
+
+
+def test_a_record_dated_ahead_keeps_no_segment_on_the_disk(replica):
+    leader = replica().lead(0)
+    leader.configure(local_retention_bytes=-2, local_retention_ms=DAY_MS)
+    now_ms = leader.harness.clock.wall_ms()
+    append(leader.log, b"ahead", timestamp=now_ms + 365 * DAY_MS)
+    leader.write(1, 2).upload()
+    leader.log.segments[0].set_modified(now_ms)
+    assert leader.trim() == 0
+    leader.harness.clock.advance(DAY_MS + 1)
+    assert leader.trim() == 4
