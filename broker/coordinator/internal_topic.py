@@ -9,6 +9,7 @@ from odradek.broker.coordinator.batch_verification import Ask, Errors, Question
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS, Batch, VerifiedAppend, Write
 from odradek.log.partition.appends import Append
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records._stored_checks import verified
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.validation import AppendOrigin
@@ -157,7 +158,7 @@ def _on_replicated(appends: list[Append], error: ErrorCode) -> None:
 def read_batches(log: PartitionLog, chunk_bytes: int) -> Iterator[Batch]:
     """All batches between log start and log end offset, read `chunk_bytes` at a time.
 
-    Raises EOFError when the log gives nothing before its end: the load is not complete then.
+    Raises CorruptRecordError, and EOFError when the log gives nothing before its end: the load is not complete then.
     """
     position, end = log.log_start_offset, log.log_end_offset
     while position < end:
@@ -166,8 +167,12 @@ def read_batches(log: PartitionLog, chunk_bytes: int) -> Iterator[Batch]:
             data = found.records.read()
         finally:
             found.records.release()
+        base = found.fetch_offset_metadata.segment_base_offset
+        later = log.local.segments.higher(base)
+        batches = list(verified(iter_entries(data), range(base, later.base_offset if later else log.log_end_offset)))
         following = position
-        for batch in iter_entries(data):
+        # The last of several is read again, so that the batch behind it can show whether its offset is right.
+        for batch in batches[:-1] or batches:
             yield batch
             following = batch.last_offset + 1
         if following <= position:

@@ -188,18 +188,22 @@ class GroupMetadataManager:
         """Read the partition and own it, unless it is owned or a later epoch was seen; returns what was loaded.
 
         Requests see COORDINATOR_LOAD_IN_PROGRESS meanwhile. If the log cannot be read, that is logged and the
-        partition is owned with nothing of it loaded, as Kafka does. `review` gets the groups before any request does.
+        partition is not owned: its groups would start over. `review` gets the groups before any request does.
         """
         if not self._ownership.begin_load(partition, epoch):
             logger.debug("%s-%d is not loaded at epoch %d: owned, or an older epoch", OFFSETS_TOPIC, partition, epoch)
             return ()
         started = self._clock.monotonic_ms()
-        loaded = loader.LoadedGroups()
         try:
             loaded = loader.load(self._log.read(partition, self._config.load_buffer_bytes), self._clock)
+        except Exception:
+            logger.exception("%s-%d could not be loaded, so its groups have no coordinator", OFFSETS_TOPIC, partition)
+            self._ownership.abandon_load(partition, epoch)
+            return ()
+        try:
             review(loaded.groups.values())
         except Exception:
-            logger.exception("%s-%d could not be loaded", OFFSETS_TOPIC, partition)
+            logger.exception("the topic ids in %s-%d could not be checked", OFFSETS_TOPIC, partition)
         if not self._log.is_committed(partition):
             for group in loaded.groups.values():
                 group.is_unsettled = True

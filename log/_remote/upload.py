@@ -13,9 +13,11 @@ from odradek.log._remote.layout import INDEX_FILE, SNAPSHOT_FILE, Place, new_nam
 from odradek.log._remote.manifest import NO_ABORT, Segment
 from odradek.log._remote.segment_index import Chunk, SegmentIndex, encode_index
 from odradek.log._remote.store import Store
+from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.producers.producer_snapshot import decode_snapshot
+from odradek.log.records._stored_checks import verified
 from odradek.log.records.batch import NO_TIMESTAMP, Buffer
 from odradek.log.records.checksum import crc32c
 from odradek.timer.chance import Chance
@@ -54,9 +56,10 @@ class Upload:
         chunks: list[Chunk] = []
         start = end = 0
         last, timestamp = self._next_offset - 1, NO_TIMESTAMP
-        for position, batch in batches_in(view):
-            batch.ensure_valid()
-            end = position + batch.size_in_bytes
+        # The first batch of a segment's rest may begin before it.
+        offsets = range(self._next_offset if self._chunks else 0, MAX_INT64)
+        for batch in verified((batch for _, batch in batches_in(view)), offsets):
+            position, end = end, end + batch.size_in_bytes
             if end - start > CHUNK_BYTES and position > start:
                 chunks.append(Chunk(last, timestamp, part, start, position - start, crc32c(view[start:position])))
                 start, timestamp = position, NO_TIMESTAMP

@@ -8,7 +8,7 @@ from functools import partial
 
 from odradek.log.cleaner.cleanable import LogToClean
 from odradek.log.cleaner.output import new_cleaned_segment, open_cleaned_segment, split_live_segment
-from odradek.log.cleaner.passes import CleaningPasses, Progress, Replace
+from odradek.log.cleaner.passes import CleaningPasses, Progress, Replace, _read_segment
 from odradek.log.cleaner.plan import CleaningPlan, plan_cleaning
 from odradek.log.cleaner.survivors import CleanerStats
 from odradek.log.cleaner.swap import replace_segments
@@ -17,7 +17,7 @@ from odradek.log.files.names import CLEANED_SUFFIX
 from odradek.log.files.segment import LogSegment, SegmentOffsetOverflowError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
-from odradek.log.records.old_formats import LegacyBatch, iter_entries
+from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.topic_partition import TopicPartition
 
 logger = logging.getLogger("log.cleaner.cleaning_pass")
@@ -112,6 +112,7 @@ class Cleaner:
         ) from error
 
     def _batches(self, log: PartitionLog, segment: LogSegment) -> Iterator[RecordBatch | LegacyBatch]:
-        for _, data in segment.records.batches(read_bytes=self._io_buffer_size):
-            self._progress(log, len(data))
-            yield from iter_entries(data)
+        following = log.local.segments.higher(segment.base_offset)
+        offsets = range(segment.base_offset, log.log_end_offset if following is None else following.base_offset)
+        progress = partial(self._progress, log)
+        return _read_segment(segment.records, range(segment.size), offsets, self._io_buffer_size, progress)

@@ -6,15 +6,18 @@ Runs in the broker or in a process of its own; whoever runs it puts the finished
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from itertools import pairwise
 
 from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.output import new_cleaned_segment, write_batch
 from odradek.log.cleaner.plan import CleaningPlan, DirtySegment, SourceSegment, group_segments
 from odradek.log.cleaner.survivors import CleanerStats, RetentionRules
 from odradek.log.cleaner.transactions import CleanedTransactions
+from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.names import CLEANED_SUFFIX
 from odradek.log.files.segment import LogSegment, delete_segment_files
+from odradek.log.records._stored_checks import verified
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
@@ -27,12 +30,35 @@ Replace = Callable[[int, Sequence[int]], None]
 """Told the base offset of finished `.cleaned` files, and of the segments whose place they take."""
 
 
+def _read_segment(
+    records: FileRecords, positions: range, offsets: range, read_bytes: int, progress: Progress
+) -> Iterator[RecordBatch | LegacyBatch]:
+    """The verified batches that fill `positions`. Raises CorruptRecordError, since what is not read is not kept."""
+
+    def stored() -> Iterator[RecordBatch | LegacyBatch]:
+        end = positions.start
+        for position, data in records.batches(positions.start, positions.stop, read_bytes=read_bytes):
+            progress(len(data))
+            yield from iter_entries(data)
+            end = position + len(data)
+        if end != positions.stop:
+            raise CorruptRecordError(f"no whole batch begins at position {end}")
+
+    try:
+        yield from verified(stored(), offsets)
+    except CorruptRecordError as error:
+        raise CorruptRecordError(f"{records.path} is damaged: {error}") from None
+
+
 class CleaningPasses:
     """Does what a plan says. A batch is the unit of work between two calls of `progress`."""
 
     def __init__(self, plan: CleaningPlan, progress: Progress) -> None:
         self._plan = plan
         self._progress = progress
+        end = plan.dirty[-1].end_offset if plan.dirty else plan.first_uncleanable_offset
+        bounds = pairwise([*(segment.base_offset for segment in plan.segments), end])
+        self._offsets = {segment.path: range(*each) for segment, each in zip(plan.segments, bounds, strict=True)}
         self.stats = CleanerStats(started_ms=plan.now_ms)
 
     def run(self, replace: Replace) -> tuple[int, CleanerStats]:
@@ -76,6 +102,8 @@ class CleaningPasses:
         start, stats = self._plan.first_dirty_offset, self.stats
         for batch in self._batches(segment.path, segment.position, segment.size):
             stats.map_bytes_read += batch.size_in_bytes
+            if batch.last_offset < start:
+                continue  # the plan does not name the transactions that were aborted before `start`
             if isinstance(batch, RecordBatch) and batch.is_control:
                 transactions.on_control_batch(batch)
             elif not (isinstance(batch, RecordBatch) and transactions.on_data_batch(batch)):
@@ -86,16 +114,15 @@ class CleaningPasses:
                     if offsets.size >= limit:
                         return True
                     offsets.put(key, offset)
-            if batch.last_offset >= start:
-                offsets.latest_offset = max(offsets.latest_offset, batch.last_offset)
+            offsets.latest_offset = max(offsets.latest_offset, batch.last_offset)
         return False
 
     def _batches(self, path: str, position: int, size: int) -> Iterator[RecordBatch | LegacyBatch]:
         records = FileRecords(path)
         try:
-            for _, data in records.batches(position, size, read_bytes=self._plan.io_buffer_size):
-                self._progress(len(data))
-                yield from iter_entries(data)
+            yield from _read_segment(
+                records, range(position, size), self._offsets[path], self._plan.io_buffer_size, self._progress
+            )
         finally:
             records.close()
 

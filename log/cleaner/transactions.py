@@ -6,6 +6,7 @@ import heapq
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from odradek.log.errors import CorruptRecordError
 from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, control_type_of, iter_records
@@ -48,13 +49,18 @@ class CleanedTransactions:
         return True
 
     def on_control_batch(self, batch: RecordBatch) -> bool:
-        """Whether the marker has outlived the data of its transaction, or the batch is empty already."""
+        """Whether the marker has outlived the data of its transaction, or the batch is empty already.
+
+        Raises CorruptRecordError if the marker contradicts what the transaction index has said of that data.
+        """
         self._begin_up_to(batch.last_offset)
         record = next(iter_records(batch), None)
         if record is None:
             return True
         match control_type_of(record.key):
             case ControlType.ABORT:
+                if batch.producer_id in self._committed:
+                    raise _contradiction(batch, "abort")
                 aborted = self._aborted.pop(batch.producer_id, None)
                 if aborted is None or not aborted.seen_data:
                     return True
@@ -62,6 +68,8 @@ class CleanedTransactions:
                     self.index.append(aborted.txn)
                 return False
             case ControlType.COMMIT:
+                if batch.producer_id in self._aborted and self._aborted[batch.producer_id].seen_data:
+                    raise _contradiction(batch, "commit")
                 if batch.producer_id in self._committed:
                     self._committed.remove(batch.producer_id)
                     return False
@@ -72,3 +80,7 @@ class CleanedTransactions:
         while self._coming and self._coming[0][0] <= offset:
             _, txn = heapq.heappop(self._coming)
             self._aborted.setdefault(txn.producer_id, _Aborted(txn))
+
+
+def _contradiction(marker: RecordBatch, kind: str) -> CorruptRecordError:
+    return CorruptRecordError(f"the transaction index contradicts the {kind} marker at offset {marker.base_offset}")

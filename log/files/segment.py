@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from threading import RLock
 
 from odradek.log.config import LogConfig
-from odradek.log.errors import CorruptIndexError, LogError
+from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.files.file_records import BatchPosition, FileRecords
 from odradek.log.files.handles import unlink_if_exists
@@ -244,12 +244,30 @@ class LogSegment:
     # ---- reading
 
     def position_of(self, offset: int) -> int | None:
-        """Position of the batch with `offset`, or of the next batch there is; None if the segment ends before."""
+        """Position of the batch with `offset`, or of the next batch there is; None if the segment ends before.
+
+        Raises `CorruptRecordError` if damage, and not compaction, is the reason that no batch has the offset.
+        """
         recent = self._recent
         if recent is not None and (position := recent.get(offset)) is not None:
             return position
         found = self.translate_offset(offset)
+        if found is None or found.offset > offset:
+            self._check_hole(offset, found)
         return None if found is None else found.position
+
+    def _check_hole(self, offset: int, found: BatchPosition | None) -> None:
+        """The batches around a hole are in order, up to the one behind `found` or the end of the file."""
+        position = self.offset_index.lookup(offset).position
+        size, following = self.records.size, self.base_offset
+        for batch in self.records.walk(position, size):
+            if batch.offset < following or batch.last_offset < batch.offset:
+                break
+            if found is not None and batch.position > found.position:
+                return
+            position, following = position + batch.size, batch.last_offset + 1
+        if position != size:
+            raise CorruptRecordError(f"{self.path} is damaged at position {position}, near offset {offset}")
 
     def translate_offset(self, offset: int) -> BatchPosition | None:
         """The first batch whose last offset is >= `offset`: an index search and a short scan."""
