@@ -65,7 +65,10 @@ class Fault:
         error.add_note(self._never_fired())
 
     def _never_fired(self) -> str:
-        return f"{self!r} never fired: no request matched it"
+        return (
+            f"{self!r} never fired: no request matched it, or an older fault took those that did. "
+            "The cluster's own calls, such as produce() and consume(), are never hit."
+        )
 
     def __repr__(self) -> str:
         return f"Fault({self._rule['text']})"

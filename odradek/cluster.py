@@ -354,7 +354,7 @@ class Cluster:
         self,
         api: str,
         *,
-        error: str | None = None,
+        error: str | int | None = None,
         delay: float | None = None,
         disconnect: bool = False,
         applied: bool = False,
@@ -368,9 +368,9 @@ class Cluster:
     ) -> Fault:
         """Make the next ``times`` requests of an API, such as "Produce", fail; with None, all until it is removed.
 
-        ``error`` is the name of a Kafka error, ``delay`` is in seconds, and ``disconnect`` closes the connection. With
-        ``applied``, the request is carried out and only its response fails. The other arguments select requests and
-        their parts. A fault that cannot fire raises `odradek.errors.InvalidFaultError`.
+        ``error`` is a Kafka error's name or code, ``delay`` is in seconds, and ``disconnect`` closes the connection.
+        With ``applied``, the request is carried out and only its response fails. The other arguments select requests
+        and their parts. A fault that cannot fire raises `odradek.errors.InvalidFaultError`.
         """
         rule = {
             "api": api,
@@ -384,7 +384,7 @@ class Cluster:
         rule |= {"client_id": client_id, "broker": broker}
         for name, value in rule.items():
             if not isinstance(value, str | int | float | None) or (isinstance(value, float) and not isfinite(value)):
-                raise InvalidFaultError(f"{name} must be a string or a finite number, not {value!r}")
+                raise InvalidFaultError(f"{name} cannot be {value!r}: names are strings, and amounts finite numbers")
         added: dict[str, Any] = {"id": os.getpid() * 10**9 + next(_FAULT_NUMBERS), "text": api}
         fault = Fault(self._ask, added)
         self._on_change(fault)  # first, because an interrupted call is still carried out

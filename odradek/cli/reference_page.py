@@ -145,8 +145,8 @@ def _sections(command: click.Command, context: click.Context) -> Iterator[str]:
         inner = command.get_command(context, name)
         assert inner is not None
         if not inner.hidden:
-            yield f"\n### {context.info_name} {name}\n"
-            yield f"\n{_described(inner, click.Context(inner, context, info_name=name))}"
+            yield f"\n### {context.command_path.partition(' ')[2]} {name}\n"
+            yield from _sections(inner, click.Context(inner, context, info_name=name))
 
 
 def _described(command: click.Command, context: click.Context) -> str:

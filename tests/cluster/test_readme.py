@@ -37,7 +37,7 @@ def test_a_fixture_in_a_test(tmp_path: Path) -> None:
     rejected = '@pytest.mark.kafka(config={"message.max.bytes": 10})\n' + example.replace(
         "test_orders", "test_rejected"
     )
-    source = f"import pytest\nfrom confluent_kafka import Producer\n{example}\n{rejected}"
+    source = f"import pytest\n{example}\n{rejected}"
     shown = run_pytest(tmp_path, source, passes=False)
     assert "FAILED test_it.py::test_rejected - AssertionError" in shown
     assert "1 failed, 1 passed" in shown

@@ -35,6 +35,11 @@ CLIENT_APIS: Final[dict[str, ApiSpec]] = {
     API[key].name: API[key] for key in ApiKey if API[key].name not in _BETWEEN_BROKERS
 }
 _ERRORS: Final = [each.name for each in ErrorCode if each is not ErrorCode.NONE]
+_OTHER_ERROR_NAMES: Final = {
+    "NOT_LEADER_FOR_PARTITION": "NOT_LEADER_OR_FOLLOWER",
+    **{str(ErrorCode[name].value): name for name in _ERRORS},
+}
+"""The name that Kafka had and its clients keep, and the codes, which are confluent-kafka's constants."""
 
 
 @dataclass(frozen=True)
@@ -76,7 +81,8 @@ class Rule:
     def checked(self, brokers: int) -> Rule:
         """The rule with Kafka's spelling of its names. Raises CommandError."""
         api = _known(self.api, CLIENT_APIS, "client API")
-        error = None if self.error is None else _known(self.error, _ERRORS, "error")
+        given = _OTHER_ERROR_NAMES.get(str(self.error).upper(), self.error)
+        error = None if given is None else _known(given, _ERRORS, "error")
         has = selectors_of(CLIENT_APIS[api])
         if lacking := [name for name in self.wanted if name not in has]:
             offered = ", ".join([*(name for name in SELECTORS if name in has), "client_id", "broker"])
