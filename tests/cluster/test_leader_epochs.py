@@ -165,12 +165,11 @@ def test_high_watermark_one_round_trip_behind(protocol: str, make: Callable[...,
 def test_logs_that_diverged_below_the_high_watermark(protocol: str, make: Callable[..., Cluster]) -> None:
     """All replicas lose power; the follower's disk has not got the last records, and it is the first to come back.
 
-    As the new leader it gives their offsets to other records. The old leader, when it returns, has those offsets below
-    its high watermark: only the leader epochs tell that they are not the new leader's.
+    As the unclean leader it gives their offsets to other records. The old leader, when it returns, has those offsets
+    below its high watermark: only the leader epochs tell that they are not the new leader's.
     """
-    cluster = make(
-        2, {"inter.broker.protocol.version": protocol, "replica.high.watermark.checkpoint.interval.ms": "200"}
-    )
+    settings = {"inter.broker.protocol.version": protocol, "replica.high.watermark.checkpoint.interval.ms": "200"}
+    cluster = make(2, {**settings, "unclean.leader.election.enable": "true"})
     leader, follower = cluster.brokers
     start_first(cluster, leader)
     cluster.create_topic(TOPIC, [[0, 1], [0, 1]], min_isr=1)
