@@ -169,7 +169,7 @@ class FollowerCuts:
         start = log.log_start_offset
         if max(leader_start, log.recorded_start) >= start:
             return None
-        if not self._is_expired(partition, log):
+        if not self._is_expired(partition, log, leader_start):
             return range(leader_start, start)
         if log.env.is_config_current(partition.topic_partition, log.topic_id, log.config):
             log.maybe_increment_log_start_offset(start, "the records before it have expired")
@@ -193,7 +193,7 @@ class FollowerCuts:
                     return gap
         return None
 
-    def _is_expired(self, partition: Partition, log: PartitionLog) -> bool:
+    def _is_expired(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:
         """Whether retention would delete the leader's records before this log's start. Kafka records no starts."""
         config = log.config
         if not config.delete or config.remote_storage_enable:
@@ -203,8 +203,11 @@ class FollowerCuts:
         oldest = log.env.clock.wall_ms() - config.retention_ms
         if config.retention_ms < 0 or oldest < 0:
             return False
-        first_kept = self.leader.offset(partition.topic_partition, oldest, partition.leader_epoch)
-        return not 0 <= first_kept < log.log_start_offset
+        # Retention goes by a segment's file where records have no timestamps, so finding no newer one proves nothing.
+        first_dated, first_kept = (
+            self.leader.offset(partition.topic_partition, each, partition.leader_epoch) for each in (0, oldest)
+        )
+        return first_dated == leader_start and first_kept >= log.log_start_offset
 
     def _lose(self, partition: Partition) -> None:
         with partition.lock:

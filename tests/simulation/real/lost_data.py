@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import logging
 from contextlib import contextmanager
+from functools import partial
 from dataclasses import replace
 from pathlib import Path
 
@@ -594,6 +595,18 @@ def a_changed_start_checkpoint_deletes_nothing(site):
     site.start(2, 3)
     site.check_whole(1, 2, 3)
     assert site.stored(1, "*.salvaged") == []
+
+
+@script
+def a_false_start_is_not_put_down_to_retention(site):
+    """The records have no timestamps, so the leader has none that is newer than the retention time."""
+    site.patch(wire, "batch", partial(wire.batch, timestamps=(-1, -1)))
+    site.begin(retention_ms=3_600_000)
+    site.stop(2)
+    with site.disk(2) as (log_dir, _):
+        log_dir.names[LOG_STARTS] = File(b"0\n1\nqueue 0 1000000\n")
+    site.start(2)
+    site.check_whole(1, 2, 3)
 
 
 @script
