@@ -30,6 +30,8 @@ _STOP_TIMEOUT_S = 60.0
 _CONNECT_TIMEOUT_S = 10.0
 # Longer than anything that the supervisor itself gives up on.
 _ANSWER_TIMEOUT_S = 180.0
+# Half of what the supervisor buffers before it drops a connection, since an interrupted request may precede.
+_MAX_REQUEST_BYTES = 1 << 19
 
 
 @dataclass(frozen=True)
@@ -65,6 +67,8 @@ class Connection:
         """
         call = secrets.token_hex(8)  # no counter, which a forked process would repeat
         request = json.dumps({"call": call, "do": do, **arguments}).encode() + b"\n"
+        if len(request) > _MAX_REQUEST_BYTES:
+            raise ClusterError(f"the arguments are larger than {_MAX_REQUEST_BYTES:,} bytes")
         try:
             with self._lock:
                 self._unsent += request

@@ -98,9 +98,9 @@ def decommission(
             leaving = [tp for tp, each in running.items() if drained.intersection(each.removing)]
             holders = {each for replicas in after.values() for each in replicas}
             holders.update(each for tp in leaving for each in running[tp].removing)
-            if not attempt and drained.isdisjoint({*holders, *metadata.brokers}):
+            if not attempt and (unknown := drained.difference(holders, metadata.brokers)):
                 raise CommandError(
-                    f"broker {min(drained)} is not running and has no replicas; see `odradek brokers list`"
+                    f"broker {min(unknown)} is not running and has no replicas; see `odradek brokers list`"
                 )
             if drained.isdisjoint(holders):
                 break

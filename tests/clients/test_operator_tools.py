@@ -537,8 +537,9 @@ def test_a_broker_is_drained_and_safe_to_stop(cluster: Cluster, tmp_path: Path) 
     finally:
         cluster.brokers[2].start()
         cluster.wait_ready()
-    with pytest.raises(CommandError, match="broker 17 is not running and has no replicas"):
-        run(cluster, "brokers", "decommission", 17)
+    for ids in ([17], [2, 17]):
+        with pytest.raises(CommandError, match="broker 17 is not running and has no replicas"):
+            run(cluster, "brokers", "decommission", *ids)
 
 
 def test_a_broker_that_is_down_is_drained_if_others_have_its_records(cluster: Cluster) -> None:

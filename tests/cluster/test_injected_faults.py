@@ -334,6 +334,7 @@ def test_a_stopped_broker_hands_over_and_obeys_faults_when_it_is_back(cluster, t
         ("coordinator", [None]),
         ("rebalance", ["\ud800"]),
         ("fence", ["x" * 70_000]),
+        ("coordinator", ["x" * 2_000_000]),
         ("create_topic", ["wide", 2**40]),
         ("delete_topic", [5]),
     ],
