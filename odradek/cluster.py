@@ -25,6 +25,11 @@ __all__ = ["Cluster", "ClusterError", "Fault", "Record", "SchemaRegistry"]
 
 
 _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
+_FAULT_TYPES = {
+    "delay": "a number of seconds",
+    **dict.fromkeys(("times", "partition", "broker"), "an integer"),
+    **dict.fromkeys(("disconnect", "applied"), "True or False"),
+}
 _FAULT_NUMBERS = itertools.count(1)
 """With the process id, they give ids that are unique among all who share a cluster."""
 
@@ -384,7 +389,7 @@ class Cluster:
         rule |= {"client_id": client_id, "broker": broker}
         for name, value in rule.items():
             if not isinstance(value, str | int | float | None) or (isinstance(value, float) and not isfinite(value)):
-                raise InvalidFaultError(f"{name} cannot be {value!r}: names are strings, and amounts finite numbers")
+                raise InvalidFaultError(f"{name} must be {_FAULT_TYPES.get(name, 'a string')}, not {value!r}")
         added: dict[str, Any] = {"id": os.getpid() * 10**9 + next(_FAULT_NUMBERS), "text": api}
         fault = Fault(self._ask, added)
         self._on_change(fault)  # first, because an interrupted call is still carried out
