@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import logging
 from contextlib import contextmanager
-from functools import partial
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from odradek.broker.replication import become_leader_or_follower, replica_manager
