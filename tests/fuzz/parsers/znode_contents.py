@@ -51,7 +51,7 @@ def topic(data):
 
 def state(data):
     found = payloads.decode_partition_state(data, 0)
-    return found and astuple(found)
+    return found and astuple(found)[:-1]  # the eligible replicas are in another znode
 
 
 def partitions(data):

@@ -34,7 +34,7 @@ def simulate(*arguments: str) -> str:
 
 def acknowledged(lines: list[str]) -> int:
     """Records of all seeds: with many faults there are few of one seed."""
-    return sum(int(line.split()[2]) for line in lines)
+    return sum(int(line.partition(": ")[2].split()[0]) for line in lines)
 
 
 def test_three_brokers_keep_what_they_acknowledged() -> None:

@@ -70,11 +70,11 @@ def held(monkeypatch, owner, name):
     """The first call of a function from another thread waits until the block ends. Yields the event of its arrival."""
     arrived, proceed, function, here = threading.Event(), threading.Event(), getattr(owner, name), threading.get_ident()
 
-    def wait(*arguments):
+    def wait(*arguments, **options):
         if threading.get_ident() != here and not arrived.is_set():
             arrived.set()
             proceed.wait(60)
-        return function(*arguments)
+        return function(*arguments, **options)
 
     monkeypatch.setattr(owner, name, wait)
     try:
