@@ -1,0 +1,201 @@
+"""For each rule against a loss, a mutant that one of the scripts in `lost_data` must catch."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+from odradek.broker.replication import become_leader_or_follower, replica_manager
+from odradek.broker.replication._completeness import Completeness
+from odradek.broker.replication.follower._cuts import FollowerCuts
+from odradek.broker.replication.isr import changes
+from odradek.broker.replication.log_dirs import _doubts
+from odradek.controller import context
+from odradek.controller._eligibility import Ballot
+from odradek.controller.zk import topics
+from odradek.controller.zk.payloads import _Eligibility
+from odradek.log.management import loader
+from odradek.log.partition import _cuts
+from odradek.log.partition.base import LogBase
+from odradek.network.protocol._replica_tags import Doubt
+from tests.simulation.invariants import Invariant
+from tests.simulation.planted import Mutations
+from tests.simulation.real.lost_data import (
+    a_controller_misses_that_the_leader_has_restarted,
+    a_doubt_outlasts_a_clean_stop,
+    a_false_high_watermark_deposes_nobody_who_has_committed_more,
+    a_follower_behind_an_unrecorded_start_keeps_its_records,
+    a_follower_with_the_committed_records_takes_over,
+    a_leader_whose_directory_has_failed_keeps_its_isr,
+    a_leader_without_its_first_segment_deletes_nothing_and_yields,
+    a_longer_log_of_an_older_epoch_loses,
+    a_lower_minimum_ends_eligibility_before_the_next_commit,
+    a_missing_middle_segment_is_fetched_again,
+    a_recorded_start_outlasts_the_checkpoint,
+    a_replica_without_its_first_segment_fetches_it_again,
+    all_are_killed_and_the_empty_one_returns_first,
+    an_empty_replica_waits_under_weak_settings,
+    an_unclean_election_deletes_nothing_above_a_stale_high_watermark,
+    an_uncommitted_tail_does_not_make_up_for_a_lost_first_segment,
+    another_controllers_write_voids_the_eligible_replicas,
+    followers_set_aside_what_an_unclean_election_gives_up,
+    followers_set_aside_what_newer_commits_replace,
+    lost_leader_epochs_are_rebuilt,
+    the_last_in_sync_replica_returns_with_half_its_log,
+    the_last_to_stop_returns_with_an_earlier_disk,
+    the_last_to_stop_stays_away,
+)
+
+MUTATIONS = Mutations()
+CAUGHT_BY = {}
+
+
+def mutation(invariant, caught_by):
+    def add(plant):
+        CAUGHT_BY[plant.__name__] = caught_by.__name__
+        return MUTATIONS.add(invariant)(plant)
+
+    return add
+
+
+@mutation(Invariant.CLEAN_ELECTION, the_last_in_sync_replica_returns_with_half_its_log)
+def a_crash_raises_no_doubt(patch):
+    patch.setattr(_doubts, "_doubt_of", lambda log, stopped, high_watermark: Doubt.NONE)
+
+
+@mutation(Invariant.CLEAN_ELECTION, the_last_to_stop_returns_with_an_earlier_disk)
+def a_clean_stop_of_any_broker_epoch_counts(patch):
+    real = _doubts.read_clean_stop
+
+    def read(directory, broker_epoch):
+        file = Path(directory, ".odradek_cleanshutdown")
+        return real(directory, int(file.read_text().split()[1]) if file.exists() else None)
+
+    patch.setattr(_doubts, "read_clean_stop", read)
+
+
+@mutation(Invariant.CLEAN_ELECTION, a_doubt_outlasts_a_clean_stop)
+def a_clean_stop_ends_a_doubt(patch):
+    patch.setattr(_doubts.Doubts, "_doubt_now", lambda self, tp: Doubt.NONE)
+
+
+@mutation(Invariant.GOOD_REPLICAS_LEAD, the_last_to_stop_stays_away)
+def no_replica_is_eligible(patch):
+    patch.setattr(context, "with_eligibility", lambda before, after, replicas, min_isr: after)
+
+
+@mutation(Invariant.DURABILITY, all_are_killed_and_the_empty_one_returns_first)
+def the_first_to_return_is_elected(patch):
+    real = Ballot._awaited
+    patch.setattr(Ballot, "_awaited", lambda self: () if self.reports else real(self))
+
+
+@mutation(Invariant.DURABILITY, a_longer_log_of_an_older_epoch_loses)
+def the_longest_log_is_elected(patch):
+    patch.setattr(Ballot, "_best", lambda self, brokers: max(brokers, key=lambda each: self.reports[each].end_offset))
+
+
+@mutation(Invariant.CLEAN_ELECTION, an_empty_replica_waits_under_weak_settings)
+def an_unclean_election_takes_an_empty_log(patch):
+    patch.setattr(Ballot, "_is_empty", lambda self, broker: False)
+
+
+@mutation(Invariant.CLEAN_ELECTION, a_controller_misses_that_the_leader_has_restarted)
+def a_replica_in_doubt_leads_when_it_is_told_to(patch):
+    patch.setattr(Completeness, "may_lead", property(lambda self: True))
+
+
+@mutation(Invariant.DURABILITY, a_lower_minimum_ends_eligibility_before_the_next_commit)
+def a_leader_commits_without_the_eligible_replicas(patch):
+    patch.setattr(become_leader_or_follower, "carried", lambda state, kind: None)
+
+
+@mutation(Invariant.CLEAN_ELECTION, another_controllers_write_voids_the_eligible_replicas)
+def eligible_replicas_are_never_void(patch):
+    patch.setattr(topics, "_decode_eligibility", lambda data, state: _Eligibility((3,), is_stored=True))
+
+
+@mutation(Invariant.ISR_PROPOSED, a_leader_whose_directory_has_failed_keeps_its_isr)
+def a_leader_ignores_that_its_directory_has_failed(patch):
+    patch.setattr(LogBase, "has_failed", property(lambda self: False))
+
+
+@mutation(Invariant.DURABILITY, a_follower_with_the_committed_records_takes_over)
+def followers_obey_any_leader(patch):
+    patch.setattr(FollowerCuts, "_disputes", lambda self, partition, log, offset, leader_high_watermark: False)
+
+
+@mutation(Invariant.DURABILITY, a_false_high_watermark_deposes_nobody_who_has_committed_more)
+def every_dispute_is_won(patch):
+    def holders(self, dispute):
+        return [broker for broker, report in self.reports.items() if report is dispute]
+
+    patch.setattr(Ballot, "_holders", holders)
+
+
+@mutation(Invariant.KEPT_COPIES, followers_set_aside_what_newer_commits_replace)
+def nothing_is_set_aside(patch):
+    patch.setattr(_cuts, "_salvage", lambda log, segments: None)
+
+
+@mutation(Invariant.ADMIN_REQUESTS, followers_set_aside_what_an_unclean_election_gives_up)
+def unclean_elections_are_not_stored(patch):
+    real = topics._decode_eligibility
+    patch.setattr(topics, "_decode_eligibility", lambda data, state: replace(real(data, state), unclean_epoch=-1))
+
+
+@mutation(Invariant.DURABILITY, a_leader_without_its_first_segment_deletes_nothing_and_yields)
+def any_log_start_counts_as_recorded(patch):
+    patch.setattr(loader, "_read_recorded_start", lambda directory: (8, 0))
+
+
+@mutation(Invariant.DURABILITY, a_recorded_start_outlasts_the_checkpoint)
+def no_log_start_is_recorded(patch):
+    patch.setattr(loader, "_read_recorded_start", lambda directory: (0, -1))
+
+
+@mutation(Invariant.DURABILITY, a_replica_without_its_first_segment_fetches_it_again)
+def missing_first_segments_stay_missing(patch):
+    patch.setattr(FollowerCuts, "restore", lambda self, partition, log, leader_start: True)
+
+
+@mutation(Invariant.DURABILITY, a_leader_without_its_first_segment_deletes_nothing_and_yields)
+def a_leader_without_its_first_segment_leads_on(patch):
+    for module in (changes, replica_manager):
+        patch.setattr(module, "_check_front", lambda partition: None)
+
+
+@mutation(Invariant.KEPT_COPIES, a_follower_behind_an_unrecorded_start_keeps_its_records)
+def a_follower_starts_over_at_any_start(patch):
+    def start_over(self, partition, log, leader_start, recorded_start):
+        partition.truncate_fully_and_start_at(leader_start)
+
+    patch.setattr(FollowerCuts, "start_over", start_over)
+
+
+@mutation(Invariant.CLEAN_ELECTION, an_empty_replica_waits_under_weak_settings)
+def a_crash_turns_a_loss_into_a_doubt(patch):
+    patch.setattr(_doubts, "read_losses", lambda directory: set())
+
+
+@mutation(Invariant.DURABILITY, an_uncommitted_tail_does_not_make_up_for_a_lost_first_segment)
+def only_the_ends_of_logs_are_compared(patch):
+    patch.setattr(Ballot, "_has_lost_more", lambda self, broker, other: False)
+
+
+@mutation(Invariant.DURABILITY, a_missing_middle_segment_is_fetched_again)
+def gaps_are_not_looked_for(patch):
+    patch.setattr(_doubts, "gaps_between", lambda segments, start: [])
+
+
+@mutation(Invariant.DURABILITY, lost_leader_epochs_are_rebuilt)
+def the_file_of_leader_epochs_is_believed(patch):
+    patch.setattr(loader, "_restore_epochs", lambda epochs, segments, start, end: None)
+    patch.setattr(loader, "_correct_epochs", lambda epochs, segments, start, flushed, end: False)
+
+
+@mutation(Invariant.KEPT_COPIES, an_unclean_election_deletes_nothing_above_a_stale_high_watermark)
+def nothing_above_the_high_watermark_is_set_aside(patch):
+    patch.setattr(
+        FollowerCuts, "_cut_above_high_watermark", lambda self, partition, log, offset: partition.truncate_to(offset)
+    )
