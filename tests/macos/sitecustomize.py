@@ -10,6 +10,7 @@ import os
 import select
 import socket
 import sys
+from types import ModuleType
 
 del select.epoll, select.POLLRDHUP
 import selectors  # noqa: E402 (its poll selector, the default now, stands for kqueue)
@@ -57,7 +58,10 @@ def _audit(event, arguments):
         _hide_proc(arguments[0])
 
 
-class _System(type(sys)):
+class _System(ModuleType):
+    def __new__(cls, *arguments):
+        return ModuleType(*arguments)  # importlib creates every module as `type(sys)`
+
     @property
     def platform(self):
         caller = sys._getframe(1).f_code.co_filename
