@@ -15,6 +15,7 @@ from types import ModuleType
 del select.epoll, select.POLLRDHUP
 import selectors  # noqa: E402 (its poll selector, the default now, stands for kqueue)
 
+_poll = select.poll
 del select.poll, selectors.PollSelector
 _ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 _HIDDEN = {
@@ -58,22 +59,32 @@ def _audit(event, arguments):
         _hide_proc(arguments[0])
 
 
+def _is_ours(frame):
+    file = frame.f_code.co_filename
+    return file.startswith(_ROOT) and "site-packages" not in file
+
+
+def _poll_for_others(name):
+    """PySpark needs `poll`, which only some builds of Python for macOS lack."""
+    if name != "poll" or _is_ours(sys._getframe(1)):
+        raise AttributeError(f"module 'select' has no attribute {name!r}")
+    return _poll
+
+
 class _System(ModuleType):
     def __new__(cls, *arguments):
         return ModuleType(*arguments)  # importlib creates every module as `type(sys)`
 
     @property
     def platform(self):
-        caller = sys._getframe(1).f_code.co_filename
-        is_ours = caller.startswith(_ROOT) and "site-packages" not in caller
-        return "darwin" if is_ours and vars(sys)["platform"] == "linux" else vars(sys)["platform"]
+        return "darwin" if _is_ours(sys._getframe(1)) and vars(sys)["platform"] == "linux" else vars(sys)["platform"]
 
     @platform.setter
     def platform(self, name):
         vars(sys)["platform"] = name
 
 
-fcntl.fcntl = _darwin_fcntl
+fcntl.fcntl, select.__getattr__ = _darwin_fcntl, _poll_for_others
 os.stat, os.readlink = _without_proc(os.stat), _without_proc(os.readlink)
 sys.addaudithook(_audit)
 sys.__class__ = _System

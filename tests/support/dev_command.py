@@ -59,7 +59,8 @@ class Command:
 def processes_below(directory: Path) -> dict[int, str]:
     """Processes whose command line names a file below the directory, or whose temporary files are made there."""
     if sys.platform != "linux":
-        listed = subprocess.check_output(["ps", "axeww", "-o", "pid=,command="], text=True, errors="replace")
+        ps = ["ps", "axeww", "-o", "pid=,command="]  # it lists its own environment too
+        listed = subprocess.check_output(ps, env={"PATH": os.environ["PATH"]}, text=True, errors="replace")
         return {int(line.split()[0]): line for line in listed.splitlines() if str(directory) in line}
     found = {}
     for entry in Path("/proc").iterdir():
