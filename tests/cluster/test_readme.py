@@ -34,9 +34,8 @@ def test_a_cluster_in_a_program(tmp_path: Path) -> None:
 
 def test_a_fixture_in_a_test(tmp_path: Path) -> None:
     example = programs()[1]
-    rejected = '@pytest.mark.kafka(config={"message.max.bytes": 10})\n' + example.replace(
-        "test_orders", "test_rejected"
-    )
+    marker = '@pytest.mark.kafka(config={"message.max.bytes": 10})'
+    rejected = example.replace("def test_orders", f"{marker}\ndef test_rejected")
     source = f"import pytest\n{example}\n{rejected}"
     shown = run_pytest(tmp_path, source, passes=False)
     assert "FAILED test_it.py::test_rejected - AssertionError" in shown
