@@ -60,8 +60,9 @@ def _audit(event, arguments):
 
 
 def _is_ours(frame):
+    """Except the build hook, which drives Linux's compiler."""
     file = frame.f_code.co_filename
-    return file.startswith(_ROOT) and "site-packages" not in file
+    return file.startswith(_ROOT) and "site-packages" not in file and not file.endswith("hatch_build.py")
 
 
 def _poll_for_others(name):
