@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import select
 import signal
 import subprocess
 
@@ -19,6 +20,8 @@ from tests.support.polling import eventually
 from tests.support.schema_registries import mock_registry
 from tests.support.terminals import Output, running_command, terminal
 from tests.support.transactions import transactional_producer, wait_none_open
+
+NEEDS_POLL = pytest.mark.skipif(not hasattr(select, "poll"), reason="only poll notices a closed pipe without a write")
 
 MINUTE_MS = 60_000
 
@@ -199,7 +202,7 @@ class TestOutput:
             "headers": [{"key": "a\x1b", "value": "1"}, {"key": "b", "value": None}],
         }
 
-    @pytest.mark.parametrize("count", [1, 50_000])
+    @pytest.mark.parametrize("count", [pytest.param(1, marks=NEEDS_POLL), 50_000])
     @pytest.mark.parametrize("form", [[], ["--json"]])
     def test_head_ends_it_quietly(self, cluster, count, form):
         """Also when there is nothing more to write."""

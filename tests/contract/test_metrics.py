@@ -361,6 +361,7 @@ def test_promtool_accepts_the_page(page: str) -> None:
     assert checked.returncode in (0, 3)  # 3: it would have named something differently
 
 
+@linux_only("the series of the process come from /proc")
 def test_series_that_dashboards_ask_for(page: str) -> None:
     ours = {name for name, _ in samples(page)}
     assert [name for name in DASHBOARD if name not in ours] == []
