@@ -12,6 +12,7 @@ import pytest
 from odradek import Cluster, ClusterError
 from odradek.dev.polling import wait_until
 from tests.support.cluster import CLOCK, ROOT
+from tests.support.dev_command import processes_below
 
 SHADOWS = ("log.py", "timer.py", "network.py", "controller.py", "broker/__init__.py", "spark_jobs/__init__.py")
 
@@ -42,6 +43,8 @@ def run_program(project: Path, source: str, **environment: str) -> subprocess.Po
 
 
 def processes_of(directory: Path) -> list[str]:
+    if sys.platform != "linux":
+        return [line for line in processes_below(directory).values() if f"TMPDIR={directory}" in line]
     found = []
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit() and int(entry.name) != os.getpid():

@@ -13,9 +13,9 @@ import sys
 from types import ModuleType
 
 del select.epoll, select.POLLRDHUP
-import selectors  # noqa: E402 (its poll selector, the default now, stands for kqueue)
+import selectors  # noqa: E402 (its poll selector stands for kqueue)
 
-_poll = select.poll
+_poll, selectors.DefaultSelector = select.poll, selectors.PollSelector
 del select.poll, selectors.PollSelector
 _ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 _HIDDEN = {

@@ -4,8 +4,11 @@ so a bare count of descriptors fails now and then."""
 from __future__ import annotations
 
 import os
+import sys
 from contextlib import suppress
 from pathlib import Path
+
+from tests.support.platforms import path_of
 
 _IN_MEMORY = "/memfd:"
 _TASKS = Path("/proc/self/task")
@@ -15,11 +18,11 @@ _OF_PACKETS = "0005"  # SOCK_SEQPACKET in the type column of /proc/net/unix
 def open_files(folder: Path) -> set[tuple[int, str]]:
     """Descriptors of this process for files below `folder`, files in memory and sockets of packets, each with what it
     is: kinds that no client has. What `later - before` holds has been opened in between."""
-    packets = _sockets_of_packets()
+    packets = _sockets_of_packets() if sys.platform == "linux" else set()
     found = set()
-    for name in os.listdir("/proc/self/fd"):
-        with suppress(FileNotFoundError):  # it is closed meanwhile
-            target = os.readlink(f"/proc/self/fd/{name}")
+    for name in os.listdir("/dev/fd"):
+        with suppress(OSError):  # it is closed meanwhile, or on macOS has no path
+            target = str(path_of(int(name)))
             if target.startswith((f"{folder}/", _IN_MEMORY)) or target in packets:
                 found.add((int(name), target))
     return found

@@ -12,6 +12,7 @@ import pytest
 from benchmarks.machine_load import LoadMeter, Process, Reading, process_of, read_machine, reading_of
 from benchmarks.rounds import Comparison, Conditions, Found, limits_of, parser_of, report
 from benchmarks.warm_up import Limits, Warmed, Warmer, agree
+from tests.support.platforms import linux_only
 
 TICKS = os.sysconf("SC_CLK_TCK")
 
@@ -136,6 +137,7 @@ class TestBusyCheck:
         assert process_of(f"9 (a) b) S 4 9 9 0 -1 4194304 1 2 3 4 {times} 20 0") == Process(4, 4)
         assert process_of(f"9 (kworker) I 2 0 0 0 -1 69238880 0 0 0 0 {times} 20 0").is_kernel
 
+    @linux_only("the benchmarks need /proc and epoll")
     def test_this_machine_can_be_read(self) -> None:
         assert read_machine().capacity > 0
 

@@ -13,6 +13,7 @@ from benchmarks.hammer import PRODUCE_ERROR_AT, exchange, produce_frame
 from benchmarks.rounds import Found, Workloads, percentile, report, run_rounds
 from benchmarks.targets import SinkTarget
 from benchmarks.warm_up import QUICK
+from tests.support.platforms import linux_only
 
 CHILD = """\
 import os, subprocess, sys, time
@@ -20,6 +21,7 @@ subprocess.Popen([sys.executable, '-c', 'import time; time.sleep(60)'], start_ne
 """
 
 
+@linux_only("the benchmarks need /proc and epoll")
 def test_a_workload_that_fails_is_named_and_tried_twice(capsys: pytest.CaptureFixture[str]) -> None:
     calls: list[str] = []
 
@@ -81,6 +83,7 @@ def test_a_module_that_fails_is_quoted(directory: Path) -> None:
         run_bounded("benched", [], 30, lambda line: None)
 
 
+@linux_only("the benchmarks need /proc and epoll")
 def test_the_client_that_costs_nothing_gets_answers_and_sees_errors() -> None:
     sink = SinkTarget()
     sink.start()

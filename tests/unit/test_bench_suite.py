@@ -18,6 +18,7 @@ from benchmarks.suite_markdown import markdown
 from benchmarks.suite_page import page
 from benchmarks.suite_results import Machine, Results, Row, changes, shortcomings
 from odradek.broker.config.honoured import warnings
+from tests.support.platforms import linux_only
 
 FAST = Row("produce", "MB/s", {"odradek": 80.0, "kafka": 100.0}, more_is_better=True)
 SLOW = Row("start", "s", {"odradek": 3.0, "kafka": 1.0}, spread={"odradek": (2.5, 3.5)})
@@ -89,6 +90,7 @@ def test_a_stored_run_is_shown_and_parts_of_it_are_run_again(tmp_path: Path, mon
     assert list(again.parts) == ["part", "groups", "one request"]
 
 
+@linux_only("the benchmarks need /proc and epoll")
 def test_a_part_that_fails_is_named_and_the_others_are_kept(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -214,6 +216,7 @@ def test_docs_take_unsettled_figures_and_refuse_invalid_ones(
     assert "100 [unsettled]" in document.read_text()
 
 
+@linux_only("the benchmarks need /proc and epoll")
 def test_slow_parts_run_only_when_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ran: list[str] = []
     monkeypatch.setattr(suite, "run", lambda parts, *_: ran.extend(part.name for part in parts))

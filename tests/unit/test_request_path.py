@@ -9,6 +9,7 @@ from pathlib import Path
 
 from benchmarks.bytecode_bound import grown, load, store, this_version
 from tests.support.paths import ROOT
+from tests.support.platforms import linux_only
 from tests.support.prerequisites import unavailable
 
 BOUND = {"produce": {"a.py f": 900.0, "b.py g": 100.0}}
@@ -22,6 +23,7 @@ TURNS = {
 """Each with the lone request whose work its requests share, and the most bytecodes that may be stored for it."""
 
 
+@linux_only("the bounds count Linux's code paths")
 def test_no_path_has_grown() -> None:
     if this_version() not in load():
         # Opcode tracing misses instructions in 3.12.1, so counts are stored for 3.11, which CI uses.

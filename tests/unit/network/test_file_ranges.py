@@ -23,6 +23,7 @@ from odradek.network.server.inline import InlineRule
 from odradek.network.server.request import Request
 from odradek.network.server.server_config import ListenerConfig
 from odradek.network.server.transport import PlaintextTransport
+from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.sockets import RawClient, Servers
 
@@ -250,6 +251,7 @@ def test_peer_that_leaves_while_a_range_is_warmed(
     eventually(lambda: released(ranges) == [1, 1], "released")
 
 
+@linux_only("RWF_NOWAIT and posix_fadvise")
 def test_probe_of_the_page_cache(tmp_path: Path) -> None:
     path = tmp_path / "file"
     path.write_bytes(os.urandom(1_000_000))

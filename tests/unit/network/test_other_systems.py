@@ -11,8 +11,10 @@ import pytest
 
 from odradek.network.server import outbox
 from tests.support.paths import ROOT
+from tests.support.platforms import linux_only
 
 
+@linux_only("it hides a name that only Linux has")
 def test_a_gathered_write_without_msg_more() -> None:
     program = (
         "import socket\n"
@@ -25,6 +27,7 @@ def test_a_gathered_write_without_msg_more() -> None:
     subprocess.run([sys.executable, "-c", program], cwd=ROOT, check=True, timeout=60)
 
 
+@linux_only("it hides a name that only Linux has")
 def test_reads_without_a_probe_of_the_page_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(outbox, "_probe_supported", False)
     monkeypatch.delattr(os, "RWF_NOWAIT")

@@ -16,6 +16,7 @@ from odradek.log.records.compression import Codec, compress
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest
 from odradek.network.protocol.messages.produce import PartitionProduceData, ProduceRequest
+from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.wire import batch, fetch_request, fresh_name, produce_request, records_of
 from tests.unit.broker.turns.driven import driven_broker
@@ -169,6 +170,7 @@ def batch_of(topic):
     return produce_request(topic, batch([b"v"]))
 
 
+@linux_only("the conversion process needs files in memory")
 def test_a_partition_serves_others_while_a_batch_for_it_is_rebuilt(broker, monkeypatch):
     topic = new_topic(broker)
     with held(monkeypatch, _batch_checks, "rebuild") as arrived:
