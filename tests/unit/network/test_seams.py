@@ -76,7 +76,9 @@ def test_handlers_see_an_address_as_the_host_of_an_acl_is_written(
     theirs.connect(ours.getsockname())
     accepted, _ = ours.accept()
     accepted.setblocking(False)
-    assert server._data.acceptors[0].processors[0].offer(accepted, address)
+    processor = server._data.acceptors[0].processors[0]
+    server.quotas.admit(processor.listener.name, address, lambda: False)
+    assert processor.offer(accepted, address)
     theirs.sendall(api_versions_frame(1))
     assert theirs.recv(4)
     assert [request.connection.client_host for request in broker.requests] == [host]
