@@ -53,8 +53,10 @@ def _stored_end(log: PartitionLog, remote: RemoteLog, manifest: Manifest) -> tup
     covered = verified_end(manifest, log)
     with log.io(f"applying local retention to {log.topic_partition}"), log.lock:
         doomed = _uploaded(log, lambda: covered)
-        start, end = log.recorded_start, _end_of(log, doomed[-1]) if doomed else 0
-    for segment in manifest.segments[manifest.position_of(max(start, doomed[0].base_offset)) :] if doomed else ():
+        if not doomed:
+            return 0, None
+        start, end = max(log.recorded_start, doomed[0].base_offset), _end_of(log, doomed[-1])
+    for segment in manifest.segments[manifest.position_of(start) :]:
         if segment.base_offset >= end:
             break
         try:
