@@ -1,6 +1,6 @@
 """Putting cleaned segments in the place of old ones, so that a crash at any step loses nothing.
 
-1. The new files are complete and durable under `.cleaned` names (the caller has done that).
+1. The new files are complete and durable under `.cleaned` names (the caller has done that). The old seals go.
 2. They are renamed to `.swap`, highest base offset first: from now on a restart completes the swap.
 3. The new segments enter the map, and the old files are renamed to `.deleted`.
 4. The suffix goes, and the directory is synced.
@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from odradek.log.files._seals import unseal
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import SWAP_SUFFIX
 from odradek.log.files.segment import LogSegment
@@ -31,6 +32,10 @@ def replace_segments(
     `on_step` is told each step's name as it is done; tests crash there. `check` runs first, under the log's
     lock, and may raise to cancel the swap.
     """
+    with log.files_lock:
+        for segment in old:
+            segment.is_being_replaced = True
+        unseal(log.directory, (segment.base_offset for segment in old))
     with log.lock:
         check(log.topic_partition)
         segments = log.local.segments

@@ -239,8 +239,12 @@ def _parse_start(fields: list[str]) -> int:
 
 def _write_checked(path: str, lines: Iterable[str]) -> None:
     """Replace a file durably: a version line, `lines`, and the CRC-32C of all that. Raises `OSError`."""
+    replace_file(path, _checked_text(lines))
+
+
+def _checked_text(lines: Iterable[str]) -> bytes:
     data = "".join(f"{line}\n" for line in (CHECKPOINT_VERSION, *lines)).encode()
-    replace_file(path, b"%s%08x\n" % (data, crc32c(data)))
+    return b"%s%08x\n" % (data, crc32c(data))
 
 
 def _read_checked(path: str) -> list[str] | None:

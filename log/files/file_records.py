@@ -256,6 +256,17 @@ class FileRecords(MovableFile):
             self._bound.add(self)
         return file
 
+    def reopen(self) -> None:
+        """Use the file that has the name now. One that was deleted while it is open is written again."""
+        old = self._file
+        is_lost = not os.path.exists(self.path)
+        file = OpenFile(open_within(self._bound, self, self.path, os.O_RDWR | os.O_CREAT))
+        if is_lost and old is not None:
+            for position in range(0, self.size, _READ_BYTES):
+                pwrite_fully(file.fd, os.pread(old.fd, _READ_BYTES, position), position)
+            full_sync(file.fd)
+        self.close()
+
     def close_idle(self) -> bool:
         # Lock-free: whoever uses the file has taken a reference of its own, in one step.
         file, self._file = self._file, None

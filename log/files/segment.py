@@ -7,15 +7,24 @@ reads may come from any thread at any time.
 from __future__ import annotations
 
 import os
+from collections.abc import Mapping
 from dataclasses import dataclass
 from threading import RLock
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
+from odradek.log.files.checkpoint import replace_file
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.files.file_records import BatchPosition, FileRecords
 from odradek.log.files.handles import unlink_if_exists
-from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, offset_file
+from odradek.log.files.names import (
+    INDEX_SUFFIX,
+    INDEX_SUFFIXES,
+    LOG_SUFFIX,
+    TIME_INDEX_SUFFIX,
+    TXN_INDEX_SUFFIX,
+    offset_file,
+)
 from odradek.log.files.offset_index import OffsetIndex, OffsetPosition
 from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.files.time_index import TimeIndex, TimestampOffset
@@ -60,6 +69,7 @@ class LogSegment:
         "bytes_since_last_index_entry",
         "config",
         "created_ms",
+        "is_being_replaced",
         "jitter_ms",
         "offset_index",
         "records",
@@ -83,6 +93,8 @@ class LogSegment:
         self.config = config
         self.created_ms = created_ms
         self.jitter_ms = jitter_ms
+        self.is_being_replaced = False
+        """Set under the log's `files_lock`; the segment must not be sealed again."""
         self._suffix = suffix
         self._directory = directory
         index_bytes = config.segment_index_bytes
@@ -379,6 +391,23 @@ class LogSegment:
         ends_in_zeros = self.time_index.last_entry() == (0, self.base_offset)
         if ends_in_zeros and (self.time_index.entries > 1 or self.load_first_batch_timestamp() != 0):
             raise CorruptIndexError(f"{self.time_index.path} holds zeros instead of entries")
+
+    def reopen_files(self) -> None:
+        """After a file was found missing, shorter or replaced: use what its name leads to, or an empty one."""
+        self.records.reopen()
+        self.offset_index.reopen()
+        self.time_index.reopen()
+        self._recent = None
+
+    def replace_indexes(self, contents: Mapping[str, bytes]) -> None:
+        """Give indexes of a closed segment, named by their suffixes, a new content. Each is replaced atomically."""
+        indexes: list[OffsetIndex | TimeIndex | TransactionIndex] = [self.offset_index, self.time_index, self.txn_index]
+        for suffix, index in zip(INDEX_SUFFIXES, indexes, strict=True):
+            if suffix in contents:
+                replace_file(index.path, contents[suffix])
+                index.reopen()
+        if TIME_INDEX_SUFFIX in contents:
+            self._max_timestamp = None
 
     def become_active(self) -> None:
         """Appends will come: preallocate the indexes."""

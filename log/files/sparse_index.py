@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from struct import Struct
 from threading import RLock
 from typing import ClassVar, Generic, TypeVar
@@ -59,6 +60,16 @@ class SparseIndex(IndexFile, Generic[E]):
                 last = self._peek_entry(self.entries - 1) if self.entries else self._none()
                 self._last = last
         return last
+
+    def reopen(self) -> None:
+        """Take the entries, up to a preallocated tail, from the file that has the name now, or from an empty one."""
+        with self._lock:
+            self.close_handles()
+            with open(self._open(os.O_RDONLY | os.O_CREAT), "rb") as file:
+                content = file.read()
+            self._length, self._last = len(content), None
+            self.entries = min(-(-len(content.rstrip(b"\0")) // self.ENTRY_SIZE), self._length // self.ENTRY_SIZE)
+            _, self.max_entries = self._sizes(max(self.max_size, self._length))
 
     def drop_last(self) -> None:
         """Take the last entry back, without I/O: the next entry or the cut of the tail removes its bytes."""

@@ -143,6 +143,12 @@ class TransactionIndex(MovableFile):
             if self._dirty is token:
                 self._dirty = False
 
+    def reopen(self) -> None:
+        """The file has been replaced."""
+        with self._lock:
+            self._seen = self._loaded = False
+            self._last_offset = self._is_ordered = None
+
     def delete(self) -> None:
         """Removes the file, if there is one."""
         with self._lock:

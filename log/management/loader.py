@@ -12,6 +12,7 @@ from typing import TypeVar
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, OffsetsOutOfOrderError
+from odradek.log.files._damage_file import read_damage
 from odradek.log.files._rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
 from odradek.log.files.checkpoint import START_CHECKPOINT, _read_recorded_start, _read_start, _remove_start
 from odradek.log.files.file_records import FileRecords
@@ -107,6 +108,7 @@ def open_log(
     log.gap_offset, log.is_shortened = loader.gap_offset, loader.is_shortened and not is_new
     log.recorded_start = log_start if loader.was_tiered else min(loader.recorded_start, log_start)
     log._stored_start = loader.stored_start
+    log.damage = read_damage(directory)
     if log.recorded_start < loader.stored_start:
         log._store_start()  # or it would delete the records that take these offsets
     if config is not given:

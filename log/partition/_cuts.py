@@ -20,12 +20,14 @@ from typing import NamedTuple
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import CorruptRecordError, LogError
+from odradek.log.files._seals import unseal
 from odradek.log.files.checkpoint import _remove_start, _write_start, fsync_directory
 from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.salvage import is_torn_write, salvage_segment, salvage_tail
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
+from odradek.log.partition._damage import drop_damage_from
 from odradek.log.partition._producer_replay import rebuild_producer_state
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.local_log import LogEnvironment
@@ -68,6 +70,7 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False) -> range
             return _start_over(log, start, salvages=salvages)
         first_batch = segment.translate_offset(offset)
         _lower_recorded_start(log, offset)
+        unseal(log.directory, (each.base_offset for each in local.segments.from_floor(offset)))
         if salvages:
             if first_batch is not None:
                 salvage_tail(segment.records, first_batch.position)
@@ -77,6 +80,7 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False) -> range
         rebuild_producer_state(log.producers, local.segments, log.log_start_offset, offset, log.env.clock.wall_ms())
         _sync_end(log)
         log.leader_epoch_cache.truncate_from_end(offset)
+        drop_damage_from(log, offset)
         if log.gap_offset is not None and offset <= log.gap_offset:
             log.gap_offset = None
         if log.high_watermark >= local.log_end_offset:
@@ -148,6 +152,7 @@ def _start_over(
     start = offset if log_start_offset is None else log_start_offset
     given_up = range(min(offset, log.local_log_start_offset), log.log_end_offset)
     _lower_recorded_start(log, start)
+    unseal(log.directory, local.segments.base_offsets())
     if remote is not None:
         logger.info("%s: continuing at offset %d after remote segments from %d on", tp, offset, start)
         sync_start(log, min(start, log.log_start_offset))
@@ -169,6 +174,7 @@ def _start_over(
         fsync_directory(log.directory)
     local._start_at(offset)
     _sync_end(log)
+    drop_damage_from(log, 0)
     log.gap_offset, log.log_start_offset = None, start
     if remote is not None:
         local.recovery_point = offset

@@ -7,12 +7,14 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import chain
 
+from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptSnapshotError, OffsetMovedError
+from odradek.log.files._batch_scan import BatchScan, Intact
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.segment import LogSegment
 from odradek.log.files.segments import LogSegments
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.producers.producer_snapshot import encode_snapshot, list_snapshots, read_snapshot
+from odradek.log.producers.producer_snapshot import encode_snapshot, list_snapshots, read_snapshot, snapshot_name
 from odradek.log.producers.producer_state import CompletedTxn, ProducerStateEntry, ProducerStateManager
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
@@ -106,14 +108,43 @@ def producer_snapshot_at(log: PartitionLog, offset: int) -> bytes:
 
 def _replay(log: PartitionLog, offset: int) -> bytes:
     segments = log.local.segments.between(0, offset)
-    start, entries = _newest_snapshot(log, segments[0].base_offset if segments else offset, offset)
+    start, entries = _newest_snapshot(log.directory, segments[0].base_offset if segments else offset, offset)
     later = (_stored_batches(each, max(start, each.base_offset), offset) for each in segments if start < offset)
     return replayed(log.topic_partition, entries, chain.from_iterable(later))
 
 
-def _newest_snapshot(log: PartitionLog, start: int, end: int) -> tuple[int, list[ProducerStateEntry]]:
+def open_transactions_at(directory: str, segments: LogSegments, offset: int) -> dict[int, int]:
+    """The first offset of each transaction that is open at a segment's base offset, by producer. Raises `OSError`."""
+    earlier = segments.between(0, offset)
+    start, entries = _newest_snapshot(directory, earlier[0].base_offset if earlier else offset, offset)
+    opened = {e.producer_id: e.current_txn_first_offset for e in entries if e.current_txn_first_offset is not None}
+    for segment in segments.between(start, offset) if start < offset else ():
+        with suppress(FileNotFoundError):
+            for batch in _intact_batches(segment, start, offset):
+                if batch.is_control:
+                    opened.pop(batch.producer_id, None)
+                elif batch.is_transactional:
+                    opened.setdefault(batch.producer_id, batch.base_offset)
+    return opened
+
+
+def _intact_batches(segment: LogSegment, start: int, end: int) -> Iterator[RecordBatch]:
+    """As `_stored_batches`, but it passes over damage, and needs no index."""
+    file = segment.records.open()
+    offsets = range(segment.base_offset, MAX_INT64)
+    for found in BatchScan(lambda size, at: os.pread(file.fd, size, at), segment.size, offsets):
+        if isinstance(found, Intact) and isinstance(found.batch, RecordBatch):
+            if found.first_offset >= end:
+                return
+            if found.batch.last_offset >= start:
+                yield found.batch
+
+
+def _newest_snapshot(directory: str, start: int, end: int) -> tuple[int, list[ProducerStateEntry]]:
     """The offset and entries of the last intact snapshot from `start` to `end`, or `start` and no entries."""
-    for taken_at in reversed([each for each in list_snapshots(log.directory) if start <= each <= end]):
-        with suppress(CorruptSnapshotError):
-            return taken_at, read_snapshot(log.producers.snapshot_path(taken_at))
+    with suppress(CorruptSnapshotError, FileNotFoundError):  # usually there, and a directory may be long
+        return end, read_snapshot(os.path.join(directory, snapshot_name(end)))
+    for taken_at in reversed([each for each in list_snapshots(directory) if start <= each < end]):
+        with suppress(CorruptSnapshotError, FileNotFoundError):
+            return taken_at, read_snapshot(os.path.join(directory, snapshot_name(taken_at)))
     return start, []

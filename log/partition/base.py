@@ -13,6 +13,7 @@ from odradek.log.errors import (
     NoDescriptorError,
     StorageError,
 )
+from odradek.log.files._damage_file import Damage
 from odradek.log.files.checkpoint import CheckpointFile
 from odradek.log.files.names import DirectoryKind, parse_dir_name
 from odradek.log.files.open_file_bound import NO_DESCRIPTOR
@@ -41,6 +42,7 @@ class LogBase:
         "_high_watermark",
         "_kind",
         "_stored_start",
+        "damage",
         "env",
         "gap_offset",
         "is_shortened",
@@ -75,6 +77,8 @@ class LogBase:
         self._stored_start = log_start_offset
         self.is_shortened = False
         """Whether loading found that records which had been flushed are gone."""
+        self.damage: tuple[Damage, ...] = ()
+        """See `_damage.py`. Lock-free: replaced as a whole, under `files_lock`."""
         self.leader_epoch_cache = epochs
         self.producers = producers
         self.topic_id = topic_id

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from odradek.log.background import BackgroundWrites
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogError, OffsetOutOfRangeError
+from odradek.log.files._seals import unseal
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.offset_index import OffsetPosition
@@ -65,6 +66,13 @@ class LogEnvironment:
         """True for a broker, whose logs get their start from a checkpoint without a checksum. Anybody else who opens a
         log vouches for the start that they pass."""
         self.flush_times = metrics.histogram("kafka.log", "LogFlushStats", "LogFlushRateAndTimeMs")
+        self.damage_found = metrics.meter("kafka.log", "LogScrubber", "DamagedRangesFoundPerSec")
+        self.damage_repaired = metrics.meter("kafka.log", "LogScrubber", "DamagedRangesRepairedPerSec")
+        self.files_rebuilt = metrics.meter("kafka.log", "LogScrubber", "FilesRebuiltPerSec")
+        self.damage_listeners: list[Callable[[TopicPartition], None]] = []
+        """Called on the scheduler after the record of a log's damage has changed."""
+        self.on_suspicion: Callable[[TopicPartition, int | None], None] = lambda *_: None
+        """Gets an offset whose segment should be checked at once, or None for all. It must not block."""
         self.chance = chance
         self.faults = News(clock)
         """What goes wrong again and again without taking a directory offline: for the log."""
@@ -367,6 +375,7 @@ class LocalLog:
 
     def delete_files(self, segments: Sequence[LogSegment], *, asynchronously: bool) -> None:
         """Delete the files of segments that are not in the map any more."""
+        unseal(self.directory, (segment.base_offset for segment in segments), sync=False)
         if not asynchronously:
             for segment in segments:
                 segment.delete_files()

@@ -1,0 +1,55 @@
+"""Seals: what a closed segment was when it was flushed, so that a later loss is not taken for compaction.
+
+`OFFSET.seal.deleted` is removed, durably, before its segment is changed on purpose, and written after the segment is
+flushed. It is not synced: without it, a segment is only checked less strictly. All functions raise `OSError`.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from odradek.log.files.checkpoint import _checked_text, _read_checked, fsync_directory
+from odradek.log.files.handles import unlink_if_exists, write_fully
+from odradek.log.files.names import DELETED_SUFFIX, is_of_segment, offset_file
+from odradek.log.files.spare_descriptors import open_with_spare
+
+# Kafka and earlier releases change segments without regard to seals, and remove `.deleted` files when they start.
+SEAL_SUFFIX = ".seal" + DELETED_SUFFIX
+UNKNOWN = -1
+
+
+class Seal(NamedTuple):
+    size: int
+    """Of the `.log` file; `UNKNOWN` for a segment that was lost together with its seal."""
+    end_offset: int
+    """The next segment's base offset."""
+    aborts: int
+    """The CRC-32 of the transaction index."""
+    headers: int = UNKNOWN
+    """The CRC-32 of the batches' header fields that their own checksums do not cover. The first check adds it."""
+
+
+def is_seal(name: str) -> bool:
+    return name.endswith(SEAL_SUFFIX) and is_of_segment(name)
+
+
+def read_seal(directory: str, base_offset: int) -> Seal | None:
+    """None if it is missing or damaged."""
+    lines = _read_checked(offset_file(directory, base_offset, SEAL_SUFFIX))
+    return None if lines is None else Seal(*map(int, lines[: len(Seal._fields)]))
+
+
+def write_seal(directory: str, base_offset: int, seal: Seal) -> None:
+    fd = open_with_spare(offset_file(directory, base_offset, SEAL_SUFFIX), os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+    try:
+        write_fully(fd, _checked_text(map(str, seal)))
+    finally:
+        os.close(fd)
+
+
+def unseal(directory: str, base_offsets: Iterable[int], *, sync: bool = True) -> None:
+    removed = [unlink_if_exists(offset_file(directory, base, SEAL_SUFFIX)) for base in base_offsets]
+    if sync and any(removed):
+        fsync_directory(directory)

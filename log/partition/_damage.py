@@ -1,0 +1,88 @@
+"""The record of a log's damaged offsets.
+
+| To | Use |
+|---|---|
+| List the damage | `damage_of(log)`; `log.damage` is empty for a healthy log, and can be read without a lock |
+| Report what is known to be damaged | `report_damage(log, Damage(...))` |
+| Have the scrub check a segment at once | `suspect(log, offset)`, which does not block |
+| Check a segment now, and record or clear its damage | `_scrubbing.scrub_segment(log, base_offset)` |
+| Check a segment and change nothing | `_scrubbing.inspect_segment(log, base_offset)` |
+| Be told of a change | Append to `log.env.damage_listeners`, which get the partition. Loading announces nothing |
+
+Both checks return a `_segment_check.SegmentCheck`, with the damage and the intact byte ranges. Only records count as
+damage: files that are derived from them are rebuilt on the spot. A check closes a damaged active segment, and a lost
+segment is replaced by an empty one, so damage lies in a closed segment that is in the log.
+
+To repair a segment, swap it with `cleaner.swap.replace_segments`, which seals the new one as it is, and call
+`scrub_segment`. That builds its indexes and clears the record. Offsets that the new segment lacks are given up. Cuts
+of the log drop the damage that they remove. Until then, reads of the offsets raise `CorruptRecordError`.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable
+
+from odradek.log.files._damage_file import Damage as Damage
+from odradek.log.files._damage_file import write_damage
+from odradek.log.partition.base import LogBase
+
+logger = logging.getLogger("log.partition_log")
+
+
+def damage_of(log: LogBase) -> list[Damage]:
+    """In the order of offsets, without what lies below the start of the local log."""
+    return [each for each in log.damage if each.last_offset >= log.local_log_start_offset]
+
+
+def suspect(log: LogBase, offset: int | None = None) -> None:
+    """Ask for a check of the segment that holds `offset`, or of all. May be called under any lock."""
+    log.env.on_suspicion(log.topic_partition, offset)
+
+
+def report_damage(log: LogBase, damage: Damage) -> None:
+    """Record it durably, in place of entries that it overlaps. Raises `StorageError`."""
+    first, last = damage.first_offset, damage.last_offset
+    change_damage(log, lambda known: [damage, *(d for d in known if d.last_offset < first or d.first_offset > last)])
+
+
+def drop_damage_from(log: LogBase, offset: int) -> None:
+    """After a cut of the log at `offset`."""
+    if log.damage:
+        change_damage(
+            log,
+            lambda known: [
+                each._replace(last_offset=min(each.last_offset, offset - 1))
+                for each in known
+                if each.first_offset < offset
+            ],
+        )
+
+
+def change_damage(log: LogBase, change: Callable[[list[Damage]], Iterable[Damage]]) -> None:
+    """Replace the record by what `change` makes of it. The listeners are called later, without locks."""
+    with log.io("recording damage"), log.files_lock:
+        before, known = log.damage, damage_of(log)
+        after = tuple(sorted(change(known)))
+        if after == before or log.offline:
+            return
+        log.damage = after
+        write_damage(log.directory, after)
+    for each in after:
+        if not _overlaps(each, known):
+            logger.error("%s: found damage at %s", log.topic_partition, each)
+            log.env.damage_found.mark()
+    for each in known:
+        if not _overlaps(each, after):
+            logger.info("%s: no longer damaged: %s", log.topic_partition, each)
+            log.env.damage_repaired.mark()
+
+    def announce() -> None:
+        for listener in log.env.damage_listeners:
+            listener(log.topic_partition)
+
+    log.env.scheduler.schedule_once("announce-damage", announce)
+
+
+def _overlaps(damage: Damage, others: Iterable[Damage]) -> bool:
+    return any(each.first_offset <= damage.last_offset and damage.first_offset <= each.last_offset for each in others)

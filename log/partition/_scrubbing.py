@@ -1,0 +1,151 @@
+"""Checks a segment of an open log, rebuilds the files that are derived from it, and records its damage.
+
+The check takes no lock, and its result is dropped if the segment was cut, replaced or moved meanwhile. The functions
+raise `StorageError`, and return None for such a segment or one that is not in the log.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Generator
+from typing import NamedTuple
+
+from odradek.log.files._batch_scan import Broken, Intact
+from odradek.log.files._seals import read_seal, write_seal
+from odradek.log.files.segment import LogSegment
+from odradek.log.partition._damage import change_damage
+from odradek.log.partition._producer_replay import open_transactions_at
+from odradek.log.partition._segment_check import Expected, ReadAt, SegmentCheck
+from odradek.log.partition.local_log import LogEnvironment
+from odradek.log.partition.partition_log import PartitionLog
+
+logger = logging.getLogger("log.partition_log")
+
+Steps = Generator[Intact | Broken, None, SegmentCheck | None]
+
+
+class _State(NamedTuple):
+    segment: LogSegment | None
+    truncations: int
+    directory: str
+    is_offline: bool
+
+
+def inspect_segment(log: PartitionLog, base_offset: int) -> SegmentCheck | None:
+    """Check the segment's files, and change nothing."""
+    return _finish(_inspect(log, base_offset, None))
+
+
+def scrub_segment(log: PartitionLog, base_offset: int) -> SegmentCheck | None:
+    """Check the segment's files, rebuild the wrong indexes, and make the record of damage say what was found."""
+    return _finish(scrub_in_steps(log, base_offset))
+
+
+def scrub_in_steps(log: PartitionLog, base_offset: int, read_at: ReadAt | None = None) -> Steps:
+    """`scrub_segment` with a pause after each batch."""
+    state = _state(log, base_offset)
+    check = yield from _inspect(log, base_offset, read_at)
+    if check is None or state.segment is None:
+        if state.segment is None and log.damage:
+            change_damage(log, lambda known: [each for each in known if each.segment != base_offset])
+        return None
+    needs_roll = check.expected.is_growing and bool(check.damage or check.rebuilt)
+    with log.io(f"checking {log.topic_partition}"):
+        with log.lock:
+            if _state(log, base_offset) != state:
+                return None
+            if needs_roll and state.segment is log.active_segment:
+                state.segment.reopen_files()
+                log.roll()
+        if not needs_roll:
+            return check if _apply(log, state, check) else None
+    return (yield from scrub_in_steps(log, base_offset, read_at))
+
+
+def _finish(steps: Steps) -> SegmentCheck | None:
+    while True:
+        try:
+            next(steps)
+        except StopIteration as end:
+            result: SegmentCheck | None = end.value
+            return result
+
+
+def _state(log: PartitionLog, base_offset: int) -> _State:
+    with log.lock:
+        return _State(log.local.segments.get(base_offset), log.local.truncations, log.directory, log.offline)
+
+
+def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None) -> Steps:
+    with log.lock:
+        state = _state(log, base_offset)
+        following = log.local.segments.higher(base_offset)
+        offsets = range(base_offset, log.log_end_offset if following is None else following.base_offset)
+        if state.segment is None or state.is_offline or not offsets:
+            return None
+        size = state.segment.size
+    try:
+        expected = Expected(
+            offsets,
+            size,
+            None if following is None else read_seal(state.directory, base_offset),
+            following is None,
+            open_transactions_at(state.directory, log.local.segments, base_offset),
+            log.leader_epoch_cache.epoch_at,
+            log.config.index_interval_bytes,
+        )
+        check = SegmentCheck(state.directory, expected, read_at)
+        yield from check.steps()
+        os.stat(state.directory)  # without it, the disk has failed and not a file
+    except OSError as error:
+        if _state(log, base_offset) == state:
+            raise log.access_error(f"checking {log.topic_partition}", error) from error
+    return check if _state(log, base_offset) == state else None
+
+
+def _apply(log: PartitionLog, state: _State, check: SegmentCheck) -> bool:
+    segment, base = state.segment, check.base_offset
+    assert segment is not None
+    with log.lock:
+        if _state(log, base) != state:
+            return False
+        # First the record: it keeps readers from an index that is rebuilt without the markers in the damage.
+        if check.damage:
+            change_damage(log, lambda known: [*(each for each in known if each.segment != base), *check.damage])
+        with log.files_lock:
+            if check.damage or check.rebuilt:
+                segment.reopen_files()
+                store_indexes(segment, check, log.env)
+            is_flushed = not (check.expected.is_growing or segment.records.dirty or segment.is_being_replaced)
+            if not check.damage and is_flushed and check.seal != check.expected.seal:
+                write_seal(log.directory, base, check.seal)
+        if not check.damage and log.damage:
+            change_damage(log, lambda known: [each for each in known if each.segment != base])
+        if check.has_wrong_epochs and not check.damage and _merge_epochs(log, check):
+            logger.warning("%s: corrected the leader epochs of segment %d", log.topic_partition, base)
+            log.env.files_rebuilt.mark()
+    return True
+
+
+def _merge_epochs(log: PartitionLog, check: SegmentCheck) -> bool:
+    """Take the epochs of the segment's offsets from its batches; False if these contradict each other."""
+    known, found, offsets = log.leader_epoch_cache.entries, check.epochs, check.expected.offsets
+    if found != sorted(found) or found[-1].epoch > known[-1].epoch:
+        return False
+    earlier = [each for each in known if each.start_offset < offsets.start and each.epoch <= found[0].epoch]
+    later = [
+        each._replace(start_offset=max(each.start_offset, offsets.stop))
+        for each in known
+        if each.epoch > found[-1].epoch
+    ]
+    log.leader_epoch_cache.replace([*earlier, *found, *later], known[0].start_offset)
+    return log.leader_epoch_cache.entries != known
+
+
+def store_indexes(segment: LogSegment, check: SegmentCheck, env: LogEnvironment) -> None:
+    """Replace the indexes that the check has built anew. Raises `OSError`."""
+    for suffix, fault in check.faults.items():
+        logger.warning("%s: rebuilding its %s file, which is wrong: %s", segment.path, suffix, fault)
+        env.files_rebuilt.mark()
+    segment.replace_indexes(check.rebuilt)

@@ -1,0 +1,163 @@
+"""The check of one segment's files, for the loader, the scrub and `odradek log verify` alike. It changes nothing."""
+
+from __future__ import annotations
+
+import os
+import zlib
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from odradek.log.errors import LogError
+from odradek.log.files._batch_scan import BatchScan, Broken, EpochAt, Intact
+from odradek.log.files._damage_file import Damage
+from odradek.log.files._seals import UNKNOWN, Seal
+from odradek.log.files.file_range import OpenFile
+from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, offset_file
+from odradek.log.files.spare_descriptors import open_with_spare, with_spare
+from odradek.log.partition._index_checks import AbortCheck, OffsetIndexCheck, TimeIndexCheck
+from odradek.log.partition.leader_epoch import EpochEntry
+
+ReadAt = Callable[[int, int, int], bytes]
+"""As `os.pread`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Expected:
+    """What is known of a segment besides its files."""
+
+    offsets: range
+    """From its base offset to the next segment's, or to the log end offset."""
+    size: int | None = None
+    """Of its batches, if an open log knows it."""
+    seal: Seal | None = None
+    is_growing: bool = False
+    """It is the active segment: its files may hold more than `offsets`, and zeros after that."""
+    open_transactions: Mapping[int, int] = field(default_factory=dict)
+    """The first offset of each producer's transaction that is open at the base offset."""
+    epoch_at: EpochAt = lambda offset: None
+    index_interval_bytes: int = 4096
+
+
+class SegmentCheck:
+    """Call `run`, or exhaust `steps`; the attributes then hold the result. Both raise `OSError`."""
+
+    def __init__(self, directory: str, expected: Expected, read_at: ReadAt | None = None) -> None:
+        self.expected = expected
+        self.base_offset = expected.offsets.start
+        self.damage: list[Damage] = []
+        self.intact: list[tuple[range, range]] = []
+        """The positions and offsets of each run of intact batches."""
+        self.faults: dict[str, str] = {}
+        """What is wrong with an index, by its suffix."""
+        self.rebuilt: dict[str, bytes] = {}
+        """The content that an index should get: one with a fault, or one that must lead a reader past damage."""
+        self.epochs: list[EpochEntry] = []
+        """Where each leader epoch first appears."""
+        self.has_wrong_epochs = False
+        """Whether intact batches contradict `expected.epoch_at`."""
+        self.open_transactions: dict[int, int] = {}
+        """At the end of the segment."""
+        self.seal = Seal(0, expected.offsets.stop, 0)
+        """Of the files as they are once `rebuilt` is stored."""
+        self._directory = directory
+        self._read_at = read_at or os.pread
+
+    def run(self) -> SegmentCheck:
+        for _ in self.steps():
+            pass
+        return self
+
+    def steps(self) -> Iterator[Intact | Broken]:
+        """Pauses after each batch."""
+        expected, seal = self.expected, self.expected.seal
+        stored = {suffix: self._content(suffix) for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX)}
+        offsets = OffsetIndexCheck(stored[INDEX_SUFFIX], expected.offsets, expected.is_growing)
+        times = TimeIndexCheck(stored[TIME_INDEX_SUFFIX], expected.offsets, expected.is_growing)
+        aborts = AbortCheck(stored[TXN_INDEX_SUFFIX], expected.offsets, expected.is_growing, expected.open_transactions)
+        file, size = self._open()
+        scan = BatchScan(lambda n, at: self._read_at(file.fd, n, at), size, expected.offsets, expected.epoch_at)
+        indexed, undecided = 0, []
+        for found in scan:
+            if isinstance(found, Broken):
+                self._note_damage(found.offsets, found.reason)
+                undecided.append(aborts.first_open)
+                indexed = -expected.index_interval_bytes - 1
+            else:
+                is_due = found.position - indexed > expected.index_interval_bytes
+                indexed = found.position if is_due else indexed
+                offsets.add(found, is_due)
+                times.add(found, is_due)
+                with suppress(LogError):  # a marker that does not parse ends no transaction
+                    aborts.add(found)
+                self._note_intact(found)
+            yield found
+        if not self.damage:
+            self._compare(size, scan.headers)
+            undecided = [aborts.first_open] * len(self.damage)
+        self.open_transactions = aborts.open
+        aborts_sum = zlib.crc32(stored[TXN_INDEX_SUFFIX] or b"")
+        is_vouched = seal is not None and seal.aborts == aborts_sum
+        for suffix, index in ((INDEX_SUFFIX, offsets), (TIME_INDEX_SUFFIX, times), (TXN_INDEX_SUFFIX, aborts)):
+            content, fault = index.finish(is_complete=not self.damage)
+            if index is aborts and seal is not None:
+                fault = "" if is_vouched else fault or "differs from what it was when the segment was closed"
+            if fault:
+                self.faults[suffix] = fault
+            if fault or (self.damage and index is offsets):
+                self.rebuilt[suffix] = content
+        if not is_vouched:
+            self.damage = [d._replace(undecided_from=at) for d, at in zip(self.damage, undecided, strict=True)]
+        if TXN_INDEX_SUFFIX in self.rebuilt:
+            aborts_sum = zlib.crc32(self.rebuilt[TXN_INDEX_SUFFIX])
+        self.seal = Seal(size, expected.offsets.stop, aborts_sum, scan.headers)
+
+    def _content(self, suffix: str) -> bytes | None:
+        try:
+            return with_spare(Path(offset_file(self._directory, self.base_offset, suffix)).read_bytes)
+        except (FileNotFoundError, IsADirectoryError):
+            return None
+
+    def _open(self) -> tuple[OpenFile, int]:
+        """A descriptor of its own shows what the name leads to now."""
+        try:
+            file = OpenFile(open_with_spare(offset_file(self._directory, self.base_offset, LOG_SUFFIX), os.O_RDONLY))
+        except FileNotFoundError:
+            return OpenFile(-1), 0
+        size, known = os.fstat(file.fd).st_size, self.expected.size
+        return file, min(size, known) if known is not None and self.expected.is_growing else size
+
+    def _note_intact(self, found: Intact) -> None:
+        start, first = found.position, found.first_offset
+        if self.intact and self.intact[-1][0].stop == start:
+            positions, offsets = self.intact.pop()
+            start, first = positions.start, offsets.start
+        self.intact.append((range(start, found.end), range(first, found.batch.last_offset + 1)))
+        epoch = found.batch.partition_leader_epoch
+        if epoch >= 0:
+            if not self.epochs or self.epochs[-1].epoch != epoch:
+                self.epochs.append(EpochEntry(epoch, found.first_offset))
+            self.has_wrong_epochs |= self.expected.epoch_at(found.first_offset) not in (None, epoch)
+
+    def _note_damage(self, offsets: range, reason: str) -> None:
+        """Bytes that can have held no offset count against a neighbour, so that a repair removes them."""
+        last = max(offsets.stop - 1, self.base_offset)
+        self.damage.append(Damage(self.base_offset, min(offsets.start, last), last, reason))
+
+    def _compare(self, size: int, headers: int) -> None:
+        """Every batch is intact, but they may not be all, or not the right ones."""
+        seal, offsets = self.expected.seal, self.expected.offsets
+        written = self.expected.size if seal is None else seal.size
+        following = self.intact[-1][1].stop if self.intact else offsets.start
+        if written is not None and written != size:
+            reason = f"the file has {size} bytes, but had {written}" if size else "the file is missing or empty"
+            if size < written and following < offsets.stop:
+                self._note_damage(range(following, offsets.stop), reason)
+                return
+        elif seal is not None and seal.headers not in (UNKNOWN, headers):
+            reason = "an offset or leader epoch has changed since the segment was closed"
+        else:
+            return
+        self._note_damage(offsets, reason)
+        self.intact, self.has_wrong_epochs = [], False

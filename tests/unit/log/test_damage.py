@@ -1,0 +1,122 @@
+"""The check of a segment finds any change of its files, and the record of damage follows it."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from odradek.log.partition._cuts import cut_tail
+from odradek.log.partition._damage import Damage, damage_of, report_damage
+from odradek.log.partition._scrubbing import inspect_segment, scrub_segment
+from odradek.log.records.record import ControlType, Record
+from tests.support.batches import build_batch
+from tests.unit.log.harness import TP, Harness
+from tests.unit.log.test_cleaner import COMPACT, _clean, _marker, _open, _put
+from tests.unit.log.test_damaged_segments import flipped
+
+CONFIG = replace(COMPACT, segment_bytes=500)
+
+
+@pytest.fixture
+def harness(tmp_path):
+    return Harness(tmp_path, CONFIG)
+
+
+def fill(log, rounds=6):
+    """Plain records between transactions that span segments; every second one is aborted."""
+    log.producers.config.transaction_verification_enable = False
+    for number in range(rounds):
+        value = b"aborted" if number % 2 else b"committed"
+        for sequence in (2 * number, 2 * number + 1):
+            fields = {"producer_id": 1, "producer_epoch": 0, "base_sequence": sequence, "transactional": True}
+            _put(log, (b"t%d" % sequence, value), timestamp=1000 + sequence, **fields)
+            _put(log, (b"k%d" % (sequence % 3), b"plain"), (b"u%d" % sequence, b"plain"))
+        _marker(log, ControlType.ABORT if number % 2 else ControlType.COMMIT)
+    log.flush()
+    return log
+
+
+@pytest.fixture
+def log(harness):
+    return fill(_open(harness))
+
+
+def scrub(log):
+    return [scrub_segment(log, segment.base_offset) for segment in log.segments]
+
+
+@pytest.mark.parametrize("is_compacted", [False, True])
+def test_an_intact_log_has_no_findings(harness, log, is_compacted):
+    if is_compacted:
+        _clean(log, harness)
+    for _ in range(2):
+        assert [(check.damage, check.faults) for check in scrub(log)] == [([], {})] * log.number_of_segments
+
+
+def test_any_flipped_bit_costs_exactly_its_batch(log):
+    scrub(log)
+    segment = log.segments[1]
+    for batch in list(segment.records.walk()):
+        for at in (*range(28), batch.size - 1):
+            for bit in (0x01, 0x04, 0x80):
+                with flipped(segment.path, batch.position + at, bit):
+                    check = inspect_segment(log, segment.base_offset)
+                assert [each[1:3] for each in check.damage] == [(batch.offset, batch.last_offset)], (at, bit)
+                assert sum(len(positions) for positions, _ in check.intact) == segment.size - batch.size
+
+
+def test_any_flipped_header_bit_of_a_compacted_segment_is_found(harness, log):
+    _clean(log, harness)
+    scrub(log)
+    segment = log.segments[0]
+    for batch in list(segment.records.walk()):
+        for at in range(17):
+            for bit in (0x01, 0x02, 0x80):
+                with flipped(segment.path, batch.position + at, bit):
+                    (damage,) = inspect_segment(log, segment.base_offset).damage
+                assert damage.first_offset <= batch.offset <= batch.last_offset <= damage.last_offset
+
+
+def test_a_batch_inside_a_value_is_not_taken_for_the_next_one(harness):
+    log = _open(harness)
+    inner = bytes(build_batch([Record(1, 0, b"k", b"inner")]))
+    for value in (inner, b"second", b"third"):
+        _put(log, (b"k", value))
+    with flipped(log.active_segment.path, 11, 0x01):
+        check = inspect_segment(log, 0)
+    assert [offsets for _, offsets in check.intact] == [range(1, 3)]
+    assert check.intact[0][0].start == log.active_segment.position_of(1)
+
+
+def test_the_record_is_durable_announced_and_cleared_by_a_new_check(harness, log):
+    told = []
+    harness.env.damage_listeners.append(told.append)
+    segment = log.segments[1]
+    base = segment.base_offset
+    with flipped(segment.path, 70, 0x01):
+        (damage,) = scrub_segment(log, base).damage
+        harness.scheduler.tick()
+        assert told == [TP]
+        harness.stop(log)
+        log = _open(harness)
+        assert damage_of(log) == [damage]
+    scrub_segment(log, base)
+    assert damage_of(log) == []
+    assert not (harness.partition_dir / "damaged-offsets").exists()
+
+
+def test_a_cut_drops_the_damage_that_it_removes(log):
+    first, second = log.segments[1].base_offset, log.segments[2].base_offset
+    report_damage(log, Damage(second, second, second, "second"))
+    report_damage(log, Damage(first, first, first, "first"))
+    cut_tail(log, second)
+    assert [each.reason for each in damage_of(log)] == ["first"]
+
+
+def test_a_damaged_active_segment_is_closed(log):
+    _put(log, (b"k", b"v"))
+    active, end = log.active_segment, log.log_end_offset
+    Path(active.path).write_bytes(Path(active.path).read_bytes()[:-5])
+    scrub_segment(log, active.base_offset)
+    assert [each[:3] for each in damage_of(log)] == [(active.base_offset, end - 1, end - 1)]
+    assert log.active_segment.base_offset == end
