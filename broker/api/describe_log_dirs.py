@@ -10,11 +10,13 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
+from odradek.broker.replication._compaction import held_back
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import HeldBack, is_tagged, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import (
@@ -63,7 +65,11 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
             result.topics = []
         results.append(result)
     store = "" if tiering is None else broker.config["odradek.remote.store"]
-    return DescribeLogDirsResponse(results=results, remote_store=store)
+    response = DescribeLogDirsResponse(results=results, remote_store=store)
+    if is_tagged(call.request) and manager._peers is not None:
+        held = held_back(manager.log_manager, manager.partitions, manager._peers)
+        response.unknown_tags = tags_of(HeldBack(partitions=list(held)))
+    return response
 
 
 def _topics(

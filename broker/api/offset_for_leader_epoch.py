@@ -9,10 +9,12 @@ replica's id: consumers may ask; 4 flexible.
 
 from __future__ import annotations
 
+from odradek.broker.replication._compaction import holding_of
 from odradek.broker.replication.partition_reads import epoch_end_offset
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import is_tagged, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.protocol.messages.offset_for_leader_epoch import (
@@ -48,12 +50,14 @@ def handle(call: Call[OffsetForLeaderEpochRequest]) -> OffsetForLeaderEpochRespo
         allowed = everything or authorizer.authorize(connection, Operation.DESCRIBE, ResourceType.TOPIC, topic.topic)
         answers = []
         for asked in topic.partitions:
-            answer = EpochEndOffset(partition=asked.partition)
+            answer, tp = EpochEndOffset(partition=asked.partition), TopicPartition(topic.topic, asked.partition)
+            if everything and is_tagged(call.request):
+                answer.unknown_tags = tags_of(holding_of(call.broker.replica_manager.log_manager, tp))
             if not allowed:
                 answer.error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
             else:
                 try:
-                    partition = partitions.get_or_raise(TopicPartition(topic.topic, asked.partition))
+                    partition = partitions.get_or_raise(tp)
                     found = epoch_end_offset(
                         partition, asked.current_leader_epoch, asked.leader_epoch, require_leader=True
                     )

@@ -57,6 +57,8 @@ def make_log_manager(
         workers=context.workers,
     )
 
+    manager.env.removable_below = lambda _: 0  # until the other replicas can be asked
+
     def recover() -> None:
         manager.startup(partial(find_assignment, zk, config.broker_id, topics))
         known.clear()  # later logs get the configs of their own time

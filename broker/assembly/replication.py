@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.broker.replication._compaction import removable_below
+from odradek.broker.replication._peers import Peers
 from odradek.broker.replication._reports import Reporter
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.follower._rebuilds import Rebuilds
@@ -25,6 +28,7 @@ from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.throttle import ReplicationThrottles
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log.management.manager import LogManager
+from odradek.network.client.connection import Connection
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import Metrics
 from odradek.timer.scheduler import Scheduler
@@ -35,6 +39,8 @@ if TYPE_CHECKING:
     from odradek.broker.cluster.controller_channel import ControllerChannel
     from odradek.controller.zk.client import ZkClient
     from odradek.network.client.connection import SocketWrapper
+
+_PEER_TIMEOUT_MS = 10_000
 
 
 def make_replica_manager(
@@ -84,7 +90,7 @@ def make_replica_manager(
         partitions, traffic, config.version, delayed.fetch.check_and_complete, rebuilds, report, set_aside
     )
     selector_class = config.get_optional_str("replica.selector.class")
-    return ReplicaManager(
+    manager = ReplicaManager(
         config,
         clock=clock,
         scheduler=scheduler,
@@ -102,6 +108,14 @@ def make_replica_manager(
         workers=workers,
         report=report,
     )
+    peers = manager._peers = Peers(config, metadata_cache, partial(_connect, config, clock, wrap))
+    log_manager.env.removable_below = partial(removable_below, partitions, peers)
+    return manager
+
+
+def _connect(config: KafkaConfig, clock: Clock, wrap: SocketWrapper | None, node: Node) -> Connection:
+    timeout_ms = min(_PEER_TIMEOUT_MS, config.get_int("replica.socket.timeout.ms"))
+    return Connection(node.host, node.port, f"broker-{config.broker_id}-peer", clock, timeout_ms, timeout_ms, wrap=wrap)
 
 
 def _make_fetchers(

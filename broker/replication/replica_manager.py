@@ -13,6 +13,7 @@ from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication import partition_reads
 from odradek.broker.replication._append_refusals import refusal_of
 from odradek.broker.replication._fetch_reads import read_entries
+from odradek.broker.replication._peers import Peers
 from odradek.broker.replication._remote_tier import AwaitedRead, RemoteTier, remote_tier_of
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.awaited_followers import AwaitedFollowers, FollowerKey
@@ -108,6 +109,8 @@ class ReplicaManager:
         """Whether a consumer may be sent to another replica."""
         self.remote_tier: RemoteTier | None = None
         """Set at the start of a broker that has a remote store."""
+        self._peers: Peers | None = None
+        """Set where brokers can reach each other."""
         self.is_shutting_down = False
         self._scheduler = scheduler
         self._action_queue = action_queue
@@ -143,6 +146,8 @@ class ReplicaManager:
     def shutdown(self) -> None:
         """Stop fetching, drop waiting operations, write the last checkpoint."""
         self.is_shutting_down = True
+        if self._peers is not None:
+            self._peers.close()
         self.fetchers.shutdown()
         self.log_dir_moves.shutdown()
         self.delayed.shutdown()

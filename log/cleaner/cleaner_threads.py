@@ -126,6 +126,8 @@ class LogCleaner:
         # Lock-free: each thread has its own entry.
         self._processes: dict[int, CleaningProcess] = {}
         self._last_stats: dict[int, CleanerStats] = {}
+        self.held_back: set[TopicPartition] = set()
+        """The logs whose last cleaning kept something for another replica. Lock-free: single changes and copies."""
 
     # ---- life
 
@@ -223,6 +225,7 @@ class LogCleaner:
             end, stats = self._clean(number, target)
             stats.ended_ms = self._clock.wall_ms()
             self._last_stats[number] = stats
+            (self.held_back.add if stats.held_back else self.held_back.discard)(log.topic_partition)
             self._report(target, end, stats)
             return True
         except LogCleaningAbortedError as error:

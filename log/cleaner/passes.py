@@ -147,6 +147,7 @@ class CleaningPasses:
                     plan.config.delete_retention_ms,
                     segment.modified_ms > plan.legacy_horizon_ms,
                     self.stats,
+                    plan.removable_below,
                 )
                 self._clean_segment(segment, target, rules)
             target.become_inactive()

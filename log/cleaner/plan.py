@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from odradek.log.cleaner.cleanable import LogToClean
 from odradek.log.cleaner.survivors import LastRecord
-from odradek.log.config import LogConfig
+from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.partition.partition_log import PartitionLog
@@ -60,6 +60,7 @@ class CleaningPlan:
     map_memory: int
     load_factor: float
     io_buffer_size: int
+    removable_below: int = MAX_INT64
 
 
 def plan_cleaning(
@@ -90,6 +91,7 @@ def plan_cleaning(
         map_memory,
         load_factor,
         io_buffer_size,
+        log.env.removable_below(log.topic_partition),
     )
 
 

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from odradek.log.cleaner.offset_map import OffsetMap
 from odradek.log.cleaner.transactions import CleanedTransactions
+from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError
 from odradek.log.records.batch import HEADER_SIZE, LOG_APPEND_TIME, NO_TIMESTAMP, RecordBatch, write_header
 from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT, Codec
@@ -38,6 +39,8 @@ class CleanerStats:
     ended_ms: int = 0
     buffer_utilization: float = 0.0
     map_full: bool = False
+    held_back: int = 0
+    """Tombstones and markers that have to wait for another replica."""
 
     @property
     def elapsed_seconds(self) -> float:
@@ -48,7 +51,8 @@ class CleanerStats:
 class RetentionRules:
     """The rules of one pass over one segment. Times in milliseconds.
 
-    `keep_legacy_tombstones` decides about tombstones of old formats, which have no delete horizon.
+    `keep_legacy_tombstones` decides about tombstones of old formats, which have no delete horizon. Tombstones and
+    markers from `removable_below` on stay, also if they have expired.
     """
 
     offsets: OffsetMap
@@ -58,6 +62,7 @@ class RetentionRules:
     delete_retention_ms: int
     keep_legacy_tombstones: bool
     stats: CleanerStats
+    removable_below: int = MAX_INT64
 
     def clean(self, batch: RecordBatch | LegacyBatch) -> bytes | memoryview | None:
         """What is left of a batch: the same bytes, a new batch, or None.
@@ -71,7 +76,7 @@ class RetentionRules:
         if batch.is_control:
             outlived = self.transactions.on_control_batch(batch)
             horizon = batch.delete_horizon_ms
-            discard = outlived and horizon is not None and horizon <= self.now_ms
+            discard = outlived and not self._is_held(batch) and horizon is not None and horizon <= self.now_ms
         else:
             discard = self.transactions.on_data_batch(batch)
         keep_empty = batch.has_producer_id and self._is_last_of_producer(batch)
@@ -119,10 +124,17 @@ class RetentionRules:
             return False
         if has_value:
             return True
+        if self._is_held(batch):
+            return True
         if batch.magic < 2:
             return self.keep_legacy_tombstones
         horizon = batch.delete_horizon_ms
         return horizon is None or self.now_ms < horizon
+
+    def _is_held(self, batch: RecordBatch | LegacyBatch) -> bool:
+        is_held = batch.last_offset >= self.removable_below
+        self.stats.held_back += is_held
+        return is_held
 
     def _clean_legacy(self, batch: LegacyBatch) -> bytes | memoryview | None:
         found = list(batch.iter_records(STORED_DECOMPRESSION_LIMIT))

@@ -14,7 +14,7 @@ from threading import RLock
 from typing import TYPE_CHECKING
 
 from odradek.log.background import BackgroundWrites
-from odradek.log.config import LogConfig
+from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import LogError, OffsetOutOfRangeError
 from odradek.log.files._seals import unseal
 from odradek.log.files.checkpoint import fsync_directory
@@ -79,6 +79,9 @@ class LogEnvironment:
         self.is_config_current: Callable[[TopicPartition, bytes | None, LogConfig], bool] = lambda *_: True
         """Asked with a log's partition, topic id and config after that config has condemned records, and before they
         are deleted. It may wait, so no lock is held."""
+        self.removable_below: Callable[[TopicPartition], int] = lambda _: MAX_INT64
+        """Asked before a cleaning: the other replicas still need the tombstones and markers from this offset on. It
+        may wait too."""
 
     def jitter_ms(self, config: LogConfig) -> int:
         """How much earlier than `segment.ms` a new segment rolls, drawn once per segment."""

@@ -12,6 +12,10 @@ It travels in one tagged field of Kafka's messages, which Apache Kafka and earli
 | partitions of UpdateMetadata         | `Standing`, if there is no leader or an eligible replica       |
 | Metadata request                     | empty: the client takes `Standing`                             |
 | partitions of its response           | `Standing`, as in UpdateMetadata                               |
+| OffsetForLeaderEpoch request         | empty: the broker takes `Holding`                              |
+| partitions of its response           | `Holding`, also from a follower                                |
+| DescribeLogDirs request              | empty: the client takes `HeldBack`                             |
+| its response                         | `HeldBack`                                                     |
 """
 
 from __future__ import annotations
@@ -102,6 +106,26 @@ class Standing(Message, flexible=0):
     fallback_end_offset: int = int64(default=-1)
     fallback_missing: int = int64()
     """The number of offsets before that end which its log lacks for no recorded reason."""
+
+
+class Holding(Message, flexible=0):
+    """From one replica to another, about its log."""
+
+    clean_offset: int = int64()
+    """Compaction has removed what the records below this offset supersede or abort; -1 without a cleaner."""
+    is_damaged: bool = boolean()
+
+
+class HeldPartition(Struct):
+    topic: str = string()
+    partition: int = int32()
+    absent: list[int] = array(int32)
+
+
+class HeldBack(Message, flexible=0):
+    """The logs of a broker that keep tombstones or transaction markers for replicas outside the ISR."""
+
+    partitions: list[HeldPartition] = array(HeldPartition)
 
 
 def tags_of(message: Message) -> dict[int, bytes]:

@@ -22,7 +22,9 @@ from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.cluster_metadata import ClusterMetadata, PartitionMetadata
 from odradek.network.client.connection import ConnectionFailed
+from odradek.network.protocol._replica_tags import MARK, HeldBack, carried
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest
 from odradek.timer.plurals import counted
 
@@ -87,6 +89,8 @@ class Picture:
     """Brokers that are registered and do not answer."""
     seen: dict[int, frozenset[int]] = field(default_factory=dict)
     """What each broker that answers tells clients of the live brokers; one that has just started does not know all."""
+    _held_back: dict[TopicPartition, list[int]] = field(default_factory=dict)
+    """Compacted partitions that keep tombstones or markers, with the absent replicas that they wait for."""
 
     @property
     def partitions(self) -> dict[TopicPartition, PartitionMetadata]:
@@ -175,6 +179,8 @@ def look(client: ClusterClient) -> Picture:
             seen = ClusterMetadata.of(client.call_broker(broker, MetadataRequest(topics=[]), _TIMEOUT_MS))
             picture.seen[broker] = frozenset(seen.brokers)
             picture.disks += _disks(client, broker)
+            if picture.under_replicated:
+                picture._held_back |= _held_back(client, broker)
             held = [tp for tp, each in partitions.items() if broker in each.replicas and each.leader >= 0]
             for tp, end in _ends(client, broker, held).items():
                 ends.setdefault(tp, {})[broker] = end
@@ -222,6 +228,10 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
             f"{counted(len(picture.under_replicated), 'partition')} under-replicated",
             picture.under_replicated,
         )
+    if held := picture._held_back:
+        absent = sorted({broker for brokers in held.values() for broker in brokers})
+        who = f"broker{'s' * (len(absent) > 1)} {', '.join(map(str, absent))}"
+        tell(Severity.WARNING, f"compaction is held back by the absent replicas of {who}", sorted(held))
     for disk in picture.disks:
         where = f"{disk.directory} of broker {disk.broker}"
         if disk.error:
@@ -257,6 +267,12 @@ def _disks(client: ClusterClient, broker: int) -> list[Disk]:
         usable = result.usable_bytes if known else None
         found.append(Disk(broker, result.log_dir, used, usable, bool(result.error_code)))
     return found
+
+
+def _held_back(client: ClusterClient, broker: int) -> dict[TopicPartition, list[int]]:
+    response = client.call_broker(broker, DescribeLogDirsRequest(topics=[], unknown_tags=MARK), _TIMEOUT_MS)
+    found = carried(response, HeldBack) or HeldBack()
+    return {TopicPartition(each.topic, each.partition): each.absent for each in found.partitions}
 
 
 def _ends(client: ClusterClient, broker: int, partitions: list[TopicPartition]) -> dict[TopicPartition, int]:

@@ -1,0 +1,61 @@
+"""Compaction waits for the other replicas: a tombstone or marker stays until each of them has compacted past it.
+
+Merely having it is not enough. A replica that still held the deleted value could hand it to another, in a repair or as
+the leader of a new replica, and the tombstone would not follow. Apache Kafka and earlier releases do not tell how far
+they have compacted, so they count as far as they are in sync.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from odradek.broker.replication._peers import NO_ANSWER, Peers
+from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.partitions import Partitions
+from odradek.log.config import MAX_INT64
+from odradek.log.management.manager import LogManager
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import HeldPartition, Holding
+
+
+def holding_of(logs: LogManager, tp: TopicPartition) -> Holding:
+    """What this broker tells another replica."""
+    log = logs.get_log(tp)
+    if log is None:
+        return Holding()
+    clean_offset = -1 if logs.cleaner is None else max(log.log_start_offset, logs.first_dirty_offset(log))
+    return Holding(clean_offset=clean_offset)
+
+
+def removable_below(partitions: Partitions, peers: Peers, tp: TopicPartition) -> int:
+    """For the cleaner. Blocks."""
+    partition = partitions.get(tp)
+    if partition is None or not partition.assignment:
+        return 0
+    limit = MAX_INT64
+    for broker in peers.others(partition):
+        if limit:
+            limit = min(limit, _clean_offset(partition, peers, broker))
+    return limit
+
+
+def _clean_offset(partition: Partition, peers: Peers, broker: int) -> int:
+    log = partition.log
+    committed = 0 if log is None else log.high_watermark
+    if broker not in peers.isr(partition):
+        return 0
+    try:
+        holding = peers.holding(partition, broker)
+    except NO_ANSWER:
+        return 0
+    return committed if holding is None or holding.clean_offset < 0 else holding.clean_offset
+
+
+def held_back(logs: LogManager, partitions: Partitions, peers: Peers) -> Iterator[HeldPartition]:
+    """The partitions whose last cleaning kept tombstones or markers for other replicas, if some are still absent."""
+    for tp in () if logs.cleaner is None else sorted(logs.cleaner.held_back.copy()):
+        partition = partitions.get(tp)
+        if partition is None or partition.log is None or not partition.log.config.compact:
+            continue
+        if absent := sorted(set(peers.others(partition)).difference(peers.isr(partition))):
+            yield HeldPartition(topic=tp.topic, partition=tp.partition, absent=absent)
