@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Sequence
+from operator import attrgetter
 
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.segment import LogSegment
@@ -45,15 +47,23 @@ def _by_timestamp(log: PartitionLog, timestamp: int) -> TimestampAndOffset | Non
         return _max_timestamp(log)
     if timestamp < 0:
         raise ValueError(f"invalid timestamp {timestamp} for an offset lookup")
-    for segment in log.segments:
-        if segment.largest_timestamp >= timestamp:
-            return find_by_timestamp(segment, timestamp, log.log_start_offset)
+    start = log.log_start_offset
+    for segment in _segments_from(log, start):
+        # Its only records of that time may lie below the log start offset.
+        if segment.max_timestamp.timestamp >= timestamp and (found := find_by_timestamp(segment, timestamp, start)):
+            return found
     return None
+
+
+def _segments_from(log: PartitionLog, start: int) -> Sequence[LogSegment]:
+    """Without those wholly below `start`, which stay until retention runs."""
+    segments = log.segments
+    return segments[max(bisect_right(segments, start, key=attrgetter("base_offset")) - 1, 0) :]
 
 
 def _max_timestamp(log: PartitionLog) -> TimestampAndOffset | None:
     """The first record with the largest timestamp of the log, in the first such batch of its segment."""
-    segments = log.segments
+    segments = _segments_from(log, log.log_start_offset)
     if not segments:
         return None
     latest = max(segments, key=lambda segment: segment.max_timestamp.timestamp)

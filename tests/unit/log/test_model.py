@@ -355,15 +355,10 @@ class LogModel(RuleBasedStateMachine):
         records = [r for b in self.batches for r in b.records if r[0] >= self.start]
         later = [r for r in records if r[1] >= target]
         if found is None:
-            # The first segment whose maximum is high enough may have its record below the log start.
-            assert not later or self._maximum_below_start(target)
+            assert not later
         else:
             assert (found.offset, found.timestamp) in [(r[0], r[1]) for r in later]
             assert found.offset == later[0][0]
-
-    def _maximum_below_start(self, target: int) -> bool:
-        first = next((s for s in self.log.segments if s.largest_timestamp >= target), None)
-        return first is not None and first.base_offset < self.start
 
     @rule(back=st.integers(0, 3))
     def epochs(self, back: int) -> None:

@@ -103,3 +103,21 @@ def test_version_0_lists_segments_by_modification_time(harness: Harness) -> None
     assert legacy_offsets_before(log, -2, 10) == [0]
     assert legacy_offsets_before(log, (now - 150) * 1000, 10) == [bases[1], 0]
     assert legacy_offsets_before(log, (now - 1000) * 1000, 10) == []
+
+
+@pytest.mark.parametrize("start", range(7))
+def test_segments_that_remain_below_the_log_start_hide_no_record(harness: Harness, start: int) -> None:
+    log, times = harness.open(), [99, 10, 80, 20, 30, 70]
+    for first in (0, 2, 4):
+        append_as_leader(log, records(*times[first : first + 2]), 0)
+        log.roll()
+    log.update_high_watermark(6)
+    log.maybe_increment_log_start_offset(start, "test")
+    for target in (0, 15, 50, 75, 90, 100):
+        expected = next(
+            ((time, offset, 0) for offset, time in enumerate(times) if offset >= start and time >= target), None
+        )
+        assert fetch_offset_by_timestamp(log, target) == expected
+    if start % 2 == 0:
+        largest = fetch_offset_by_timestamp(log, -3)
+        assert (largest and largest.timestamp) == max(times[start:], default=None)
