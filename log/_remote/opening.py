@@ -6,7 +6,7 @@ Messages quote neither the URL nor an option's value: either may hold a secret b
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import PurePosixPath
 from urllib.parse import SplitResult, unquote, urlsplit
 
@@ -23,13 +23,18 @@ _MAX_TIMEOUT_MS = 3_600_000
 _FORMS = f"{SETTING} must be s3://BUCKET, s3://BUCKET/PREFIX or file:///PATH"
 
 
-def open_store(url: str, options: Mapping[str, str]) -> Store:
-    """The store at `url`, without any request. An empty option counts as not set. Raises `ValueError`."""
+def open_store(
+    url: str, options: Mapping[str, str], *, reread: Callable[[], Mapping[str, str]] | None = None, patience_ms: int = 0
+) -> Store:
+    """The store at `url`, without any request. An empty option counts as not set. Raises `ValueError`.
+
+    `reread` resolves the settings' placeholders again, and returns them by full name. See `S3Store` for `patience_ms`.
+    """
     if unknown := sorted(options.keys() - OPTIONS):
         # In a line without its `=`, the value is part of the name.
         name = next((f"{each}..." for each in SECRET_OPTIONS if unknown[0].startswith(each)), unknown[0])
         raise ValueError(f"{SETTING}.{name} is not a setting; the options are {', '.join(OPTIONS)}")
-    given = {name: value.strip() for name, value in options.items() if value.strip()}
+    given = _given(options)
     parts = _split(url.strip(), SETTING)
     timeout = given.pop("request.timeout.ms", str(DEFAULT_TIMEOUT_MS))
     if not re.fullmatch(r"[0-9]{1,9}", timeout) or not 1 <= int(timeout) <= _MAX_TIMEOUT_MS:
@@ -38,13 +43,23 @@ def open_store(url: str, options: Mapping[str, str]) -> Store:
     if role not in ("true", "false"):
         raise ValueError(f"{SETTING}.instance.role must be true or false")
     if parts.scheme == "s3":
-        return _bucket(parts, given, role == "true", int(timeout))
+        renew = None if reread is None else lambda: _keys(_given(options_in(reread())), has_role=False)
+        return _bucket(parts, given, role == "true", int(timeout), renew, patience_ms)
     path = unquote(parts.path)
     if parts.scheme != "file" or parts.netloc not in ("", "localhost") or not path.startswith("/") or "\0" in path:
         raise ValueError(_FORMS)
     if given or role == "true":
         raise ValueError(f"{SETTING}.{min(given, default='instance.role')} applies only to an s3:// store")
     return FolderStore(path, SystemClock(), int(timeout))
+
+
+def options_in(settings: Mapping[str, str]) -> dict[str, str]:
+    """The store's options among settings with full names."""
+    return {name.removeprefix(f"{SETTING}."): text for name, text in settings.items() if name.startswith(f"{SETTING}.")}
+
+
+def _given(options: Mapping[str, str]) -> dict[str, str]:
+    return {name: value.strip() for name, value in options.items() if value.strip()}
 
 
 def location_of(url: str) -> tuple[str, str, PurePosixPath]:
@@ -66,7 +81,14 @@ def _split(url: str, setting: str) -> SplitResult:
     return parts
 
 
-def _bucket(parts: SplitResult, given: Mapping[str, str], has_role: bool, timeout_ms: int) -> Store:
+def _bucket(
+    parts: SplitResult,
+    given: Mapping[str, str],
+    has_role: bool,
+    timeout_ms: int,
+    reread: Callable[[], Keys | None] | None,
+    patience_ms: int,
+) -> Store:
     prefix = parts.path.removeprefix("/").removesuffix("/")
     if not is_name(parts.netloc) or (prefix and not all(map(is_name, prefix.split("/")))):
         raise ValueError(f"{_FORMS}; the names in a bucket and a prefix consist of letters, digits and . _ - + =")
@@ -81,7 +103,17 @@ def _bucket(parts: SplitResult, given: Mapping[str, str], has_role: bool, timeou
     if server.scheme not in ("http", "https") or not is_plain:
         raise ValueError(f"{SETTING}.endpoint must be http://HOST[:PORT] or https://HOST[:PORT]")
     keys = _keys(given, has_role)
-    return S3Store(parts.netloc, prefix, endpoint=server.geturl(), region=region, keys=keys, timeout_ms=timeout_ms)
+    return S3Store(
+        parts.netloc,
+        prefix,
+        endpoint=server.geturl(),
+        region=region,
+        keys=keys,
+        timeout_ms=timeout_ms,
+        clock=SystemClock(),
+        reread=reread,
+        patience_ms=patience_ms,
+    )
 
 
 def _keys(given: Mapping[str, str], has_role: bool) -> Keys | None:

@@ -6,8 +6,10 @@ are is set here. Its errors quote the server's response, which can hold credenti
 
 from __future__ import annotations
 
+import logging
 import os
 import re
+import threading
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -15,12 +17,21 @@ from typing import Any, TypeVar
 
 from odradek.log._remote.probe import Unsupported
 from odradek.log._remote.store import Conflict, NotFound, Stored, StoreError, is_name, names_of, names_of_prefix
+from odradek.timer.clock import Clock, pause
+from odradek.timer.news import News
+
+logger = logging.getLogger("log.remote")
 
 T = TypeVar("T")
 
 _RETRIES = 2
 _RETRY_WINDOW_MS = 3000
-"""No retry starts later than this after the first attempt. The callers repeat their work anyway."""
+"""No retry starts later than this after the first attempt. A broker's tasks back off, and continue their work."""
+_BACKOFF_MS, _MAX_BACKOFF_MS = 200, 5000
+_BUSY = (429, 500, 502, 503, 504)
+_REFUSED = (400, 401, 403)
+_REREAD_MS = 5000
+"""How long keys are used before they are read again, unless the server refuses them."""
 _CONNECT_TIMEOUT_MS = 5000
 _PAGE = 1000
 _STATUS = re.compile(r"status code: (\d{3})")
@@ -72,10 +83,24 @@ class _Failure(Exception):
 
 
 class S3Store:
-    """See `Store`. Without `keys`, the role of the machine, container or pod is used. Raises `ValueError`."""
+    """See `Store`. Without `keys`, the role of the machine, container or pod is used. Raises `ValueError`.
+
+    `reread` returns the current keys, which expire if they are temporary, or raises `ValueError`. A request that the
+    server is too busy for is repeated for `patience_ms`.
+    """
 
     def __init__(
-        self, bucket: str, prefix: str, *, endpoint: str, region: str, keys: Keys | None, timeout_ms: int
+        self,
+        bucket: str,
+        prefix: str,
+        *,
+        endpoint: str,
+        region: str,
+        keys: Keys | None,
+        timeout_ms: int,
+        clock: Clock,
+        reread: Callable[[], Keys | None] | None = None,
+        patience_ms: int = 0,
     ) -> None:
         self._name = f"s3://{bucket}/{prefix}".rstrip("/")
         if keys is None and not os.environ.keys().isdisjoint(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")):
@@ -94,6 +119,7 @@ class S3Store:
                 "aws_endpoint_url_s3": endpoint,
                 "region": region,
                 "conditional_put": "etag",
+                "checksum_algorithm": "SHA256",  # Object Lock requires one, and the signature needs this one anyway
                 **dict.fromkeys(("virtual_hosted_style_request", "s3_express", "imdsv1_fallback"), False),
                 **dict.fromkeys(("skip_signature", "unsigned_payload", "request_payer"), False),
             },
@@ -105,13 +131,17 @@ class S3Store:
             "retry_config": {
                 "max_retries": _RETRIES,
                 "retry_timeout": timedelta(milliseconds=min(timeout_ms, _RETRY_WINDOW_MS)),
-                "backoff": {"init_backoff": timedelta(milliseconds=50), "max_backoff": timedelta(milliseconds=500)},
+                "backoff": {"init_backoff": timedelta(milliseconds=_BACKOFF_MS), "base": 3},
             },
-            "credential_provider": keys,
         }
-        self._client: Any = None
+        self._connect: Callable[[Keys | None], Any] = lambda keys: store.S3Store(
+            bucket, **{**settings, "credential_provider": keys}
+        )
+        self._clock, self._patience_ms = clock, patience_ms
+        self._lock, self._warnings = threading.Lock(), News(clock)
+        self._keys, self._reread, self._read_ms = keys, None if keys is None else reread, clock.monotonic_ms()
         try:
-            self._client = store.S3Store(bucket, **settings)
+            self._client: Any = self._connect(keys)
         except Exception as error:
             raise ValueError(f"cannot set up {self} ({type(error).__name__}): check the AWS_ variables") from None
 
@@ -165,12 +195,18 @@ class S3Store:
             self._do(f"delete {keys[0]}", lambda client: client.delete(list(keys)))
 
     def keys(self, prefix: str) -> Iterator[str]:
+        def begin(client: Any) -> tuple[Any, Any]:
+            pages = client.list(prefix or None, chunk_size=_PAGE)
+            return pages, next(pages, None)
+
         names_of_prefix(prefix)
-        pages = self._do(f"list {prefix}", lambda client: client.list(prefix or None, chunk_size=_PAGE))
-        while page := self._do(f"list {prefix}", lambda _: next(pages, None)):
+        pages, page = self._do(f"list {prefix}", begin)
+        while page:
             # Some servers and consoles store a folder as an empty object, whose final slash obstore removes.
             paths = (entry["path"] for entry in page)
             yield from (path for path in paths if path.startswith(prefix) and all(map(is_name, path.split("/"))))
+            # After an error the pages end, so a second attempt would pass for the end of the listing.
+            page = self._do(f"list {prefix}", lambda _: next(pages, None), is_repeatable=False)
 
     def folders(self, prefix: str) -> list[str]:
         names_of_prefix(prefix)
@@ -178,25 +214,55 @@ class S3Store:
         return sorted(filter(is_name, (path.rpartition("/")[2] for path in listing["common_prefixes"])))
 
     def close(self) -> None:
-        self._client = None
+        with self._lock:
+            self._client = None
 
     def _read_error(self, key: str, failure: _Failure) -> StoreError:
         if failure.is_missing_key:
             return NotFound(f"{key} does not exist in {self}")
         return StoreError(f"cannot read {key} in {self}: {failure}")
 
-    def _do(self, action: str, request: Callable[[Any], T]) -> T:
+    def _do(self, action: str, request: Callable[[Any], T], *, is_repeatable: bool = True) -> T:
         try:
-            return self._request(request)
+            return self._request(request) if is_repeatable else _attempt(request, self._current_client(_REREAD_MS))
         except _Failure as failure:
             raise StoreError(f"cannot {action} in {self}: {failure}") from None
 
     def _request(self, request: Callable[[Any], T]) -> T:
-        client = self._client  # lock-free: `close` only replaces the reference
-        if client is None:
-            raise StoreError(f"{self} is closed")
-        try:
-            return request(client)
-        except Exception as error:  # its own classes, and built-in ones such as FileNotFoundError and ValueError
-            failure = _Failure(error)
-        raise failure  # outside the handler, so that it keeps no reference to the error
+        deadline_ms, backoff_ms = self._clock.monotonic_ms() + self._patience_ms, _BACKOFF_MS
+        while True:
+            client = self._current_client(_REREAD_MS)
+            try:
+                return _attempt(request, client)
+            except _Failure as failure:
+                if failure.status in _REFUSED and (renewed := self._current_client(0)) is not client:
+                    return _attempt(request, renewed)
+                if failure.status not in _BUSY or self._clock.monotonic_ms() >= deadline_ms:
+                    raise
+            backoff_ms = min(2 * backoff_ms, _MAX_BACKOFF_MS)
+            pause(self._clock, backoff_ms)
+
+    def _current_client(self, max_age_ms: int) -> Any:
+        """With keys that were read within that time. obstore keeps a client's keys, so new ones get a new client."""
+        with self._lock:
+            if self._client is None:
+                raise StoreError(f"{self} is closed")
+            if self._reread is not None and (now_ms := self._clock.monotonic_ms()) - self._read_ms >= max_age_ms:
+                self._read_ms = now_ms
+                try:
+                    keys = self._reread()
+                except ValueError as error:  # the file may be in the middle of a change
+                    if self._warnings.is_new(self._name, str(error)):
+                        logger.warning("%s keeps its keys, since they cannot be read again: %s", self, error)
+                else:
+                    if keys != self._keys:
+                        self._client, self._keys = self._connect(keys), keys
+            return self._client
+
+
+def _attempt(request: Callable[[Any], T], client: Any) -> T:
+    try:
+        return request(client)
+    except Exception as error:  # its own classes, and built-in ones such as FileNotFoundError and ValueError
+        failure = _Failure(error)
+    raise failure  # outside the handler, so that it keeps no reference to the error

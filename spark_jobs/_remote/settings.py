@@ -5,8 +5,9 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import partial
 
-from odradek.log._remote.opening import SETTING, open_store
+from odradek.log._remote.opening import SETTING, open_store, options_in
 from odradek.log._remote.store import Store
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.config_providers import PROVIDERS, resolve
@@ -53,10 +54,9 @@ class StoreOptions:
 
     def open(self) -> Store:
         """The store, without any request. Raises OptionError."""
+        read = partial(resolve, self.properties, parse_properties)
         try:
-            resolved = resolve(self.properties, parse_properties)
-            prefix = f"{SETTING}."
-            options = {name.removeprefix(prefix): text for name, text in resolved.items() if name.startswith(prefix)}
-            return open_store(resolved[SETTING], options)
+            resolved = read()
+            return open_store(resolved[SETTING], options_in(resolved), reread=read)
         except ValueError as error:
             raise OptionError(str(error)) from None

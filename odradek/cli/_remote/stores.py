@@ -5,22 +5,29 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Iterator, Mapping
+from functools import partial
 from pathlib import Path
 
 from odradek.cli.config_texts import properties
 from odradek.client.errors import CommandError
-from odradek.log._remote.opening import SETTING, open_store
+from odradek.log._remote.opening import SETTING, open_store, options_in
 from odradek.log._remote.store import Store, StoreError
 from odradek.log.files.properties_text import parse_properties
 from odradek.network.config_providers import is_provider_key, resolve
 
+_PATIENCE_MS = 60_000
+"""With a store that asks to slow down. Unlike a broker's task, a command is not repeated by itself."""
+
 
 def store_settings(url: str | None, file: Path | None) -> dict[str, str]:
-    """The store's keys in a properties file, which may be a broker's, with `url` on top. Raises CommandError."""
+    """The store's keys in a properties file, which may be a broker's, with `url` on top. Raises CommandError.
+
+    The options keep their placeholders, so that a long command can read temporary keys again.
+    """
     found = {} if file is None else properties(file)
     wanted = {key: text for key, text in found.items() if _is_of_store(key) or is_provider_key(key)}
     try:
-        settings = {key: text for key, text in resolve(wanted, parse_properties).items() if _is_of_store(key)}
+        settings = wanted | {key: text for key, text in resolve(wanted, parse_properties).items() if key == SETTING}
     except ValueError as error:
         raise CommandError(f"{file}: {error}", exit_code=2) from None
     return settings if url is None else {**settings, SETTING: url}
@@ -49,9 +56,9 @@ def opened(settings: Mapping[str, str]) -> Iterator[Store]:
     """A store; its failures inside the block become a CommandError."""
     if SETTING not in settings:
         raise CommandError(f"specify the store's URL with --store, or as {SETTING} in --store-config", exit_code=2)
-    options = {key.removeprefix(f"{SETTING}."): text for key, text in settings.items() if key != SETTING}
+    read = partial(resolve, {key: text for key, text in settings.items() if key != SETTING}, parse_properties)
     try:
-        store = open_store(settings[SETTING], options)
+        store = open_store(settings[SETTING], options_in(read()), reread=read, patience_ms=_PATIENCE_MS)
     except ValueError as error:
         raise CommandError(f"{error}{_folder_hint(settings[SETTING])}", exit_code=2) from None
     with contextlib.closing(store):

@@ -19,7 +19,7 @@ OTHER = PLACE._replace(topic="other", topic_id=b"x" * 16)
 @pytest.fixture
 def store(monkeypatch):
     store = MemoryStore()
-    monkeypatch.setattr(stores, "open_store", lambda url, options: store)
+    monkeypatch.setattr(stores, "open_store", lambda *_, **__: store)
     monkeypatch.setattr(manifest_format, "PAGE_SEGMENTS", 2)
     store.manifest = History().grow(0, 28).upload(store)
     return store

@@ -48,7 +48,7 @@ def level(committed):
 @pytest.fixture
 def store(monkeypatch):
     store = MemoryStore()
-    monkeypatch.setattr(settings, "open_store", lambda url, options: store)
+    monkeypatch.setattr(settings, "open_store", lambda *_, **__: store)
     monkeypatch.setattr(upload, "CHUNK_BYTES", 300)
     return store
 
@@ -367,7 +367,7 @@ class TestOptions:
         assert "hidden" not in repr(options)
         assert b"resolved-secret" not in pickle.dumps(options)
         opened = []
-        monkeypatch.setattr(settings, "open_store", lambda url, given: opened.append(given["secret.access.key"]))
+        monkeypatch.setattr(settings, "open_store", lambda url, given, **_: opened.append(given["secret.access.key"]))
         options.store.open()
         assert opened == ["resolved-secret"]
 
