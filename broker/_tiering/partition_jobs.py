@@ -15,6 +15,7 @@ from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.task_metrics import TaskMetrics
 from odradek.broker.replication.partition import Partition
+from odradek.log._remote.local_segments import roll_if_due
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.remote_logs import RemoteLogs
 from odradek.log._remote.retention import apply_local_retention, apply_total_retention
@@ -123,11 +124,14 @@ class PartitionJobs:
         if self._is_closed:
             return
         if log is None or not log.config.remote_storage_enable:
+            self._expiring.problem = None
             # It may be tiered again before a scan has noticed either change.
             shared.expirers.schedule(self._expire, shared.settings().task_interval_ms)
             return
         with self._expiring.attempt():
             remote = shared.remote_logs.of(log)
+            if leadership is not None and leadership.holds() and roll_if_due(log):
+                shared.copiers.schedule(self._copy)
             if leadership is not None and apply_total_retention(leadership, remote.manifest):
                 self.partition.environment.delayed.check_all(log.topic_partition)
                 shared.copiers.schedule(self._copy)

@@ -5,9 +5,10 @@ from __future__ import annotations
 import logging
 import threading
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 
 from odradek.log._remote.probe import UnsuitableStore, probe
-from odradek.log._remote.store import Store, Stored, StoreError
+from odradek.log._remote.store import NotFound, Store, Stored, StoreError
 from odradek.timer.clock import Clock
 from odradek.timer.scheduler import Scheduler
 
@@ -42,6 +43,11 @@ class ProbedStore:
         if not self._has_passed:
             reason = failure or f"no response within {START_WAIT_MS} ms"
             logger.warning("starting without the remote store %s, which will be tried again: %s", self, reason)
+
+    def check(self) -> None:
+        """One request, or the probe until that has passed. Raises `StoreError`."""
+        with suppress(NotFound):
+            self._writable().get(f"probes/{self._name}")
 
     def _await_probe(self) -> None:
         deadline = self._clock.monotonic_ms() + START_WAIT_MS

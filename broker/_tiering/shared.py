@@ -21,6 +21,10 @@ class Tiering:
         self.listeners: list[Callable[[TieringSettings], None]] = []
         """Called with the new settings, for parts that have copied a value."""
         self.rebuilds: Rebuilds | None = None
+        self.check_store: Callable[[], None] = lambda: None
+        """Blocks, and raises `StoreError` if the store does not work."""
+        self.problem: Callable[[], str | None] = lambda: None
+        """What is wrong with the store or the tasks, for health checks. Does not block."""
         self.remote_logs = RemoteLogs(store, cluster_id, self.settings.index_cache_bytes)
 
     def reconfigure(self) -> None:

@@ -8,6 +8,7 @@ from functools import partial
 from itertools import pairwise
 from typing import NamedTuple
 
+from odradek.log._remote.local_segments import upload_lag_ms
 from odradek.log._remote.manifest import Manifest
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.timer.metrics import Metrics
@@ -27,6 +28,7 @@ _GAUGES = (
     "RemoteDeleteLagSegments",
     "RemoteLogSizeBytes",
     "RemoteLogMetadataCount",
+    "RemoteCopyLagMs",
 )
 
 
@@ -39,15 +41,17 @@ class Figures(NamedTuple):
     delete_lag_segments: int
     size: int
     segments: int
+    copy_lag_ms: int
 
 
 def figures_of(log: PartitionLog, manifest: Manifest | None) -> Figures:
-    """Takes no lock. The copy lag counts closed segments; the delete lag, those below the log start offset."""
+    """Takes no lock. The copy lag's sizes count closed segments; the delete lag, those below the log start."""
     manifest, start = manifest or Manifest(), log.log_start_offset
     uploaded = max(manifest.end_offset, start)
     waiting = [each.size for each, following in pairwise(log.segments) if following.base_offset > uploaded]
     expired = [each.size for each in manifest.segments[: manifest.position_of(start)]]
-    return Figures(sum(waiting), len(waiting), sum(expired), len(expired), manifest.size, len(manifest.segments))
+    lags = sum(waiting), len(waiting), sum(expired), len(expired)
+    return Figures(*lags, manifest.size, len(manifest.segments), upload_lag_ms(log, manifest))
 
 
 class TaskMetrics:
@@ -83,4 +87,5 @@ class TaskMetrics:
         self._metrics.gauges_together(_GROUP, _TYPE, _GAUGES, partial(self._sums, topic), **tags)
 
     def _sums(self, topic: str | None) -> list[float]:
-        return [float(sum(column)) for column in zip((0,) * len(_GAUGES), *self._figures(topic), strict=True)]
+        *amounts, ages = zip((0,) * len(_GAUGES), *self._figures(topic), strict=True)
+        return [*(float(sum(column)) for column in amounts), float(max(ages))]

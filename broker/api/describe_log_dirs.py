@@ -64,8 +64,9 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
             result.error_code = ErrorCode.KAFKA_STORAGE_ERROR
             result.topics = []
         results.append(result)
-    store = "" if tiering is None else broker.config["odradek.remote.store"]
-    response = DescribeLogDirsResponse(results=results, remote_store=store)
+    response = DescribeLogDirsResponse(results=results)
+    if tiering is not None:
+        response.remote_store, response.remote_problem = broker.config["odradek.remote.store"], tiering.problem() or ""
     if is_tagged(call.request) and manager._peers is not None:
         held = held_back(manager.log_manager, manager.partitions, manager._peers)
         response.unknown_tags = tags_of(HeldBack(partitions=list(held)))
@@ -98,6 +99,7 @@ def _add_tiers(entry: DescribeLogDirsPartition, tiering: Tiering, log: Partition
     manifest = tiering.remote_logs.of(log).manifest
     figures = figures_of(log, manifest)
     entry.remote_size, entry.upload_lag = -1 if manifest is None else figures.size, figures.copy_lag_bytes
+    entry.upload_lag_ms = figures.copy_lag_ms
 
 
 def _lag(manager: ReplicaManager, log: PartitionLog) -> int:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from functools import partial
 
 from odradek.broker._tiering.deleted_topics import DeletedTopics
 from odradek.broker._tiering.follower_rebuilds import MAX_THREADS, METERS, FollowerRebuilds
@@ -11,6 +12,7 @@ from odradek.broker._tiering.probed_store import ProbedStore
 from odradek.broker._tiering.read_metrics import ReadMetrics
 from odradek.broker._tiering.reader_pool import ReaderPool
 from odradek.broker._tiering.remote_reads import RemoteReads
+from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.shared import Tiering
 from odradek.broker._tiering.tasks import RemoteTasks
@@ -22,6 +24,8 @@ from odradek.broker.stopping import Started
 from odradek.log._remote.opening import SETTING, open_store
 from odradek.log._remote.probe import UnsuitableStore
 from odradek.log._remote.store import Store
+from odradek.log.files.properties_text import parse_properties
+from odradek.network.config_providers import is_provider_key, resolve
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 from odradek.timer.scheduler import Scheduler
@@ -38,6 +42,8 @@ _OPTIONS = (
 )
 
 _PURGATORY = "RemoteListOffsets"
+_CHECK_MS = 5_000
+"""The least time between the checks of a store that works."""
 _STOP_MS = 1_000
 """A read that hangs in the store changes nothing, so a stop does not wait for its deadline."""
 
@@ -52,6 +58,7 @@ def open_tiering(context: BrokerContext, scheduler: Scheduler, started: Started,
     except UnsuitableStore as error:
         raise ConfigError(f"{SETTING} cannot be honoured: {error}") from None
     tiering = Tiering(context.config, probed, context.cluster_id)
+    tiering.check_store = probed.check
     tiering.rebuilds = _start_rebuilds(context, tiering, started)
     return tiering
 
@@ -80,8 +87,9 @@ def _configured(config: KafkaConfig) -> Store:
     """Unknown options are refused: with a misspelled `endpoint`, the records would go to Amazon S3."""
     names = {*_OPTIONS, *(name for name in config.originals if name.startswith(f"{SETTING}."))}
     given = {name.removeprefix(f"{SETTING}."): config.originals.get(name, "") for name in names}
+    placeholders = {name: text for name, text in config.unresolved.items() if name in names or is_provider_key(name)}
     try:
-        return open_store(config.get_str(SETTING), given)
+        return open_store(config.get_str(SETTING), given, reread=partial(resolve, placeholders, parse_properties))
     except ValueError as error:
         raise ConfigError(str(error)) from None
 
@@ -127,12 +135,22 @@ def start_remote_tasks(context: BrokerContext, tiering: Tiering, started: Starte
         return cache.partition_count(topic) or 1, replicas.log_manager.topic_overrides(topic)
 
     def problem() -> str | None:
-        found = [*tasks.problems(), *filter(None, [deleted.retries.problem])]
+        found = list(filter(None, [checks.problem, *tasks.problems(), deleted.retries.problem]))
         return f"{found[0]} (and {len(found) - 1} more)" if len(found) > 1 else next(iter(found), None)
 
+    def check_store() -> Iterator[float]:
+        """Idle partitions make no request, and would not notice a store that has failed."""
+        with checks.attempt():
+            tiering.check_store()
+        tasks.expirers.schedule(check_store, checks.delay_ms if checks.problem else max(checks.delay_ms, _CHECK_MS))
+        yield from ()
+
+    checks = Retries("the check of the remote store", settings)
     tasks = RemoteTasks(logs, replicas.partitions, describe, settings, clock, chance, context.metrics, context.workers)
     deleted = DeletedTopics(logs, lambda: context.is_controller, context.zk, tasks.expirers, settings, clock)
     tasks.expirers.schedule(deleted.run)
+    tasks.expirers.schedule(check_store)
+    tiering.problem = problem
     health.add_warning("tiered storage", problem)
     started.add("remote tasks", tasks.shutdown)
     tasks.start()

@@ -7,11 +7,13 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
 from odradek.log._remote import upload
+from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.writer import Leadership
-from odradek.log.errors import CorruptRecordError
+from odradek.log.errors import CorruptRecordError, LogError
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.files.handles import pread_fully
 from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import MIN_SIZE_FOR_MAGIC, peek
 
 
@@ -49,6 +51,36 @@ def closed_segment(leadership: Leadership, offset: int) -> ClosedSegment | None:
             position = segment.size if position is None else position
             records = segment.records.range(position, segment.size - position)
         return ClosedSegment(leadership, following.base_offset, records, segment.txn_index.entries())
+
+
+def roll_if_due(log: PartitionLog) -> bool:
+    """Close an active segment that has passed `segment.ms`, so that a quiet log is uploaded. Raises `LogError`."""
+    with log.io(f"rolling {log.topic_partition}"), log.lock:
+        if log.offline or log.config.remote_log_copy_disable:
+            return False
+        active, now_ms = log.active_segment, log.env.clock.wall_ms()
+        since_ms = active._written_since_ms(now_ms)
+        if since_ms is None or now_ms - since_ms <= log.config.max_segment_ms - active.jitter_ms:
+            return False
+        log.roll()
+        return True
+
+
+def upload_lag_ms(log: PartitionLog, manifest: Manifest) -> int:
+    """How long ago the oldest record that the store lacks was written; 0 if there is none. Takes no lock."""
+    start, now_ms = max(manifest.end_offset, log.log_start_offset), log.env.clock.wall_ms()
+    segment = log.local.segments.floor(start) or log.local.segments.higher(start)
+    if segment is None or start >= log.log_end_offset:
+        return 0
+    try:
+        since_ms = segment._written_since_ms(now_ms)
+    except (OSError, EOFError, LogError):
+        return 0  # it has just been deleted, or the upload reports the error
+    if since_ms is None:
+        return 0
+    if manifest.segments and segment.base_offset < start:  # an earlier leader has uploaded its beginning
+        since_ms = max(since_ms, min(manifest.segments[-1].max_timestamp, manifest.segments[-1].uploaded_ms))
+    return max(now_ms - since_ms, 0)
 
 
 @contextmanager

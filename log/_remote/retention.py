@@ -18,7 +18,7 @@ from odradek.log.errors import OffsetMovedError
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.partition.retention import _sync_start_for_deletion, deletable, delete_oldest, over_size
+from odradek.log.partition.retention import _older_than, _sync_start_for_deletion, deletable, delete_oldest, over_size
 
 
 class Span(NamedTuple):
@@ -35,7 +35,9 @@ def apply_local_retention(log: PartitionLog, remote: RemoteLog, is_in_use: Calla
     The manifest is read first, also by the leader that wrote it: a later leader may have cut it. That can take long,
     so `is_in_use` then says whether the log is still open.
     """
-    manifest = remote.refresh() if log.number_of_segments > 1 else None
+    with log.io(f"applying local retention to {log.topic_partition}"), log.lock:
+        has_expired = bool(_uploaded(log, lambda: log.log_end_offset))
+    manifest = remote.refresh() if has_expired else None  # an idle replica makes no request
     if not is_in_use():
         return 0
     truncations = log.local.truncations
@@ -163,17 +165,10 @@ def _expired(log: PartitionLog) -> list[LogSegment]:
         return []
     by_size = deletable(log, over_size(log, config.local_size_limit))
     # Size goes first, as in total retention: an old segment behind younger ones goes when those have gone.
-    age_limit_ms, now_ms = config.local_age_limit_ms, log.env.clock.wall_ms()
     kept_from = _end_of(log, by_size[-1]) if by_size else -1
-
-    def is_expired(segment: LogSegment, following: LogSegment | None) -> bool:
-        if segment.base_offset < kept_from or segment.size == 0:
-            return True
-        # A record dated ahead would keep all later segments on the disk.
-        written_ms = segment.largest_timestamp if segment.largest_timestamp <= now_ms else segment.modified_ms
-        return 0 <= age_limit_ms < now_ms - written_ms
-
-    return deletable(log, is_expired)
+    # By its timestamp alone, a record dated ahead would keep all later segments on the disk.
+    is_old = _older_than(log, config.local_age_limit_ms, lambda each: min(each.largest_timestamp, each.modified_ms))
+    return deletable(log, lambda each, after: each.base_offset < kept_from or each.size == 0 or is_old(each, after))
 
 
 def _uploaded(log: PartitionLog, covered_end: Callable[[], int]) -> list[LogSegment]:

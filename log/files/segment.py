@@ -61,6 +61,8 @@ class LogSegment:
 
     __slots__ = (
         "_directory",
+        "_empty_ms",
+        "_first_write_ms",
         "_max_timestamp",
         "_recent",
         "_rolling_timestamp",
@@ -111,6 +113,9 @@ class LogSegment:
         self.bytes_since_last_index_entry = 0
         self._max_timestamp: TimestampOffset | None = None
         self._rolling_timestamp: int | None = None
+        # Lock-free: estimates, each replaced in one step.
+        self._empty_ms = 0 if self.records.size else created_ms
+        self._first_write_ms: int | None = None
         # Lock-free: written under the log's lock, looked up by readers in one step. None while there is none.
         self._recent: dict[int, int] | None = None
 
@@ -173,6 +178,21 @@ class LogSegment:
                 self._rolling_timestamp = _max_timestamp_of(data)
                 break
         return self.first_batch_timestamp
+
+    def _written_since_ms(self, now_ms: int) -> int | None:
+        """About when the first batch was written; None if there is none. Only a first call reads the disk.
+
+        A producer may set any timestamp, so it counts only between the last call that found the segment empty and the
+        file's last change. Appends pay nothing for this.
+        """
+        if not self.records.size:
+            self._empty_ms, self._first_write_ms = now_ms, None
+            return None
+        since_ms = self._first_write_ms
+        if since_ms is None:
+            earliest_ms = max(self.load_first_batch_timestamp(), self._empty_ms)
+            since_ms = self._first_write_ms = min(earliest_ms or now_ms, self.modified_ms, now_ms)
+        return since_ms
 
     @property
     def has_overflow(self) -> bool:
@@ -339,7 +359,7 @@ class LogSegment:
         self._recent = None
         cut = 0 if found is None else self.records.truncate(found.position)
         if self.records.size == 0:
-            self._rolling_timestamp = None
+            self._rolling_timestamp = self._first_write_ms = None
         self.bytes_since_last_index_entry = 0
         self._max_timestamp = self._largest_by_scan() if self.records.size else None
         return cut

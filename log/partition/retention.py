@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
+from operator import attrgetter
 
 from odradek.log.config import LogConfig
 from odradek.log.files.checkpoint import _read_start
@@ -91,10 +92,14 @@ def over_size(log: PartitionLog, limit: int) -> Breach:
 
 def too_old(log: PartitionLog, limit: int) -> Breach:
     """Segments whose newest record is older than `limit` ms. Negative is no limit."""
+    return _older_than(log, limit, attrgetter("largest_timestamp"))
+
+
+def _older_than(log: PartitionLog, limit: int, time_of: Callable[[LogSegment], int]) -> Breach:
     if limit < 0:
         return _never
     now = log.env.clock.wall_ms()
-    return lambda segment, _: now - segment.largest_timestamp > limit
+    return lambda segment, _: now - time_of(segment) > limit
 
 
 def _never(segment: LogSegment, following: LogSegment | None) -> bool:

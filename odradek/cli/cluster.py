@@ -167,8 +167,15 @@ def _print_description(facts: dict[str, object]) -> None:
     type=Milliseconds(0),
     help="Repeat the check for up to this long, until the cluster is healthy.",
 )
+@click.option("--ignore-tiering", is_flag=True, help="Do not warn of failures of tiered storage.")
 def health(
-    bootstrap_server: str, disk_warning: int, disk_critical: int, skew_warning: int, brokers: int, wait_ms: int
+    bootstrap_server: str,
+    disk_warning: int,
+    disk_critical: int,
+    skew_warning: int,
+    brokers: int,
+    wait_ms: int,
+    ignore_tiering: bool = False,
 ) -> None:
     """Check the health of the cluster.
 
@@ -176,12 +183,12 @@ def health(
     The exit code is meant for monitoring:
       0  healthy
       1  warning: offline brokers, brokers with incomplete metadata, under-replicated partitions, a nearly full
-         disk, or too many partitions without their preferred leader
+         disk, failures of tiered storage, or too many partitions without their preferred leader
       2  critical: no controller, partitions offline or under min.insync.replicas, fewer brokers than --brokers,
          an unresponsive broker, a failed log directory, or a full disk
       3  unknown: no broker responded, the user is not authorized, or the command line is invalid
     """
-    limits = Limits(disk_warning, disk_critical, skew_warning, brokers)
+    limits = Limits(disk_warning, disk_critical, skew_warning, brokers, ignore_tiering)
     picture = _settled(bootstrap_server, limits, wait_ms)
     found = findings(picture, limits)
     worst = max((each.severity for each in found), default=Severity.OK)
@@ -221,6 +228,7 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
         "missing_brokers": picture.missing,
         "silent_brokers": picture.silent,
         "behind_brokers": picture.behind,
+        "tiering_problems": {str(broker): problem for broker, problem in picture.tiering.items()},
         "partitions": len(picture.partitions),
         "offline": list(map(str, picture.offline)),
         "waiting": [

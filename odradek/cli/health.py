@@ -54,6 +54,7 @@ class Limits:
     skew_warning: int
     brokers: int = 0
     """So many brokers have to run, and each has to know all of them."""
+    ignores_tiering: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +92,8 @@ class Picture:
     """What each broker that answers tells clients of the live brokers; one that has just started does not know all."""
     _held_back: dict[TopicPartition, list[int]] = field(default_factory=dict)
     """Compacted partitions that keep tombstones or markers, with the absent replicas that they wait for."""
+    tiering: dict[int, str] = field(default_factory=dict)
+    """By broker: what is wrong with its remote store or its tasks there."""
 
     @property
     def partitions(self) -> dict[TopicPartition, PartitionMetadata]:
@@ -181,6 +184,9 @@ def look(client: ClusterClient) -> Picture:
             picture.disks += _disks(client, broker)
             if picture.under_replicated:
                 picture._held_back |= _held_back(client, broker)
+            tiers = client.call_broker(broker, DescribeLogDirsRequest(topics=[], include_tiers=True), _TIMEOUT_MS)
+            if tiers.remote_problem:
+                picture.tiering[broker] = tiers.remote_problem
             held = [tp for tp, each in partitions.items() if broker in each.replicas and each.leader >= 0]
             for tp, end in _ends(client, broker, held).items():
                 ends.setdefault(tp, {})[broker] = end
@@ -239,6 +245,8 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         elif disk.used is not None and disk.used >= limits.disk_warning:
             severity = Severity.CRITICAL if disk.used >= limits.disk_critical else Severity.WARNING
             tell(severity, f"disk of {where} is {disk.used} % full")
+    for broker, problem in () if limits.ignores_tiering else picture.tiering.items():
+        tell(Severity.WARNING, f"tiered storage on broker {broker}: {problem}")
     skew = _skew(picture)
     if skew > limits.skew_warning:
         text = f"{skew} % of the partitions are not led by their preferred replica; run `odradek elect-leaders --all`"

@@ -302,5 +302,5 @@ def _sizes_at_leaders(client: ClusterClient, topics: Iterable[TopicMetadata]) ->
 
 def _sizes_text(sizes: TierSizes | None) -> str:
     """The end of a partition's line; empty if it is not tiered."""
-    labelled = zip(("LocalSize", "RemoteSize", "UploadLag"), sizes or (), strict=False)
+    labelled = zip(("LocalSize", "RemoteSize", "UploadLag", "UploadLagMs"), sizes or (), strict=False)
     return "".join(f"\t{label}: {'unknown' if size is None else size}" for label, size in labelled)

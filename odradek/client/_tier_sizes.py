@@ -14,13 +14,18 @@ class TierSizes(NamedTuple):
     local_size: int | None = None
     remote_size: int | None = None
     upload_lag: int | None = None
+    upload_lag_ms: int | None = None
+    """The age of the oldest record that is not uploaded, also in the active segment."""
 
 
 def tier_sizes(response: DescribeLogDirsResponse) -> dict[TopicPartition, TierSizes]:
     """Of the tiered partitions in a response to a request with `include_tiers`."""
     return {
         TopicPartition(topic.name, each.partition_index): TierSizes(
-            each.partition_size, None if each.remote_size < 0 else each.remote_size, each.upload_lag
+            *(
+                None if figure < 0 else figure
+                for figure in (each.partition_size, each.remote_size, each.upload_lag, each.upload_lag_ms)
+            )
         )
         for result in response.results
         for topic in result.topics

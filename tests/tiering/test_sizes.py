@@ -44,11 +44,14 @@ def test_topics_describe(cluster):
     plain, tiered = (
         each["partitions"][0] for each in run("topics", "describe", "--json", "-b", cluster.bootstrap).json
     )
+    assert tiered.pop("upload_lag_ms") > 0
     assert tiered == plain | {"local_size": 3 * size, "remote_size": 3 * size, "upload_lag": 2 * size}
     assert "local_size" not in plain
     lines = run("topics", "describe", "-b", cluster.bootstrap).out.splitlines()
     assert lines[1].endswith("Isr: 0")
-    assert lines[3].endswith(f"Isr: 0\tLocalSize: {3 * size}\tRemoteSize: {3 * size}\tUploadLag: {2 * size}")
+    sizes, age = lines[3].split("\tUploadLagMs: ")
+    assert sizes.endswith(f"Isr: 0\tLocalSize: {3 * size}\tRemoteSize: {3 * size}\tUploadLag: {2 * size}")
+    assert int(age) > 0
 
 
 def test_a_client_of_kafka_gets_no_extra_field(cluster):
@@ -62,6 +65,7 @@ def test_the_console(cluster):
     with running_browser() as browser, Visit.of(browser, console_of(cluster)) as visit:
         page, expected = visit.open("/topics/tiered"), ["29.5 KiB", "29.5 KiB", "19.7 KiB"]
         assert rows(page, "Partitions")[0][6:9] == expected
+        assert rows(page, "Partitions")[0][9].endswith("s")
         assert [stat(page, label) for label in ("Local size", "Remote size", "Upload lag")] == expected
         page = visit.open("/topics/plain")
         assert stat(page, "Size") == "0 B"

@@ -10,6 +10,7 @@ import pytest
 from odradek.dev.processes import free_ports
 from tests.support import wire
 from tests.support.cluster import HOST, running_cluster
+from tests.support.commands import run
 from tests.support.configs import TOPIC
 from tests.support.polling import eventually
 from tests.support.tiering import TIERED_TOPIC, folder_settings, local_start, objects_in
@@ -45,6 +46,9 @@ class Deployment:
 
     def warning(self):
         return json.loads(self.get("/health/ready")).get("warnings", {}).get("tiered storage")
+
+    def health(self, *words):
+        return run("cluster", "health", "--disk-warning=101", "--disk-critical=101", "-b", self.broker.address, *words)
 
     def parts(self, topic):
         """The base offsets of the topic's segments in the store, listed or not."""
@@ -102,3 +106,23 @@ def test_retention_disabling_and_deletion_leave_no_objects(one):
     one.topic(2, recreated)
     eventually(lambda: len(objects_in(one.folder)) == 2 + 3 * (4 + 2))
     assert (one.parts(kept), one.parts(recreated)) == ([0, 1, 2, 3], [0, 1])
+
+
+def test_a_quiet_topic_shows_its_age_and_is_uploaded_after_segment_ms(one):
+    topic = one.cluster.create_topic(configs={"remote.storage.enable": "true"})
+    one.produce(topic, 1)
+    eventually(lambda: (one.metric("remotecopylagms", topic) or 0) > 500)
+    assert (one.parts(topic), one.metric("remotecopylagbytes", topic)) == ([], 0)
+    one.cluster.alter_configs(TOPIC, topic, {"segment.ms": "500"})
+    eventually(lambda: one.metric("remotecopylagms", topic) == 0)
+    assert one.parts(topic) == [0]
+
+
+def test_health_shows_a_failed_store_although_nothing_waits_for_it(one):
+    assert one.health().code == 0
+    with one.outage():
+        failed = eventually(lambda: (done := one.health()).code and done)
+        assert (failed.code, "WARNING: tiered storage on broker 0: the check of" in failed.out) == (1, True)
+        assert list(one.health("--json").json["tiering_problems"]) == ["0"]
+        assert one.health("--ignore-tiering").code == 0
+    eventually(lambda: one.health().code == 0)

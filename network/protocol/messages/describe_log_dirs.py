@@ -26,6 +26,7 @@ class DescribeLogDirsPartition(Struct):
     is_future_key: bool = boolean()
     remote_size: int = int64("2+", default=-1, ignorable=True, tag=10000)
     upload_lag: int = int64("2+", default=-1, ignorable=True, tag=10001)
+    upload_lag_ms: int = int64("2+", default=-1, ignorable=True, tag=10010)
 
 
 class DescribeLogDirsTopic(Struct):
@@ -47,3 +48,4 @@ class DescribeLogDirsResponse(Response, key=35, versions=(0, 5), flexible=2):
     error_code: int = int16("3+", ignorable=True)
     results: list[DescribeLogDirsResult] = array(DescribeLogDirsResult)
     remote_store: str = string("2+", ignorable=True, tag=10000)
+    remote_problem: str = string("2+", ignorable=True, tag=10010)

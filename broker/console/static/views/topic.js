@@ -3,7 +3,7 @@
 import { get } from "../lib/api.js";
 import { h, replace } from "../lib/dom.js";
 import { largest, minus, total } from "../lib/exact.js";
-import { atLeast, bytes, count, NONE, plural } from "../lib/format.js";
+import { atLeast, bytes, count, duration, NONE, plural } from "../lib/format.js";
 import { address, current, topicAddress } from "../lib/router.js";
 import { Table } from "../lib/table.js";
 import { empty, head, leader, Notices, replicas, stats, tabs } from "../lib/widgets.js";
@@ -16,6 +16,7 @@ export const title = "Topic";
 const TIER_COLUMNS = [
   { key: "remote_size", label: "Remote size", width: "100px", phone: false, num: true, cell: (row) => bytes(row.remote_size) },
   { key: "upload_lag", label: "Upload lag", width: "96px", phone: false, num: true, cell: (row) => bytes(row.upload_lag) },
+  { key: "upload_lag_ms", label: "Upload age", width: "96px", phone: false, num: true, cell: (row) => (row.upload_lag_ms ? duration(row.upload_lag_ms) : NONE) },
 ];
 
 export async function show({ page, life, args, facts }) {

@@ -43,3 +43,24 @@ def test_a_record_dated_ahead_keeps_no_segment_on_the_disk(replica):
     assert leader.trim() == 0
     leader.harness.clock.advance(DAY_MS + 1)
     assert leader.trim() == 4
+
+
+def test_nor_does_it_once_its_time_has_come(replica):
+    leader = replica().lead(0)
+    leader.configure(local_retention_bytes=-2, local_retention_ms=2 * DAY_MS)
+    now_ms = leader.harness.clock.wall_ms()
+    append(leader.log, b"ahead", timestamp=now_ms + DAY_MS)
+    leader.write(1).upload().log.segments[0].set_modified(now_ms)
+    leader.harness.clock.advance(2 * DAY_MS + 1)
+    assert leader.trim() == 2
+
+
+def test_a_replica_without_an_expired_segment_makes_no_request(replica):
+    leader = replica().lead(0).write(3, 3).upload()
+    follower = replica().follow(leader, 3, 6)
+    leader.store.requests.clear()
+    for each in (leader, follower):
+        each.configure(local_retention_bytes=-2, local_retention_ms=DAY_MS)
+        assert (each.trim(), leader.store.requests) == (0, [])
+    follower.harness.clock.advance(DAY_MS + 1)
+    assert follower.trim() == 6

@@ -1,5 +1,7 @@
 """The S3 store against a scripted server on the loopback interface: what it sends, and what it makes of failures."""
 
+import base64
+import hashlib
 import sys
 import threading
 import traceback
@@ -8,9 +10,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import obstore.store
 import pytest
 
-from odradek.log._remote.opening import open_store
+from odradek.broker.assembly._tiering import _configured
+from odradek.broker.config.kafka_config import KafkaConfig
+from odradek.cli._remote.stores import opened, store_settings
+from odradek.log._remote.opening import SETTING, open_store
 from odradek.log._remote.probe import UnsuitableStore, probe
 from odradek.log._remote.store import Conflict, NotFound, StoreError
+from odradek.spark_jobs._remote.settings import StoreOptions
 
 KEYS = {"access.key.id": "HIDDEN-id", "secret.access.key": "HIDDEN-secret"}
 REQUESTS = {
@@ -33,7 +39,7 @@ def error(status, code):
 
 class Handler(BaseHTTPRequestHandler):
     def respond(self):
-        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.server.seen.append((self.command, self.path, self.headers))
         answer = self.server.answer(self)
         if answer is not None:
@@ -56,10 +62,15 @@ def server():
         server.seen, server.answer = [], lambda _: (200, b"")
         server.url = f"http://127.0.0.1:{server.server_port}"
         options = {"endpoint": server.url, "region": "here-1", **KEYS}
-        server.open = lambda more=None: open_store("s3://bucket/pre/fix/", options | (more or {}))
+        server.open = lambda more=None, **how: open_store("s3://bucket/pre/fix/", options | (more or {}), **how)
         threading.Thread(target=server.serve_forever, args=[0.01]).start()
         yield server
         server.shutdown()
+
+
+@pytest.fixture(autouse=True)
+def short_backoff(monkeypatch):
+    monkeypatch.setattr("odradek.log._remote.s3._BACKOFF_MS", 2)
 
 
 def outage(send, store):
@@ -132,6 +143,100 @@ def test_a_failing_server_is_asked_three_times_at_most(server, send):
     server.answer = lambda _: error(503, "SlowDown")
     assert "503" in str(outage(send, server.open()))
     assert 1 <= len(server.seen) <= 3
+
+
+def success(request):
+    if request.command == "POST":
+        return 200, b"<DeleteResult><Deleted><Key>pre/fix/a/b</Key></Deleted></DeleteResult>"
+    return 200, b"<ListBucketResult></ListBucketResult>"
+
+
+@pytest.mark.parametrize("name", sorted(REQUESTS.keys() - {"get_range"}))
+def test_a_command_waits_for_a_busy_server(server, name):
+    server.answer = lambda request: error(503, "SlowDown") if len(server.seen) <= 7 else success(request)
+    REQUESTS[name](server.open(patience_ms=60_000))
+    assert len(server.seen) == 8
+
+
+def test_patience_ends_and_is_not_spent_on_a_refusal(server):
+    server.answer = lambda _: error(403, "AccessDenied")
+    outage(REQUESTS["put"], server.open(patience_ms=60_000))
+    assert len(server.seen) == 1
+    server.answer = lambda _: error(503, "SlowDown")
+    assert "SlowDown" in str(outage(REQUESTS["put"], server.open(patience_ms=50)))
+
+
+def test_a_listing_that_fails_after_its_first_page_does_not_pass_for_complete(server, monkeypatch):
+    monkeypatch.setattr("odradek.log._remote.s3._PAGE", 1)
+    entry = "<Key>pre/fix/a/b</Key><Size>1</Size><LastModified>2024-01-01T00:00:00Z</LastModified>"
+    page = f"<ListBucketResult><Contents>{entry}</Contents><NextContinuationToken>t</NextContinuationToken>"
+    first = 200, f"{page}</ListBucketResult>".encode()
+    server.answer = lambda _: first if len(server.seen) == 1 else error(503, "SlowDown")
+    assert "SlowDown" in str(outage(REQUESTS["keys"], server.open(patience_ms=60_000)))
+
+
+@pytest.mark.parametrize("name", ["put", "create", "replace", "delete"])
+def test_every_write_has_the_checksum_that_object_lock_requires(server, name):
+    def locked(request):
+        sums = {"Content-MD5": hashlib.md5, "x-amz-checksum-sha256": hashlib.sha256}
+        given = {
+            (request.headers[key], base64.b64encode(of(request.body).digest()).decode()) for key, of in sums.items()
+        }
+        return success(request) if any(one == other for one, other in given) else error(400, "InvalidRequest")
+
+    server.answer = locked
+    REQUESTS[name](server.open())
+    assert len(server.seen) == 1
+
+
+class TestTemporaryKeys:
+    @pytest.fixture(params=["broker", "command", "spark"])
+    def store(self, request, server, tmp_path):
+        """Its keys come from a file, which `self.rotate` rewrites. The server accepts only `self.valid`."""
+        self.file, names = tmp_path / "keys", ("access.key.id", "secret.access.key", "session.token")
+        self.rotate = lambda text: self.file.write_text("".join(f"{name}={text}\n" for name in names))
+        self.rotate("first")
+        self.valid = {"first"}
+
+        def answer(request):
+            token = request.headers["X-Amz-Security-Token"]
+            is_valid = token in self.valid and f"Credential={token}/" in request.headers["Authorization"]
+            return success(request) if is_valid else error(400, "ExpiredToken")
+
+        server.answer = answer
+        providers = {
+            "config.providers": "file",
+            "config.providers.file.class": "org.apache.kafka.common.config.provider.FileConfigProvider",
+        }
+        settings = {SETTING: "s3://bucket/pre/fix", f"{SETTING}.endpoint": server.url, f"{SETTING}.region": "here-1"}
+        settings |= {f"{SETTING}.{name}": f"${{file:{self.file}:{name}}}" for name in names}
+        if request.param == "broker":
+            yield _configured(KafkaConfig({"zookeeper.connect": "127.0.0.1:1", **providers, **settings}))
+        elif request.param == "spark":
+            yield StoreOptions.parse(settings | {f"kafka.{key}": text for key, text in providers.items()}).open()
+        else:
+            file = tmp_path / "store.properties"
+            file.write_text("".join(f"{key}={text}\n" for key, text in (providers | settings).items()))
+            with opened(store_settings(None, file)) as store:
+                yield store
+
+    def test_keys_that_the_server_refuses_are_read_again(self, server, store):
+        for name in sorted(REQUESTS.keys() - {"get_range"}):
+            self.rotate(name)
+            self.valid = {name}
+            REQUESTS[name](store)
+        self.valid, server.seen = set(), []
+        assert "ExpiredToken" in str(outage(REQUESTS["put"], store))
+        assert len(server.seen) == 1
+
+    def test_new_keys_are_used_before_the_old_ones_expire(self, server, store, monkeypatch, caplog):
+        monkeypatch.setattr("odradek.log._remote.s3._REREAD_MS", 0)
+        self.valid = {"first", "second"}
+        for change in (lambda: self.rotate("second"), self.file.unlink, lambda: self.rotate("")):
+            change()
+            store.put("a/b", b"x")
+        assert [headers["X-Amz-Security-Token"] for _, _, headers in server.seen] == ["second"] * 3
+        assert "keeps its keys" in caplog.text
 
 
 @every_request

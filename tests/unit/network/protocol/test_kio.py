@@ -30,8 +30,8 @@ _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 _MILLISECOND = datetime.timedelta(milliseconds=1)
 OWN_FIELDS = {
     "DescribeLogDirsRequest": ("include_tiers",),
-    "DescribeLogDirsResponse": ("remote_store",),
-    "DescribeLogDirsPartition": ("remote_size", "upload_lag"),
+    "DescribeLogDirsResponse": ("remote_store", "remote_problem"),
+    "DescribeLogDirsPartition": ("remote_size", "upload_lag", "upload_lag_ms"),
 }
 """Tagged fields that Kafka lacks. At their defaults they add no byte."""
 
