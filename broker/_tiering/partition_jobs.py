@@ -108,6 +108,8 @@ class PartitionJobs:
                 self._task = LeaderTask(logs.of(leadership.log), logs.reader, leadership, shared.chance, count)
             try:
                 for size in self._task.run(shared.settings().delete_delay_ms):
+                    if size:
+                        self._copying.progressed()
                     yield from shared.quota.pay(size)
             except Deposed:
                 if not leadership.holds():

@@ -21,6 +21,7 @@ class Retries:
         self._what = what
         self._settings = settings
         self._failures = 0
+        self._fruitless = 0
 
     @contextmanager
     def attempt(self) -> Iterator[None]:
@@ -29,13 +30,18 @@ class Retries:
             yield
         except Exception as error:
             self._failures += 1
+            self._fruitless += 1
             self.problem = f"{self._what} failed: {error}"
             if self._failures == 1:
                 logger.warning("%s; retrying", self.problem, exc_info=not isinstance(error, StoreError | LogError))
         else:
             if self._failures:
                 logger.info("%s succeeded after %d failures", self._what, self._failures)
-            self._failures, self.problem = 0, None
+            self._failures, self._fruitless, self.problem = 0, 0, None
+
+    def progressed(self) -> None:
+        """The attempt has done work that it keeps, so the backoff begins anew if it fails."""
+        self._fruitless = 0
 
     @property
     def delay_ms(self) -> float:
@@ -43,4 +49,4 @@ class Retries:
         settings = self._settings()
         if not self._failures:
             return settings.task_interval_ms
-        return min(settings.retry_backoff_ms << min(self._failures - 1, 32), settings.retry_backoff_max_ms)
+        return min(settings.retry_backoff_ms << min(max(self._fruitless - 1, 0), 32), settings.retry_backoff_max_ms)

@@ -6,6 +6,7 @@ import logging
 import math
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from typing import NamedTuple
 
 from odradek.log._remote.alignment import align, refuse_wrong_store
 from odradek.log._remote.local_segments import closed_segment
@@ -27,6 +28,15 @@ SWEEP_EVERY = 20
 """Runs between sweeps without a known reason. They find what a deposed leader wrote late."""
 DELETIONS_PER_RUN = 100
 """Segments, so that uploads continue while a long history expires."""
+
+
+class _Unfinished(NamedTuple):
+    """An upload that the next run continues if this one fails. Its objects, the snapshot too, must not change."""
+
+    extent: tuple[int, int, int]
+    """The base offset, the end offset and the size."""
+    upload: Upload
+    snapshot: bytes
 
 
 class LeaderTask:
@@ -52,6 +62,7 @@ class LeaderTask:
         self._writer = ManifestWriter(remote, leadership, chance)
         self._is_aligned = False
         self._grace = Grace()
+        self._unfinished: _Unfinished | None = None
         self._runs_until_sweep = 0
 
     def run(self, delete_delay_ms: int) -> Iterator[int]:
@@ -61,6 +72,8 @@ class LeaderTask:
         """
         self.has_more = False
         config = self.leadership.log.config
+        if config.remote_log_copy_disable or not config.remote_storage_enable:
+            self._unfinished = None
         if not config.remote_storage_enable:
             if self._is_current(config):
                 yield from self._run_disabled(delete_delay_ms, config)
@@ -127,6 +140,8 @@ class LeaderTask:
         store, place = self._remote.store, self._remote.place
         with self._counted("Delete", is_request=False):
             names = unlisted(store, place, self._writer.manifest, displaced_since_ms)
+        if self._unfinished is not None:
+            names = [name for name in names if name != self._unfinished.upload.name]
         expired = self._grace.expired(names, self.leadership.log.env.clock.monotonic_ms(), delay_ms)
         if expired and not self._is_current(config):
             return
@@ -134,21 +149,26 @@ class LeaderTask:
             with self._counted("Delete"):
                 yield from (0 for _ in delete_keys(store, store.keys(place.key(name))))
         self.has_more = len(expired) > DELETIONS_PER_RUN
-        if len(expired) == len(names) and not self.has_more:
+        if len(expired) == len(names) and not self.has_more and self._unfinished is None:
             self._runs_until_sweep = SWEEP_EVERY
 
     def _copy(self) -> Iterator[int]:
         log, manifest = self.leadership.log, self._writer.manifest
         closed = closed_segment(self.leadership, manifest.end_offset)
         if closed is None:
+            self._unfinished = None
             return
         runs_until_sweep, self._runs_until_sweep = self._runs_until_sweep, 0  # an upload that fails leaves objects
         with self._counted("Copy"):
             # After a power failure, this leader could otherwise write other records at these offsets in this epoch.
             log.flush_up_to(closed.end_offset)
             remote, epoch = self._remote, self.leadership.epoch
-            upload = Upload(remote.store, remote.place, manifest.end_offset, epoch, self._writer.chance)
-            position = 0
+            extent = manifest.end_offset, closed.end_offset, closed.records.size
+            if self._unfinished is None or self._unfinished.extent != extent:
+                upload = Upload(remote.store, remote.place, manifest.end_offset, epoch, self._writer.chance)
+                self._unfinished = _Unfinished(extent, upload, producer_snapshot_at(log, closed.end_offset))
+            _, upload, snapshot = self._unfinished
+            position = upload.size
             while position < closed.records.size:
                 size = upload.add(closed.read(position))
                 position += size
@@ -157,11 +177,11 @@ class LeaderTask:
                 self.leadership.check()
                 if log.config.remote_log_copy_disable or not log.config.remote_storage_enable:
                     return
-            snapshot = producer_snapshot_at(log, closed.end_offset)
             segment = upload.finish(closed.end_offset, closed.aborted, snapshot, self._now_ms())
             with log.lock:
                 start, epochs = log.recorded_start, log.leader_epoch_cache.entries
             self._writer.commit(manifest.with_segment(segment, epochs).starting_at(start))
+        self._unfinished = None
         logger.info("%s: uploaded offsets %d to %d", remote.place, segment.base_offset, segment.end_offset - 1)
         self.has_more = True
         if start <= manifest.log_start_offset:

@@ -27,7 +27,7 @@ CHUNK_BYTES = 1 << 20
 
 
 class Upload:
-    """Call `add` for each part, then `finish`. Both raise `StoreError`."""
+    """Call `add` for each part, then `finish`. Both raise `StoreError`, and can then be repeated with the same data."""
 
     def __init__(self, store: Store, place: Place, base_offset: int, leader_epoch: int, chance: Chance) -> None:
         self._store = store
@@ -36,6 +36,15 @@ class Upload:
         self._chunks: list[Chunk] = []
         self._last_checksum = 0
         self._name = new_name(base_offset, leader_epoch, chance)
+
+    @property
+    def name(self) -> str:
+        return self._name
+
+    @property
+    def size(self) -> int:
+        """The bytes that are uploaded."""
+        return sum(chunk.size for chunk in self._chunks)
 
     def add(self, data: Buffer) -> int:
         """Upload the whole batches at the start of `data`, about `PART_BYTES`, and return their size.
@@ -84,7 +93,7 @@ class Upload:
             name=self._name,
             base_offset=self._base_offset,
             end_offset=end_offset,
-            size=sum(chunk.size for chunk in self._chunks),
+            size=self.size,
             max_timestamp=max((chunk.max_timestamp for chunk in self._chunks), default=NO_TIMESTAMP),
             uploaded_ms=now_ms,
             stable_offset=min((offset for offset in open_from if offset is not None), default=end_offset),
