@@ -48,6 +48,8 @@ class Download(NamedTuple):
     partition: TopicPartition
     run: Callable[[], memoryview | None]
     chunks: Sizes = ()
+    fetch_bytes: int = 0
+    """How much the reader takes at a time."""
 
     @property
     def size(self) -> int:
@@ -94,7 +96,7 @@ class ReaderPool:
         self._warnings = News(clock)
         self._lock = threading.Lock()
         self._cache = ChunkCache(settings.fetch_cache_bytes, clock)
-        self.cached = self._cache.get
+        self.cached, self.slices, self.is_in_use = self._cache.get, self._cache.slices, self._cache.is_in_use
         self.block_bytes = min(BLOCK_BYTES, settings.fetch_cache_bytes // 8)
         self._queued: dict[Hashable, Download | Callable[[], None]] = {}
         self._running: set[Hashable] = set()
@@ -116,11 +118,11 @@ class ReaderPool:
         with self._lock:
             return self._cache.is_overdrawn
 
-    def use(self, keys: Iterable[Hashable]) -> None:
-        """The chunks are being served, so others may take their place."""
+    def use(self, keys: Iterable[Hashable], is_finished: bool) -> None:
+        """The chunks are being served. If that is to their end, others may take their place."""
         with self._lock:
             for key in keys:
-                self._cache.use(key)
+                self._cache.use(key, is_finished)
         if self._queued:  # lock-free: whoever adds to it starts what can start
             self._start_queued()
 
@@ -244,7 +246,7 @@ class ReaderPool:
             if data is None:
                 self._cache.cancel(download.size)
             else:
-                self._cache.put(download.chunks, data, is_ahead)
+                self._cache.put(download.chunks, data, is_ahead, download.fetch_bytes)
             self._running.remove(download.key)
             self._loading.difference_update(download.keys)
         if download.chunks:

@@ -36,10 +36,13 @@ class _Step(NamedTuple):
 
     segment: Segment
     chunk: Chunk | None
+    is_slice: bool = False
 
     @property
-    def key(self) -> tuple[str, int]:
-        return self.segment.name, -1 if self.chunk is None else self.chunk.last_offset
+    def key(self) -> tuple[str, int, int]:
+        """The size tells a chunk from its last slice."""
+        name, chunk = self.segment.name, self.chunk
+        return (name, -1, 0) if chunk is None else (name, chunk.last_offset, chunk.size)
 
 
 class _MissingIndexError(Exception):
@@ -114,10 +117,12 @@ class RecordReads:
             if not (wanted.is_first or wanted.takes_part):
                 return info
             records = MemoryRange([(memoryview(records.read_at(0, max(COPIED_BYTES, found.first_batch_size))), None)])
-        self._pool.use(step.key for step in found.steps)
+        is_brisk = wanted.max_bytes >= len(found.first.data) or self._pool.is_in_use(found.first)
+        self._pool.use((step.key for step in found.steps), is_finished=records.size >= len(found.pieces[0][0]))
         block = found.first.block
-        if len(found.steps) > 1 or found.steps[0].key == block.keys[0]:  # once for each block is enough
-            self._read_ahead(log, found.view, found.end_offset, is_sequential=block.is_ahead)
+        is_due = len(found.steps) > 1 or found.steps[0].key == block.keys[0]  # once for each block is enough
+        if is_due and is_brisk and not found.steps[0].is_slice:  # a slice shows that the cache is short
+            self._read_ahead(log, found.view, found.end_offset, wanted.max_bytes, is_sequential=block.is_ahead)
         info.records, info.aborted_transactions = records, found.aborted
         return info
 
@@ -132,7 +137,7 @@ class RecordReads:
             return True
         self._pool.request(found.download)
         if found.view is not None:
-            self._read_ahead(log, found.view, found.offset, is_sequential=False)
+            self._read_ahead(log, found.view, found.offset, wanted.max_bytes, is_sequential=False)
         return False
 
     def _find(self, log: PartitionLog, wanted: RemoteRead) -> _Found | _Missing | int:
@@ -144,12 +149,14 @@ class RecordReads:
         steps: list[_Step] = []
         pieces: list[Piece] = []
         first, first_size, room, reached = None, 0, min(wanted.max_bytes, RESPONSE_BYTES), offset
-        for step in self._steps(view, offset, end):
+        for step in self._steps(view, offset, end, wanted.max_bytes):
             chunk = step.chunk
             cached = None if chunk is None else self._pool.cached(step.key)
             if first is None and (chunk is None or cached is None):
-                download = self._download(log, view, [step])
-                return _Missing(download) if chunk is None else _Missing(download, view, chunk.last_offset + 1)
+                download = self._download(log, view, [step], wanted.max_bytes)
+                if chunk is None or step.is_slice or wanted.max_bytes < chunk.size:
+                    return _Missing(download)
+                return _Missing(download, view, chunk.last_offset + 1)
             # Only the first chunk is cut, so that the next fetch begins with a chunk and no header has to be walked.
             if chunk is None or cached is None or (first is not None and chunk.size > room):
                 break
@@ -170,8 +177,8 @@ class RecordReads:
             return aborted
         return _Found(view, steps, pieces, first, first_size, reached, aborted)
 
-    def _steps(self, view: View, start: int, end: int) -> Iterator[_Step]:
-        """The chunks that hold the offsets from `start` up to `end`."""
+    def _steps(self, view: View, start: int, end: int, fetch_bytes: int) -> Iterator[_Step]:
+        """The chunks, or their slices, that hold the offsets from `start` up to `end`."""
         segments = view.manifest.segments
         for position in range(view.manifest.position_of(start), len(segments)):
             segment = segments[position]
@@ -184,9 +191,23 @@ class RecordReads:
                 yield _Step(segment, None)
                 continue
             for number in range(index.position_of(start), len(index.chunks)):
-                yield _Step(segment, index.chunks[number])
-                if index.chunks[number].last_offset + 1 >= end:
-                    return
+                whole = index.chunks[number]
+                for chunk in self._sliced(segment, whole, start, fetch_bytes):
+                    yield _Step(segment, chunk, chunk is not whole)
+                    if chunk.last_offset + 1 >= end:
+                        return
+
+    def _sliced(self, segment: Segment, chunk: Chunk, start: int, fetch_bytes: int) -> Iterator[Chunk]:
+        """The chunk; or its slices from offset `start` on, if it is more than one fetch and was evicted unfinished."""
+        key = _Step(segment, chunk).key
+        slices = self._pool.slices(key) if fetch_bytes < chunk.size and not self._pool.has(key) else None
+        if slices is None:
+            yield chunk
+            return
+        for last, position, size, checksum in slices:
+            if last >= start:
+                part = Chunk(last, chunk.max_timestamp, chunk.part, chunk.position + position, size, checksum)
+                yield from self._sliced(segment, part, start, fetch_bytes)
 
     def _aborted(self, log: PartitionLog, view: View, start: int, end: int) -> list[AbortedTxn] | _Missing:
         """A transaction's marker may be in a later remote segment, or in the local log, which then decides."""
@@ -208,15 +229,15 @@ class RecordReads:
             if log.local_log_start_offset == local_start:  # or a deleted segment took its markers along
                 return found + [txn for txn in later if txn.last_offset >= boundary]
 
-    def _read_ahead(self, log: PartitionLog, view: View, offset: int, is_sequential: bool) -> None:
+    def _read_ahead(self, log: PartitionLog, view: View, offset: int, fetch_bytes: int, is_sequential: bool) -> None:
         """One chunk. A reader that has reached a chunk that was read ahead is sequential, and gets several blocks."""
         size, count = (AHEAD_BYTES, MAX_CHUNKS) if is_sequential else (1, 1)
         block_bytes = self._pool.block_bytes if is_sequential else 0
         block: list[_Step] = []
-        for step in self._steps(view, offset, min(view.end, log.local_log_start_offset)):
+        for step in self._steps(view, offset, min(view.end, log.local_log_start_offset), fetch_bytes):
             is_missing = not self._pool.has(step.key)
             if block and not (is_missing and _continues(block[0], step, block_bytes)):
-                if not self._pool.read_ahead(self._download(log, view, block)):
+                if not self._pool.read_ahead(self._download(log, view, block, fetch_bytes)):
                     return
                 block = []
             if not block and (size <= 0 or count <= 0):
@@ -225,9 +246,9 @@ class RecordReads:
                 block.append(step)
             size, count = size - (step.segment.size if step.chunk is None else step.chunk.size), count - 1
         if block:
-            self._pool.read_ahead(self._download(log, view, block))
+            self._pool.read_ahead(self._download(log, view, block, fetch_bytes))
 
-    def _download(self, log: PartitionLog, view: View, steps: Sequence[_Step]) -> Download:
+    def _download(self, log: PartitionLog, view: View, steps: Sequence[_Step], fetch_bytes: int = 0) -> Download:
         """Of an index, or of consecutive chunks of one part."""
         remote, segment = view.remote, steps[0].segment
         chunks = {step.key: step.chunk for step in steps if step.chunk is not None}
@@ -239,7 +260,8 @@ class RecordReads:
             unless_expired(remote, segment, partial(self._reader.index, remote.place, segment))
             return None
 
-        return Download(steps[0].key, log.topic_partition, run, [(key, chunk.size) for key, chunk in chunks.items()])
+        sizes = [(key, chunk.size) for key, chunk in chunks.items()]
+        return Download(steps[0].key, log.topic_partition, run, sizes, fetch_bytes)
 
     def _refresh(self, log: PartitionLog, start: int, end: int) -> _Missing:
         def run() -> None:
