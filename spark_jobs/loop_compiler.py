@@ -1,9 +1,9 @@
 """A small compiler for the hot loops: a subset of Python, as text for LLVM.
 
 The loops over records know whole numbers of 64 bits (signed, wrapping) and arrays only, so the compiler knows nothing
-else: assignments, ``if``, ``while``, ``for`` over a range, ``return``, arithmetic, comparisons, calls of other such
-functions, ``np.int64(x)``, ``array.shape[0]``, reading and writing of elements, and the copy of a range of bytes into
-another array. Whatever else it meets is refused when it compiles.
+else: assignments, ``if``, ``while``, ``for`` over a range, ``return``, arithmetic, comparisons, calls of such
+functions (also recursive), ``np.int64(x)``, ``array.shape[0]``, reading and writing of elements, and the copy of a
+range of bytes into another array. Whatever else it meets is refused when it compiles.
 
 Indices are checked only with ``check_bounds``: an access outside an array, or with a negative index, then stores its
 source line in ``%.error`` and returns from every function on the stack.
@@ -16,6 +16,7 @@ others.
 from __future__ import annotations
 
 import ast
+import functools
 import inspect
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -102,12 +103,17 @@ def assembly(function: Callable[..., Any], *, check_bounds: bool = False) -> tup
     return "\n".join([_COPY, *done.values(), *entry]), signature
 
 
-def _add(function: Callable[..., Any], done: dict[str, str], check_bounds: bool) -> Signature:
+@functools.cache
+def _parsed(function: Callable[..., Any]) -> tuple[ast.FunctionDef, Signature]:
     tree = ast.parse(inspect.getsource(function)).body[0]
     assert isinstance(tree, ast.FunctionDef)
-    signature = Signature.of(tree)
+    return tree, Signature.of(tree)
+
+
+def _add(function: Callable[..., Any], done: dict[str, str], check_bounds: bool) -> Signature:
+    tree, signature = _parsed(function)
     if signature.name not in done:
-        done[signature.name] = ""  # it may not call itself
+        done[signature.name] = ""  # it may call itself
         body = _Body(signature, function.__globals__, done, check_bounds, function.__code__.co_firstlineno)
         done[signature.name] = body.text(tree)
     return signature
@@ -186,13 +192,15 @@ class _Body:
         match node:
             case ast.Expr(ast.Constant(str())) | ast.Pass():
                 pass
+            case ast.Expr(ast.Call() as call):
+                self.call(call)
             case ast.Assign([ast.Tuple(targets)], ast.Call() as call):
                 found, signature = self.call(call)
                 for i, target in enumerate(targets):
                     self.assign(target, self.new(f"extractvalue {signature.returned} {found}, {i}"))
             case ast.Assign([ast.Subscript(ast.Name(to), ast.Slice(start, stop))], value):
                 self.copy(node, to, start, stop, value)
-            case ast.Assign([target], value):
+            case ast.Assign([target], value) | ast.AnnAssign(target, _, ast.expr() as value):
                 self.assign(target, self.value(value))
             case ast.AugAssign(ast.Name() as target, operator, value):
                 read = ast.Name(target.id, ast.Load())
@@ -377,11 +385,17 @@ class _Body:
         for argument, (_, kind) in zip(node.args, signature.parameters, strict=True):
             if kind == NUMBER:
                 passed.append(f"i64 {self.value(argument)}")
-            elif kind == BYTES and isinstance(argument, ast.Name):
-                passed.append(f"ptr {self.bytes(node, argument.id)}, i64 %{argument.id}.rows")
+            elif isinstance(argument, ast.Name) and (argument.id, kind) in self.signature.parameters:
+                passed.append(f"ptr %{argument.id}, i64 %{argument.id}.rows")
+                if kind == WORDS:
+                    passed.append(f"i64 %{argument.id}.columns")
             else:
                 raise self.refuse(node)
-        result = self.new(f"call {signature.returned} @{signature.name}({', '.join(passed)})")
+        result = f"call {signature.returned} @{signature.name}({', '.join(passed)})"
+        if signature.results:
+            result = self.new(result)
+        else:
+            self.lines.append(f"  {result}")
         if self.check_bounds:
             line = self.new("load i64, ptr %.error")
             self.require(node, "eq", line, "0", line)

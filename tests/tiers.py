@@ -46,6 +46,7 @@ BY_PATH = {
     "simulation/tiered/test_mutants.py": SYSTEM,
     "site/test_start.py": SYSTEM,
     "spark/": SYSTEM,
+    "spark/decoders/": DEFAULT,
     "spark/test_batch.py": DEFAULT,
     "spark/test_sink.py": DEFAULT,
     "tiering/": SYSTEM,

@@ -29,3 +29,8 @@ def reason_of(error: Exception) -> str:
     if isinstance(error, TypeError | AttributeError):
         return f"an attribute has the wrong JSON type, such as fields that are not a list of objects ({error})"
     return str(error)
+
+
+def payload_fault(error: Exception) -> str:
+    """What fastavro says of a payload, without the address of its stream, which differs in every run."""
+    return f"{type(error).__name__} {error}".partition(" from <_io.BytesIO")[0].rstrip()

@@ -60,22 +60,38 @@ def compiled(document: Any, references: Iterable[tuple[str, Any]]) -> Callable[[
 
     Raises ValueError, and re.error for a pattern.
     """
+    root, compile_part = translated(document, references)
+    return compile_part(root)
+
+
+def translated(
+    document: Any, references: Iterable[tuple[str, Any]]
+) -> tuple[Node, Callable[[Node], Callable[[Any], Any]]]:
+    """The translated schema, and a function that compiles any subschema of it as `compiled` does the whole."""
     translation = Translation(document, references)
-    nodes, uses = [translation.root], Counter([id(translation.root)])
-    for node in nodes:
-        for each in children(node):
-            uses[id(each)] += 1
-            if uses[id(each)] == 1:
-                nodes.append(each)
+    nodes, _ = _reached(translation.root)
     for node in nodes:
         python_pattern(node.get("pattern", ""))
         if "patternProperties" in node:
             node["patternProperties"] = _by_python_pattern(node["patternProperties"])
         if id(node) in translation.formats:
             node["format"] = translation.formats[id(node)]
-    if any(map(_needs_jsonschema, nodes)):
-        return _by_jsonschema(translation.root)
-    found: Callable[[Any], Any] = fastjsonschema.compile(_in_draft_7(translation, uses), use_default=False)
+    return translation.root, _by_jsonschema if any(map(_needs_jsonschema, nodes)) else _by_fastjsonschema
+
+
+def _reached(root: Node) -> tuple[list[Node], Counter[int]]:
+    """A schema and all within it, and how often each is used, by its id."""
+    nodes, uses = [root], Counter([id(root)])
+    for node in nodes:
+        for each in children(node):
+            uses[id(each)] += 1
+            if uses[id(each)] == 1:
+                nodes.append(each)
+    return nodes, uses
+
+
+def _by_fastjsonschema(root: Node) -> Callable[[Any], Any]:
+    found: Callable[[Any], Any] = fastjsonschema.compile(_in_draft_7(root, _reached(root)[1]), use_default=False)
     return found
 
 
@@ -105,8 +121,8 @@ def _by_jsonschema(root: Node) -> Callable[[Any], Any]:
     return validate
 
 
-def _in_draft_7(translation: Translation, uses: Counter[int]) -> Node:
-    defined, numbers = [translation.root], {id(translation.root): 0}
+def _in_draft_7(root: Node, uses: Counter[int]) -> Node:
+    defined, numbers = [root], {id(root): 0}
 
     def within(node: Node, level: int) -> Any:
         if node == NOTHING:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from odradek.network._input_limits import load_json
-from odradek.schemas._avro_faults import reason_of
+from odradek.schemas._avro_faults import payload_fault, reason_of
 from odradek.schemas.avro_hazards import has_items_without_bytes, largest_without_bytes
 from odradek.schemas.avro_tree import SCALARS
 from odradek.schemas.errors import RecordError, UnsupportedSchemaError, missing
@@ -62,7 +62,7 @@ def read_payload(number: int, parsed: Any, payload: bytes, convert: Callable[[An
         if convert is not None:
             value = convert(value)
     except Exception as error:  # whatever garbage leads to
-        raise RecordError(f"schema {number}: {type(error).__name__} {error}".rstrip()) from None
+        raise RecordError(f"schema {number}: {payload_fault(error)}") from None
     left = len(payload) - stream.tell()
     if left:
         raise RecordError(f"schema {number}: {counted(left, 'byte')} left over after the value")

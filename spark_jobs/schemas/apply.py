@@ -2,24 +2,30 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, cast
 
+import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from odradek.schemas._identity import HEADER_NAMES, framed
+from odradek.schemas._identity import HEADER_NAMES, invalid_header
 from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema, UnknownSchemaError
+from odradek.spark_jobs.decode.walk import Int64s
+from odradek.spark_jobs.schemas._columnar.arrays import valid_of
+from odradek.spark_jobs.schemas._columnar.program import Program
 from odradek.spark_jobs.schemas._originals import letter_columns
 from odradek.spark_jobs.schemas._shapes import FieldError, arrow_failure
 from odradek.spark_jobs.schemas.avro import AvroDecoder
 from odradek.spark_jobs.schemas.decoders import Decoder, MissingPackageError, RecordError, UnsupportedSchemaError
-from odradek.spark_jobs.schemas.framing import FrameError, take_apart
+from odradek.spark_jobs.schemas.framing import _frames
 from odradek.spark_jobs.schemas.json_schema import JsonDecoder
 from odradek.spark_jobs.schemas.protobuf import ProtobufDecoder
 from odradek.spark_jobs.sink import write_batches
+from odradek.spark_jobs.worker import task
 from odradek.spark_jobs.write_options import WriteOptions
 
 ERROR = "_error"
@@ -27,6 +33,7 @@ FAIL, NULL, DEAD_LETTER = "fail", "null", "dead-letter"
 MODES = (FAIL, NULL, DEAD_LETTER)
 # Records that wait to be written to the dead-letter topic: as many bytes of Arrow.
 WAITING_BYTES = 4 * 1024 * 1024
+_MAX_PROGRAMS = 256
 _HEADERS = pa.list_(pa.struct([("key", pa.string()), ("value", pa.binary())]))
 _RAW = (pa.binary(), pa.large_binary(), pa.string(), pa.large_string())
 # The headers that a dead letter has beside its own.
@@ -62,6 +69,10 @@ class Decode:
     """The part of a record that the column is, "key" or "value", if a header may name its schema."""
 
     def __call__(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        with task():
+            yield from self._decoded(batches)
+
+    def _decoded(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         decoder = self._decoder()
         waiting: list[pa.RecordBatch] = []
         size = 0
@@ -91,26 +102,33 @@ class Decode:
 
     def decode(self, decoder: Decoder, column: pa.Array) -> tuple[pa.Array, dict[int, str]]:
         """The decoded column, null where there is an error, and the errors by row."""
-        frames = take_apart(column)
+        frames = _frames(column)
         errors = dict(frames.errors)
-        values: list[Any] = [None] * len(column)
+        parts: list[tuple[Int64s, pa.Array]] = []
+        values: dict[int, Any] = {}
         for number, rows in frames.groups.items():
             try:
                 writer = self._writer(number)
+                program = _program(cast("Any", decoder), writer) if hasattr(decoder, "_program") else None
+            except MissingPackageError:
+                raise
             except (UnknownSchemaError, UnsupportedSchemaError) as error:
                 errors |= dict.fromkeys(rows.tolist(), str(error))
                 continue
-            for row in rows.tolist():
+            is_left = np.ones(len(rows), np.bool_)
+            for positions, array in () if program is None else program.read(frames.data, frames.spans[rows]):
+                parts.append((rows[positions], array))
+                is_left[positions] = False
+            for row in rows[is_left].tolist():
                 try:
-                    values[row] = decoder.read(writer, frames.payloads[row])
+                    values[row] = decoder.read(writer, frames.payload(row))
                 except MissingPackageError:
                     raise
                 except (RecordError, UnsupportedSchemaError) as error:
                     errors[row] = str(error)
-        try:
-            return decoder.to_arrow(values), errors
-        except (RecordError, pa.ArrowException, TypeError, ValueError, OverflowError):
-            return _one_by_one(decoder, values, errors), errors
+        if values:
+            parts.append((np.fromiter(values, np.int64), _to_arrow(decoder, values, errors)))
+        return _in_order(parts, len(column), decoder.arrow_type), errors
 
     def _writer(self, number: int) -> Schema:
         writer = self.registry.by_id(number)
@@ -123,7 +141,8 @@ class Decode:
     def _result(self, batch: pa.RecordBatch, decoded: pa.Array, errors: dict[int, str]) -> pa.RecordBatch:
         names = [name for name in batch.schema.names if name != self.into]
         columns = [batch.column(name) for name in names]
-        told = pa.array([errors.get(row) for row in range(batch.num_rows)], pa.string())
+        reasons = [(np.fromiter(errors, np.int64), pa.array(errors.values(), pa.string()))] if errors else []
+        told = _in_order(reasons, batch.num_rows, pa.string())
         return pa.RecordBatch.from_arrays([*columns, decoded, told], [*names, self.into, ERROR])
 
     def _bury(self, waiting: list[pa.RecordBatch]) -> None:
@@ -134,20 +153,25 @@ class Decode:
 
 def _with_headers(batch: pa.RecordBatch, name: str, part: str | None) -> tuple[pa.Array, dict[int, str]]:
     """The column with schema headers as prefixes, null where such a header is invalid, and those errors by row."""
-    column, errors = batch.column(name), {}
+    column = batch.column(name)
     if part is None or "headers" not in batch.schema.names or not _is_headers(batch.schema.field("headers").type):
         return column, {}
     headers = batch.column("headers")
-    if not pc.any(pc.equal(pc.struct_field(headers.flatten(), "key"), HEADER_NAMES[part])).as_py():
+    every = headers.flatten()
+    is_named = pc.equal(pc.struct_field(every, "key"), HEADER_NAMES[part]).fill_null(False)
+    if not is_named.true_count:
         return column, {}
-    found = column.cast(pa.large_binary()).to_pylist()
-    for row, own in enumerate(headers.to_pylist()):
-        try:
-            if found[row] is not None and own:
-                found[row] = framed(found[row], [(each["key"], each["value"]) for each in own], part)
-        except FrameError as error:
-            found[row], errors[row] = None, str(error)
-    return pa.array(found, pa.large_binary()), errors
+    found = column.cast(pa.large_binary())
+    owners = np.repeat(np.arange(len(headers)), pc.list_value_length(headers).fill_null(0).to_numpy())
+    last, named = np.full(len(headers), -1), np.flatnonzero(is_named.to_numpy(zero_copy_only=False))
+    np.maximum.at(last, owners[named], named)
+    prefixes = pc.struct_field(every, "value").cast(pa.large_binary()).take(pa.array(last, mask=last < 0))
+    is_wrong = np.zeros(len(found), np.bool_)
+    is_wrong[list(_frames(prefixes).errors)] = True
+    is_wrong &= valid_of(found)
+    empty = pa.scalar(b"", pa.large_binary())
+    joined = pc.binary_join_element_wise(pc.if_else(is_wrong, None, prefixes.fill_null(empty)), found, empty)
+    return joined, dict.fromkeys(np.flatnonzero(is_wrong).tolist(), invalid_header(part))
 
 
 def _is_headers(kind: pa.DataType) -> bool:
@@ -155,17 +179,38 @@ def _is_headers(kind: pa.DataType) -> bool:
     return is_structs and [each.name for each in kind.value_type] == ["key", "value"]
 
 
-def _one_by_one(decoder: Decoder, values: list[Any], errors: dict[int, str]) -> pa.Array:
-    """Where one value does not fit, the others still do."""
+@functools.lru_cache(maxsize=_MAX_PROGRAMS)
+def _program(decoder: Any, writer: Schema) -> Program | None:
+    """None for a schema that is read only row by row. Raises UnsupportedSchemaError."""
+    return cast("Program | None", decoder._program(writer))
+
+
+def _in_order(parts: list[tuple[Int64s, pa.Array]], count: int, kind: pa.DataType) -> pa.Array:
+    """One array from arrays with the rows that they belong to. Other rows are null."""
+    if not parts:
+        return pa.nulls(count, kind)
+    rows = np.concatenate([each for each, _ in parts])
+    joined = parts[0][1] if len(parts) == 1 else pa.concat_arrays([each for _, each in parts])
+    if np.array_equal(rows, np.arange(count)):
+        return joined
+    places = np.full(count, -1)
+    places[rows] = np.arange(len(rows))
+    return joined.take(pa.array(places, mask=places < 0))
+
+
+def _to_arrow(decoder: Decoder, values: dict[int, Any], errors: dict[int, str]) -> pa.Array:
+    """The values of some rows. Where one does not fit, the others still do."""
+    with contextlib.suppress(RecordError, pa.ArrowException, TypeError, ValueError, OverflowError):
+        return decoder.to_arrow(list(values.values()))
     arrays = []
-    for row, value in enumerate(values):
+    for row, value in values.items():
         try:
             arrays.append(decoder.to_arrow([value]))
         except (RecordError, pa.ArrowException, TypeError, ValueError, OverflowError) as error:
             reason = error if isinstance(error, FieldError) else arrow_failure(value, decoder.arrow_type)
             errors[row] = str(RecordError(reason or error))
             arrays.append(pa.nulls(1, decoder.arrow_type))
-    return pa.concat_arrays(arrays) if arrays else pa.nulls(0, decoder.arrow_type)
+    return pa.concat_arrays(arrays)
 
 
 def _place(batch: pa.RecordBatch, row: int) -> str:

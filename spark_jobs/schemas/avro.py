@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 import pyarrow as pa
 
+from odradek.schemas._avro_faults import payload_fault
 from odradek.schemas._avro_values import with_length
 from odradek.schemas.avro import MAX_VALUES_WITHOUT_BYTES as MAX_VALUES_WITHOUT_BYTES
 from odradek.schemas.avro import parse_avro, read_payload
@@ -21,6 +22,8 @@ from odradek.schemas.avro_codec import AvroCodec
 from odradek.schemas.avro_hazards import endless
 from odradek.schemas.registry import Schema
 from odradek.spark_jobs.schemas._avro_shapes import avro_shape, expanded_types, without_recursion
+from odradek.spark_jobs.schemas._columnar.avro_plan import avro_program
+from odradek.spark_jobs.schemas._columnar.program import Program
 from odradek.spark_jobs.schemas._shapes import FieldError, Shape
 from odradek.spark_jobs.schemas.avro_resolution import Plan, resolve
 from odradek.spark_jobs.schemas.avro_types import AvroType, avro_type, column_type
@@ -77,6 +80,10 @@ class AvroDecoder:
         """The shape of the values that `read_plain` returns."""
         return avro_shape(self._reader)
 
+    def _program(self, writer: Schema) -> Program | None:
+        root, _, depth_check = remembered(self._writers, writer, self._plan)
+        return avro_program(root, self._reader) if depth_check is None else None
+
     def _plan(self, writer: Schema) -> _Writer:
         from fastavro import parse_schema
 
@@ -99,5 +106,5 @@ def _unreadable(top: Any, wire: Any, writer: AvroType, stream: io.BytesIO) -> Fi
             stream.seek(start)
             is_nested = field.type.kind == "record" and isinstance(part["type"], dict)
             inner = _unreadable(top, part["type"], field.type, stream) if is_nested else None
-            return FieldError(field.name, inner or f"{type(error).__name__} {error}".rstrip())
+            return FieldError(field.name, inner or payload_fault(error))
     return None

@@ -26,44 +26,61 @@ class Framed(NamedTuple):
     """For each row the bytes behind the frame; None where there are none."""
 
 
+class _Frames(NamedTuple):
+    """As `Framed`, with the payloads left where they are."""
+
+    groups: dict[int, npt.NDArray[np.int64]]
+    errors: dict[int, str]
+    data: npt.NDArray[np.uint8]
+    spans: npt.NDArray[np.int64]
+    """For each row of a group, the start and end of its payload in `data`."""
+
+    def payload(self, row: int) -> bytes:
+        return self.data[self.spans[row, 0] : self.spans[row, 1]].tobytes()
+
+
 def take_apart(column: pa.Array) -> Framed:
     """Frames of a binary column, all rows at once."""
+    frames = _frames(column)
+    payloads: list[Any] = [None] * len(column)
+    for rows in frames.groups.values():
+        for row in rows.tolist():
+            payloads[row] = frames.payload(row)
+    return Framed(frames.groups, frames.errors, payloads)
+
+
+def _frames(column: pa.Array) -> _Frames:
     wide = column.cast(pa.large_binary())
-    count = len(wide)
     _, edges_buffer, data_buffer = wide.buffers()
-    if count == 0 or data_buffer is None:
-        empty = {
-            row: "the value has 0 bytes; the schema registry wire format needs at least 5"
-            for row in range(count)
-            if wide[row].is_valid
-        }
-        return Framed({}, empty, [None] * count)
-    edges = np.frombuffer(edges_buffer, np.int64)[wide.offset : wide.offset + count + 1]
-    data = np.frombuffer(data_buffer, np.uint8)
-    valid = wide.is_valid().to_numpy(zero_copy_only=False)
-    sizes = np.diff(edges)
-    framed = np.flatnonzero(valid & (sizes >= HEAD))
-    framed = framed[data[edges[framed]] == 0]
-    head = data[edges[framed][:, None] + np.arange(1, HEAD)].astype(np.int64)
-    ids = head[:, 0] << 24 | head[:, 1] << 16 | head[:, 2] << 8 | head[:, 3]
-    payloads: list[Any] = [None] * count
-    view = memoryview(data_buffer)
-    for row in framed.tolist():
-        payloads[row] = view[edges[row] + HEAD : edges[row + 1]].tobytes()
+    if len(wide) == 0:
+        return _Frames({}, {}, np.empty(0, np.uint8), np.empty((0, 2), np.int64))
+    edges = np.frombuffer(edges_buffer, np.int64, len(wide) + 1, 8 * wide.offset)
+    data = np.frombuffer(data_buffer or b"", np.uint8)
+    wrong = wide.is_valid().to_numpy(zero_copy_only=False, writable=True)
+    spans, sizes = np.column_stack((edges[:-1], edges[1:])), np.diff(edges)
+    groups = {}
+    for first, size in HEAD_SIZES.items():
+        rows = np.flatnonzero(wrong & (sizes >= size))
+        rows = rows[data[edges[rows]] == first]
+        heads = data[edges[rows][:, None] + np.arange(1, size)]
+        for members in _equal_rows(heads.view(">u4")):
+            groups[split(bytes([first]) + heads[members[0]].tobytes())[0]] = rows[members]
+        spans[rows, 0] += size
+        wrong[rows] = False
     errors = {}
-    wrong = valid.copy()
-    wrong[framed] = False
-    by_guid: dict[int, list[int]] = {}
     for row in np.flatnonzero(wrong).tolist():
-        if sizes[row] >= HEAD_SIZES[1] and data[edges[row]] == 1:
-            guid, payloads[row] = split(view[edges[row] : edges[row + 1]].tobytes())
-            by_guid.setdefault(guid, []).append(row)
-        elif sizes[row] < HEAD:
-            size = counted(int(sizes[row]), "byte")
-            errors[row] = f"the value has {size}; the schema registry wire format needs at least {HEAD}"
+        if sizes[row] < HEAD:
+            size_text = counted(int(sizes[row]), "byte")
+            errors[row] = f"the value has {size_text}; the schema registry wire format needs at least {HEAD}"
         else:
             errors[row] = (
                 f"the value begins with byte {data[edges[row]]}; the schema registry wire format begins with 0"
             )
-    groups = {int(each): framed[ids == each] for each in np.unique(ids)}
-    return Framed(groups | {guid: np.array(rows) for guid, rows in by_guid.items()}, errors, payloads)
+    return _Frames(groups, errors, data, spans)
+
+
+def _equal_rows(table: npt.NDArray[Any]) -> list[npt.NDArray[np.int64]]:
+    """For each distinct row of a table, its positions in ascending order."""
+    order = np.lexsort(table.T[::-1])
+    changes = np.flatnonzero((table[order[1:]] != table[order[:-1]]).any(axis=1))
+    return np.split(order, changes + 1) if len(order) else []

@@ -13,10 +13,13 @@ from typing import Any
 
 import pyarrow as pa
 
+from odradek.network._input_limits import load_json
 from odradek.schemas.json_schema import parse_json_schema, validator
 from odradek.schemas.registry import Schema
+from odradek.spark_jobs.schemas._columnar.program import Program
+from odradek.spark_jobs.schemas._json_readers import ArrayReader, MapReader, RecordReader
 from odradek.spark_jobs.schemas._json_shapes import MAX_DEPTH, Limits, as_text, json_shape, limits_of, referred
-from odradek.spark_jobs.schemas._shapes import ARRAY, RECORD, FieldError, Shape
+from odradek.spark_jobs.schemas._shapes import ARRAY, RECORD, Shape
 from odradek.spark_jobs.schemas.decoders import RecordError, UnsupportedSchemaError, remembered
 
 Reader = Callable[[Any], Any]
@@ -81,6 +84,16 @@ class JsonDecoder:
         """One array of the reader's type."""
         return pa.array(values, self.arrow_type)
 
+    def _program(self, writer: Schema, shape: Shape | None = None) -> Program | None:
+        """With a shape, its arrays have that form instead of the reader's. Raises UnsupportedSchemaError."""
+        remembered(self._validators, writer, validator)
+        from odradek.schemas._json_validation import translated
+        from odradek.spark_jobs.schemas._columnar.json_plan import Target, json_program
+
+        root, compile_part = translated(load_json(writer.text), [(n, load_json(text)) for n, text in writer.references])
+        target = Target(self.arrow_type, self._convert) if shape is None else Target(*_shaped(shape))
+        return json_program(root, compile_part, target)
+
     def _type(self, schema: Any, within: tuple[int, ...], limits: Limits) -> tuple[pa.DataType, Reader]:
         """The Arrow type, and how to read a value as it. `within` are the identities of the enclosing schemas.
 
@@ -112,7 +125,7 @@ class JsonDecoder:
             return _PRIMITIVES[kind], _of_kind(kind)
         if kind == "array" and "items" in schema:
             inner, read = self._type("prefixItems" in schema or schema["items"], within, limits.items or Limits())
-            return pa.list_(inner), _array(read)
+            return pa.list_(inner), ArrayReader(read)
         if kind == "object" and schema.get("properties"):
             return self._struct(schema["properties"], within, limits)
         if kind == "object":
@@ -121,7 +134,7 @@ class JsonDecoder:
             patterns = [self._kinds(each, ()) for each in (schema.get("patternProperties") or {}).values()]
             has_more = any(each is None or _common(each, allowed) != each for each in patterns)
             inner, read = self._type(has_more or others, within, limits.others or Limits())
-            return pa.map_(pa.string(), inner), _map(read)
+            return pa.map_(pa.string(), inner), MapReader(read)
         return pa.string(), as_text
 
     def _only_branch(self, schema: Mapping[str, Any]) -> Any:
@@ -180,26 +193,14 @@ def _shaped(shape: Shape) -> tuple[pa.DataType, Reader]:
         kind = next((name for name, each in _PRIMITIVES.items() if each == branch.type), "string")
         return _PRIMITIVES[kind], _of_kind(kind)
     inner, read = _shaped(branch.item)
-    return (pa.list_(inner), _array(read)) if branch.kind == ARRAY else (pa.map_(pa.string(), inner), _map(read))
+    return (
+        (pa.list_(inner), ArrayReader(read)) if branch.kind == ARRAY else (pa.map_(pa.string(), inner), MapReader(read))
+    )
 
 
 def _record(fields: list[tuple[str, pa.DataType, Reader, Any]]) -> tuple[pa.DataType, Reader]:
     """Each field has a name, a type, a reader and a default."""
-
-    def convert(value: Any) -> Any:
-        if value is None:
-            return None
-        if not isinstance(value, dict):
-            raise ValueError(f"{as_text(value)} is not an object")
-        found = {}
-        for name, _, read, default in fields:
-            try:
-                found[name] = read(value.get(name, default))
-            except (ValueError, OverflowError) as error:
-                raise FieldError(name, error) from None
-        return found
-
-    return pa.struct([pa.field(name, kind) for name, kind, _, _ in fields]), convert
+    return pa.struct([pa.field(name, kind) for name, kind, _, _ in fields]), RecordReader(fields)
 
 
 def _is_annotation(schema: Any) -> bool:
@@ -242,25 +243,3 @@ def _of_kind(kind: str) -> Reader:
         return float(value) if kind == "number" else value
 
     return read
-
-
-def _array(read: Reader) -> Reader:
-    def convert(value: Any) -> Any:
-        if value is None:
-            return None
-        if not isinstance(value, list):
-            raise ValueError(f"{as_text(value)} is not an array")
-        return [read(each) for each in value]
-
-    return convert
-
-
-def _map(read: Reader) -> Reader:
-    def convert(value: Any) -> Any:
-        if value is None:
-            return None
-        if not isinstance(value, dict):
-            raise ValueError(f"{as_text(value)} is not an object")
-        return [(key, read(each)) for key, each in value.items()]
-
-    return convert

@@ -17,9 +17,12 @@ from typing import Any
 import pyarrow as pa
 
 from odradek.schemas._protobuf_values import message_to_json
+from odradek.schemas.framing import path_bytes
 from odradek.schemas.protobuf import chosen_message, messages_by_path
 from odradek.schemas.protobuf import compile_schema as _compile
 from odradek.schemas.registry import Schema
+from odradek.spark_jobs.schemas._columnar.program import Program
+from odradek.spark_jobs.schemas._columnar.protobuf_plan import protobuf_program
 from odradek.spark_jobs.schemas._shapes import ARRAY, JSON_TEXT, MAP, RECORD, SCALAR, Branch, FieldError, Shape
 from odradek.spark_jobs.schemas.decoders import RecordError, remembered
 from odradek.spark_jobs.schemas.framing import FrameError, message_path
@@ -30,6 +33,8 @@ _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 _WRAPPED = "BoolValue BytesValue DoubleValue FloatValue Int32Value Int64Value StringValue UInt32Value UInt64Value"
 _WRAPPERS = {f"google.protobuf.{name}" for name in _WRAPPED.split()}
 _TIMESTAMP = "google.protobuf.Timestamp"
+_FIRST_MESSAGE = b"\2\0"
+"""Its path, when that is not abbreviated."""
 _JSON_VALUES = {f"google.protobuf.{name}" for name in ("Struct", "Value", "ListValue")}
 
 
@@ -77,6 +82,11 @@ class ProtobufDecoder:
     def shape(self) -> Shape:
         """The shape of the values that `read_plain` returns."""
         return _message_shape(self._class.DESCRIPTOR)
+
+    def _program(self, writer: Schema) -> Program | None:
+        paths = [path for path, name in remembered(self._writers, writer, _paths).items() if name == self._name]
+        prefixes = [*map(path_bytes, paths), *[_FIRST_MESSAGE] * ((0,) in paths)]
+        return protobuf_program(self._class.DESCRIPTOR, self.arrow_type, prefixes, _converter, _WRAPPERS)
 
 
 def _paths(schema: Schema) -> dict[tuple[int, ...], str]:

@@ -18,7 +18,7 @@ from odradek.spark_jobs.schemas._shapes import ARRAY, JSON_TEXT, MAP, RECORD, SC
 from odradek.spark_jobs.schemas.apply import spark_type
 from odradek.spark_jobs.tables._layout import ITEM, Column
 from odradek.spark_jobs.tables._scalars import Conversion, are_related, conversion, stored
-from odradek.spark_jobs.tables._stores import Path, Slot, Store, by_branch, items_converter, record_converter, routed
+from odradek.spark_jobs.tables._stores import ItemsConverter, Path, RecordConverter, Slot, Store, by_branch, routed
 from odradek.spark_jobs.tables.columns import SchemaConflictError
 
 # Markers in `Column.holds` and `Column.unit`. No Avro name has parentheses.
@@ -256,7 +256,7 @@ class _Site:
                 return None
             site = _Site(column, ITEM, branch.item, path, self.holds_json)
             store = site.place()
-            return site.record, Conversion(items_converter(column.kind, store))
+            return site.record, Conversion(ItemsConverter(column.kind, store))
         if column.kind != SCALAR or column.type is None:
             return None
         if branch.kind == RECORD:
@@ -279,7 +279,7 @@ class _Site:
             site = _Site(column, name, shape, path, self.holds_json)
             stores.append((name, shape.default, site.place()))
             column = site.record
-        return column, Conversion(record_converter(stores))
+        return column, Conversion(RecordConverter(stores))
 
     def _at(self, path: Path) -> Column:
         column = self.record

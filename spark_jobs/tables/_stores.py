@@ -1,8 +1,12 @@
-"""The functions that turn decoded values into the table's form, once `_placement` has chosen their columns."""
+"""The functions that turn decoded values into the table's form, once `_placement` has chosen their columns.
+
+They are classes so that `_column_stores` can follow them for whole arrays.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from odradek.spark_jobs.schemas._shapes import ARRAY, FieldError, Shape
@@ -22,12 +26,14 @@ class Slot(NamedTuple):
     is_member: bool = False
 
 
-def routed(route: list[tuple[Slot, Conversion]]) -> Store:
+@dataclass(frozen=True, slots=True)
+class Routed:
     """Stores a value in the first slot that can hold it."""
-    steps = [(slot.path, how.convert) for slot, how in route]
 
-    def store(value: Any, record: dict[str, Any]) -> None:
-        for path, convert in steps:
+    steps: list[tuple[Path, Convert | None]]
+
+    def __call__(self, value: Any, record: dict[str, Any]) -> None:
+        for path, convert in self.steps:
             result = value if convert is None else convert(value)
             if result is MISFIT:
                 continue
@@ -37,28 +43,28 @@ def routed(route: list[tuple[Slot, Conversion]]) -> Store:
                 record.update({path[0]: {path[1]: result}} if path else result)
             return
 
-    return store
 
-
-def by_branch(shape: Shape, stores: list[Store]) -> Store:
+@dataclass(frozen=True, slots=True)
+class ByBranch:
     """Stores a value with the store of its branch."""
-    choose = shape.choose
-    if choose is None:
-        return stores[0] if stores else routed([])
 
-    def store(value: Any, record: dict[str, Any]) -> None:
-        index, inner = choose(value)
-        stores[index](inner, record)
+    choose: Callable[[Any], tuple[int, Any]]
+    stores: list[Store]
 
-    return store
+    def __call__(self, value: Any, record: dict[str, Any]) -> None:
+        index, inner = self.choose(value)
+        self.stores[index](inner, record)
 
 
-def record_converter(stores: list[tuple[str, Any, Store]]) -> Convert:
+@dataclass(frozen=True, slots=True)
+class RecordConverter:
     """Converts a record, given each field's name, default and store."""
 
-    def convert(value: dict[str, Any]) -> dict[str, Any]:
+    stores: list[tuple[str, Any, Store]]
+
+    def __call__(self, value: dict[str, Any]) -> dict[str, Any]:
         record: dict[str, Any] = {}
-        for name, default, store in stores:
+        for name, default, store in self.stores:
             if (inner := value.get(name, default)) is not None:
                 try:
                     store(inner, record)
@@ -66,18 +72,33 @@ def record_converter(stores: list[tuple[str, Any, Store]]) -> Convert:
                     raise FieldError(name, error) from None
         return record
 
-    return convert
 
-
-def items_converter(kind: str, store: Store) -> Convert:
+@dataclass(frozen=True, slots=True)
+class ItemsConverter:
     """Converts an array or map, given the store of its items."""
 
-    def one(value: Any) -> Any:
+    kind: str
+    store: Store
+
+    def __call__(self, items: Any) -> list[Any]:
+        if self.kind == ARRAY:
+            return [self._one(each) for each in items]
+        return [(key, self._one(each)) for key, each in dict(items).items()]
+
+    def _one(self, value: Any) -> Any:
         holder: dict[str, Any] = {}
         if value is not None:
-            store(value, holder)
+            self.store(value, holder)
         return holder.get(ITEM)
 
-    if kind == ARRAY:
-        return lambda items: [one(each) for each in items]
-    return lambda entries: [(key, one(each)) for key, each in dict(entries).items()]
+
+def routed(route: list[tuple[Slot, Conversion]]) -> Store:
+    """The store for these slots, which it tries in turn."""
+    return Routed([(slot.path, how.convert) for slot, how in route])
+
+
+def by_branch(shape: Shape, stores: list[Store]) -> Store:
+    """The store of a shape, given those of its branches."""
+    if shape.choose is None:
+        return stores[0] if stores else routed([])
+    return ByBranch(shape.choose, stores)

@@ -9,9 +9,12 @@ from typing import Any, Protocol, cast
 import pyarrow as pa
 
 from odradek.schemas.registry import Schema
+from odradek.spark_jobs.schemas._columnar.program import NoProgramError, Program
 from odradek.spark_jobs.schemas._shapes import Shape
 from odradek.spark_jobs.schemas.apply import Decode, make_decoder
 from odradek.spark_jobs.schemas.decoders import Decoder, RecordError, UnsupportedSchemaError
+from odradek.spark_jobs.schemas.json_schema import JsonDecoder
+from odradek.spark_jobs.tables._column_stores import for_arrays
 from odradek.spark_jobs.tables._layout import Column, Layout
 from odradek.spark_jobs.tables._placement import place
 from odradek.spark_jobs.tables._stores import Store
@@ -21,6 +24,8 @@ class _Shaped(Protocol):
     def shape(self) -> Shape: ...
 
     def read_plain(self, writer: Schema, payload: bytes) -> Any: ...
+
+    def _program(self, writer: Schema) -> Program | None: ...
 
 
 def grown(layout: Layout, work: Decode) -> Column:
@@ -49,7 +54,7 @@ class DecodeForTable(Decode):
         return self._decoder().arrow_type
 
 
-@dataclass
+@dataclass(eq=False)
 class _TableDecoder:
     source: _Shaped
     arrow_type: pa.DataType
@@ -66,6 +71,15 @@ class _TableDecoder:
 
     def to_arrow(self, values: Sequence[Any]) -> pa.Array:
         return pa.array(values, self.arrow_type)
+
+    def _program(self, writer: Schema) -> Program | None:
+        try:
+            shape, store = for_arrays(self.source.shape(), self.store, self.arrow_type)
+        except (NoProgramError, RecursionError):
+            return None
+        source = self.source
+        program = source._program(writer, shape) if isinstance(source, JsonDecoder) else source._program(writer)
+        return None if program is None else program.then(store)
 
 
 def _source(work: Decode) -> _Shaped:

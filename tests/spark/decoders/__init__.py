@@ -1,0 +1,1 @@
+"""Generated schemas, evolutions and damaged payloads, on which the two decoders must agree."""
