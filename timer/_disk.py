@@ -1,23 +1,66 @@
-"""Forcing a file to the disk. It is in this layer because every package that stores data needs it."""
+"""System calls on files: forcing one to the disk, and noting the calls in progress, so that one that hangs is found.
+
+It is in this layer because every package that stores or sends data needs it.
+"""
 
 from __future__ import annotations
 
 import errno
 import os
 import sys
+import threading
+from collections.abc import Callable
+from typing import Any, TypeVar
 
 if sys.platform != "win32":  # the modules that use this one must be importable there
     import fcntl
 
 _NOT_OFFERED = (errno.ENOTSUP, errno.EINVAL, errno.ENOTTY)
+_PATH_BYTES = 1024
+
+T = TypeVar("T")
+
+CALLS: dict[object, tuple[object, Any, int]] = {}
+"""The function, file and thread of each watched call of this process. Lock-free: each is stored and deleted once."""
+
+
+def watched(function: Callable[..., T], file: Any, *arguments: Any) -> T:
+    """Call `function` with a path or descriptor and the other arguments, as one of `CALLS`."""
+    key = object()
+    CALLS[key] = function, file, threading.get_ident()
+    try:
+        return function(file, *arguments)
+    finally:
+        del CALLS[key]
+
+
+def watched_close(fd: int) -> None:
+    """A descriptor loses its name when its `close` begins."""
+
+    def close(_: str) -> None:
+        os.close(fd)
+
+    watched(close, path_of(fd))
+
+
+def path_of(file: Any) -> str:
+    """The absolute path of a path or descriptor, without asking its disk. Empty if the system does not tell."""
+    if not isinstance(file, int):
+        return os.path.abspath(os.fsdecode(file))
+    try:
+        if sys.platform != "win32" and (get_path := getattr(fcntl, "F_GETPATH", None)) is not None:
+            return os.fsdecode(fcntl.fcntl(file, get_path, bytes(_PATH_BYTES)).partition(b"\0")[0])
+        return os.readlink(f"/proc/self/fd/{file}")
+    except OSError:
+        return ""
 
 
 def full_sync(fd: int) -> None:
     """`fsync`. On macOS that leaves the data in the drive's cache, so `F_FULLFSYNC` follows. Raises OSError."""
-    os.fsync(fd)
+    watched(os.fsync, fd)
     if sys.platform != "win32" and (full := getattr(fcntl, "F_FULLFSYNC", None)) is not None:
         try:
-            fcntl.fcntl(fd, full)
+            watched(fcntl.fcntl, fd, full)
         except OSError as error:
             if error.errno not in _NOT_OFFERED:  # as on network file systems
                 raise

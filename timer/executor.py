@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Protocol
 
+from odradek.timer._relief import Hold, Spares
 from odradek.timer.clock import SystemClock
 from odradek.timer.worker import Worker, Workers
 
@@ -47,6 +48,7 @@ class ThreadExecutor:
         self._ending = 0
         self._unfinished = 0
         self._closed = False
+        self._spares = Spares()
         self._queue: queue.SimpleQueue[Work | None] = queue.SimpleQueue()
 
     def submit(self, work: Work, /) -> None:
@@ -54,7 +56,7 @@ class ThreadExecutor:
             if self._closed:
                 return
             self._unfinished += 1
-            if len(self._threads) - self._ending < min(self._unfinished, self._limit):
+            if len(self._threads) - self._ending < min(self._unfinished, self._limit + self._spares.count):
                 self._start_thread()
             self._queue.put(work)
 
@@ -64,16 +66,42 @@ class ThreadExecutor:
         if threads < 1:
             raise ValueError(f"an executor requires at least one thread, not {threads}")
         with self._lock:
-            if self._closed:
-                return
             self._limit = threads
-            for _ in range(len(self._threads) - self._ending - threads):
-                self._ending += 1
-                self._queue.put(None)
-            while len(self._threads) - self._ending < min(self._unfinished, threads):
-                self._start_thread()
+            self._adjust()
+
+    @property
+    def is_closed(self) -> bool:
+        return self._closed
+
+    def _allow_spares(self) -> None:
+        """Its work need not run in order, so more threads may join those that are stuck behind a disk."""
+        if self._workers is not None:
+            self._workers._crews[self] = self._relieve
+
+    def _relieve(self, hold: Hold | None) -> None:
+        spares = self._spares
+        needed = spares.needed(self._limit, is_slow=hold is not None, has_waiting=not self._queue.empty())
+        if needed == spares.count:
+            return
+        if hold is not None and spares.count:
+            hold([thread.thread_id for thread in self._threads[:]])
+        with self._lock:
+            spares.count = needed
+            self._adjust()
+
+    def _adjust(self) -> None:
+        if self._closed:
+            return
+        threads = self._limit + self._spares.count
+        for _ in range(len(self._threads) - self._ending - threads):
+            self._ending += 1
+            self._queue.put(None)
+        while len(self._threads) - self._ending < min(self._unfinished, threads):
+            self._start_thread()
 
     def shutdown(self, timeout_ms: float) -> bool:
+        if self._workers is not None:
+            self._workers._crews.pop(self, None)
         with self._lock:
             if not self._closed:
                 self._closed = True
@@ -101,6 +129,7 @@ class ThreadExecutor:
                     self._ending -= 1
                     self._threads.remove(thread)
             return 0
+        self._spares.taken += 1
         run_logged(work, self._name)
         # Hold no reference while idle: a finished task may own a whole response.
         del work

@@ -158,6 +158,8 @@ class BackgroundScheduler(_WheelScheduler):
         super().startup()
         timer = self._timer
         assert timer is not None
+        if self._threads > 1:  # one thread promises an order
+            self._pool._allow_spares()
         self._driver = Worker(f"{self._name}-timer", lambda: _drive(timer), self.clock, workers=self._workers)
         self._driver.start()
 

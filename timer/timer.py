@@ -96,7 +96,10 @@ class SystemTimer:
         self.name = name
         self.clock = clock
         self._monotonic_ms = clock.monotonic_ms
-        self._executor = executor if executor is not None else ThreadExecutor(f"executor-{name}", 1, workers)
+        if executor is None:
+            executor = own = ThreadExecutor(f"executor-{name}", 1, workers)
+            own._allow_spares()
+        self._executor = executor
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)
         self._wheel = TimingWheel(tick_ms, wheel_size, clock.monotonic_ms())

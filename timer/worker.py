@@ -13,6 +13,7 @@ import threading
 from collections.abc import Callable, Iterator
 from enum import Enum
 
+from odradek.timer._relief import Crew, Hold
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import NULL_METRICS, Metrics
 
@@ -227,6 +228,7 @@ class Workers:
         self._metrics = metrics
         self._lock = threading.Lock()
         self._workers: dict[int, Worker] = {}
+        self._crews: dict[object, Crew] = {}  # lock-free: single stores, and a copy to go through
         metrics.gauge(GROUP, TYPE, "WorkerCount", lambda: float(len(self._workers)))
         metrics.gauge(GROUP, TYPE, "DeadWorkerCount", lambda: float(len(self.dead())))
         metrics.gauge(GROUP, TYPE, "FailingWorkerCount", lambda: float(len(self.failing())))
@@ -243,6 +245,11 @@ class Workers:
     def failing(self) -> list[Worker]:
         """Those whose last step failed; `last_error` says with what."""
         return [worker for worker in self if worker.failures_in_a_row]
+
+    def relieve(self, hold: Hold | None) -> None:
+        """The `Crew` of all executors that may have spare threads."""
+        for crew in self._crews.copy().values():
+            crew(hold)
 
     def add(self, worker: Worker) -> None:
         with self._lock:

@@ -99,7 +99,12 @@ def inline_rule(broker: BrokerContext, serve: Callable[[Request], None] | None =
 def _for_served_versions(
     broker: BrokerContext, key: int, handler: GroupHandler, requests: list[Request]
 ) -> Sequence[Request]:
-    """Call a group handler with the requests whose version is served. The dispatcher refuses the others."""
+    """Call a group handler with the requests whose version is served. The dispatcher refuses the others.
+
+    While a log directory is held, the dispatcher gets all but fetches, and knows which of them must wait.
+    """
+    if broker.replica_manager._disks.is_holding and key != ApiKey.FETCH:
+        return requests
     lowest, highest = broker.served_versions.get(key, (0, -1))
     for request in requests:
         if not lowest <= request.header.api_version <= highest:

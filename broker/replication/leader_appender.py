@@ -19,7 +19,7 @@ from odradek.log.errors import DecompressionError, LogError, UnknownCompressionE
 from odradek.log.partition.appends import Append
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol.errors import ErrorCode, error_of
+from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 
 logger = logging.getLogger("broker.replication.replica_manager")
 
@@ -53,7 +53,13 @@ class LeaderAppender:
         Returns whether all were stored as sent, and the log start offset.
         """
         try:
-            size, log_start_offset, moved = (partition or self._partitions.get_or_raise(tp)).append_group(group, origin)
+            partition = partition or self._partitions.get_or_raise(tp)
+            resignations = partition._resignations
+            if self._partitions._disks.is_holding:
+                self._partitions._refuse_held(tp, origin)
+            size, log_start_offset, moved = partition.append_group(group, origin)
+            if partition._resignations != resignations:  # a late write is never acknowledged
+                raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         except Exception as error:
             for append in group:
                 append.outcome = error

@@ -52,6 +52,7 @@ class Partition:
     __slots__ = (
         "_completeness",
         "_key",
+        "_resignations",
         "adding_replicas",
         "assignment",
         "controller_epoch",
@@ -90,6 +91,9 @@ class Partition:
         self.isr_state: IsrState = CommittedIsr(())
         self.remote_replicas: dict[int, RemoteReplica] = {}
         self._completeness = Completeness()
+        self._resignations = 0
+        """Raised, without the lock, when its leadership may move while its disk is stuck. An append that was under way
+        then must not be acknowledged."""
 
     # ------------------------------------------------------------------ facts about it
 

@@ -11,9 +11,12 @@ from collections.abc import Callable
 from typing import Final
 
 from odradek.broker.replication.partition import Partition
+from odradek.log._stalls import DiskWatch
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer.clock import SystemClock
 
 
 class OfflineSlot:
@@ -33,23 +36,51 @@ class Partitions:
         self.slots: dict[TopicPartition, Partition | OfflineSlot] = {}
         self._is_known = is_known
         self._of_topic: dict[str, int] = {}
+        self._counting = threading.Lock()  # the threads of two log directories may change slots together
+        self._disks = DiskWatch(SystemClock())
+        """Replaced by that of the logs."""
 
     def put(self, tp: TopicPartition, slot: Partition | OfflineSlot) -> None:
         """Make or replace a slot. Call under the state change lock."""
-        if tp not in self.slots:
-            self._of_topic[tp.topic] = self._of_topic.get(tp.topic, 0) + 1
-        self.slots[tp] = slot
+        with self._counting:
+            if tp not in self.slots:
+                self._of_topic[tp.topic] = self._of_topic.get(tp.topic, 0) + 1
+            self.slots[tp] = slot
 
     def remove(self, tp: TopicPartition) -> Partition | OfflineSlot | None:
         """Take a slot out, which is returned if there was one. Call under the state change lock."""
-        slot = self.slots.pop(tp, None)
-        if slot is not None:
-            left = self._of_topic[tp.topic] - 1
-            if left:
-                self._of_topic[tp.topic] = left
-            else:
-                del self._of_topic[tp.topic]
+        with self._counting:
+            slot = self.slots.pop(tp, None)
+            if slot is not None:
+                left = self._of_topic[tp.topic] - 1
+                if left:
+                    self._of_topic[tp.topic] = left
+                else:
+                    del self._of_topic[tp.topic]
         return slot
+
+    def _held_in(self, tp: TopicPartition) -> str | None:
+        """The log directory that keeps the partition from being served: it is held, or owes it a change of role."""
+        disks = self._disks
+        if (late := disks.late_in(tp)) is not None:
+            return late
+        partition = self.get(tp)
+        # A move to another directory writes under the partition's lock.
+        logs = () if partition is None else (partition.log, partition.future_log)
+        return next((log.parent_dir for log in logs if log is not None and log.parent_dir in disks.held), None)
+
+    def _refuse_held(self, tp: TopicPartition, origin: AppendOrigin) -> None:
+        """Before an append, if `_disks.is_holding`. Raises KAFKA_STORAGE_ERROR or NOT_LEADER_OR_FOLLOWER.
+
+        A producer's request that got this far just before its directory was held may wait.
+        """
+        directory = self._held_in(tp)
+        if directory is None:
+            return
+        if self._disks.late_in(tp) is not None:
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        if origin is not AppendOrigin.CLIENT or directory in self._disks.stalled:
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"log directory {directory} does not respond")
 
     def online(self) -> list[Partition]:
         return [slot for slot in list(self.slots.values()) if isinstance(slot, Partition)]

@@ -101,6 +101,7 @@ class ReplicaManager:
         self.high_watermarks = HighWatermarkCheckpoints(log_manager)
         self.controller_epoch = 0
         self.partitions = partitions
+        self._disks = partitions._disks = log_manager.env.disks
         self.traffic = traffic
         self.fetchers = fetchers
         self.awaited = AwaitedFollowers(clock, config.get_int("replica.fetch.wait.max.ms"), self.is_alive)

@@ -2,10 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Hashable
+from functools import partial
+from typing import TypeVar
+
 from odradek.broker.requests._failures import call_of as call_of
+from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests.context import BrokerContext
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.network.server.request import Request
+
+T = TypeVar("T")
 
 
 def has_quotas(broker: BrokerContext) -> bool:
@@ -39,3 +46,35 @@ def note_waiting(requests: list[Request]) -> None:
 def _may_wait(config: LogConfig) -> bool:
     """Whether an append to a log with these settings may wait for the disk."""
     return config.flush_messages != MAX_INT64
+
+
+def _by_directory(
+    broker: BrokerContext,
+    items: list[T],
+    directories_of: Callable[[T], Hashable],
+    request_of: Callable[[T], Request],
+    serve: Callable[[list[T]], None],
+) -> None:
+    """Serve requests that are about to use their logs in one step for each set of log directories.
+
+    A step that hangs then has only requests for its own directories. The thread that takes over finds the other steps.
+    """
+    steps: dict[Hashable, list[T]] = {}
+    for item in items:
+        steps.setdefault(directories_of(item), []).append(item)
+    for step in steps.values():
+        requests = [request_of(item) for item in step]
+        requests[0].continue_in_turn(partial(_step, broker, requests, partial(serve, step)))
+
+
+def _step(broker: BrokerContext, requests: list[Request], serve: Callable[[], None]) -> None:
+    if broker.replica_manager._disks.is_holding:
+        for request in requests:
+            request.dispatch_again()
+        return
+    try:
+        serve()
+    except Exception as error:
+        for request in requests:
+            if request.link.request is request and not request.response_ready_ns:
+                fail_request(request, broker, error)

@@ -6,23 +6,29 @@ group's lock, or its append may wait for the disk.
 
 from __future__ import annotations
 
+from functools import partial
+from operator import itemgetter
 from typing import Final
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, partition_for
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests._offset_commit.storing import Commits
-from odradek.broker.requests._offset_commit.wire import parse_commit
+from odradek.broker.requests._offset_commit.wire import ParsedCommit, parse_commit
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import _is_group_busy
 from odradek.broker.requests.quota_call import QuotaCall
 from odradek.broker.requests.registry import Call
-from odradek.broker.turns.calls import _may_wait, note_waiting, share_time
+from odradek.broker.turns.calls import _by_directory, _may_wait, note_waiting, share_time
+from odradek.log.partition.partition_log import PartitionLog
 from odradek.network.server.request import Request
 
 MAX_COMMIT_BYTES: Final = 1 << 13
 """Of a request that a processor runs itself: about 450 offsets, which take a millisecond."""
 _MAX_WEIGHT: Final = 256 * MAX_COMMIT_BYTES
 """The limit of a request's size times the length of its group id, which each of its records repeats."""
+
+_Taken = tuple[Request, ParsedCommit, int, PartitionLog | None]
+"""With its partition of the offsets topic, and the log of that."""
 
 
 class OffsetCommitGroups:
@@ -33,11 +39,10 @@ class OffsetCommitGroups:
 
     def handle(self, requests: list[Request]) -> list[Request]:
         broker = self._broker
-        has_quota = broker.quotas.request.is_active
-        make_call, began_ns = (QuotaCall, requests[0].responder.now_ns()) if has_quota else (Call, 0)
+        began_ns = requests[0].responder.now_ns() if broker.quotas.request.is_active else None
         partitions, log_of = broker.group_coordinator.owned.partitions, broker.replica_manager.partitions.log_of
-        commits = Commits(broker)
-        declined, taken = [], []
+        declined = []
+        taken: list[_Taken] = []
         for request in requests:
             header = request.header
             if request.size > MAX_COMMIT_BYTES or header.api_version == 0:
@@ -54,18 +59,36 @@ class OffsetCommitGroups:
                     or _is_group_busy(broker, group_id)
                 ):
                     declined.append(request)
-                    continue
-                request.connection.api_key = header.api_key
+                else:
+                    taken.append((request, parsed, partition, log))
+            except Exception as error:
+                fail_request(request, broker, error)
+        if len(requests) > 1 and broker.replica_manager._disks.has_several:
+            _by_directory(broker, taken, _directory_of, itemgetter(0), partial(self._commit, began_ns))
+        else:
+            self._commit(began_ns, taken)
+        return declined
+
+    def _commit(self, began_ns: int | None, parsed_requests: list[_Taken]) -> None:
+        """`began_ns` is None without a request quota."""
+        broker, make_call = self._broker, Call if began_ns is None else QuotaCall
+        commits, taken = Commits(broker), []
+        for request, parsed, partition, _ in parsed_requests:
+            try:
+                request.connection.api_key = request.header.api_key
                 commits.add(make_call(request, None, broker), parsed, partition)
                 taken.append(request)
             except Exception as error:
                 fail_request(request, broker, error)
         commits.store()
-        if has_quota:
+        if began_ns is not None:
             share_time(taken, began_ns)
         elif commits.waiting:
             note_waiting(taken)
         commits.respond()
         if broker.action_queue.actions:
             broker.action_queue.run()
-        return declined
+
+
+def _directory_of(taken: _Taken) -> str | None:
+    return None if taken[3] is None else taken[3].parent_dir

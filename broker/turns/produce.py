@@ -6,6 +6,8 @@ the event loop leaves to the handler pool.
 
 from __future__ import annotations
 
+from functools import partial
+from operator import attrgetter
 from typing import Final
 
 from odradek.broker.requests._failures import fail_request
@@ -14,7 +16,7 @@ from odradek.broker.requests._produce.admission import Admission, Produce, check
 from odradek.broker.requests._produce.appending import append, finish, is_ready
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_outline import has_more_than
-from odradek.broker.turns.calls import _may_wait, has_quotas, share_time
+from odradek.broker.turns.calls import _by_directory, _may_wait, has_quotas, share_time
 from odradek.log.config import LogConfig
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._budget import Budget, TooCostlyError
@@ -33,6 +35,7 @@ _TURN_BYTES: Final = 8 << 20
 """Of all batches of a turn after decompression: about 30 ms of gzip."""
 _TURN_LOOP_BYTES: Final = 16 << 10
 """Of the records that a turn rebuilds or rejects one by one."""
+_REQUEST: Final = attrgetter("request")
 
 
 def is_quick_to_append(config: LogConfig) -> bool:
@@ -52,7 +55,7 @@ class ProduceGroups:
         began_ns = requests[0].responder.now_ns() if has_quotas(broker) else 0
         admission = Admission(broker, _may_sync)
         budget = Budget(clock.wall_ms(), clock.monotonic_ns, _TURN_LOOP_BYTES, _TURN_BYTES, _BATCH_BYTES)
-        ready: list[Produce] = []
+        checked: list[Produce] = []
         declined = []
         for request in requests:
             try:
@@ -60,19 +63,38 @@ class ProduceGroups:
                 if check_batches(produce, budget):
                     produce.release()
                     declined.append(request)
-                elif is_ready(broker, produce):
-                    ready.append(produce)
+                else:
+                    checked.append(produce)
             except (TooCostlyError, wire.TooManyEntriesError):
                 declined.append(request)
             except Exception as error:
                 fail_request(request, broker, error)
+        if len(requests) > 1 and broker.replica_manager._disks.has_several:
+            _by_directory(broker, checked, _directories_of, _REQUEST, partial(self._append, began_ns))
+        else:
+            self._append(began_ns, checked)
+        return declined
+
+    def _append(self, began_ns: int, checked: list[Produce]) -> None:
+        """All that may wait for a disk or for the lock of a log."""
+        broker, ready = self._broker, []
+        for produce in checked:
+            try:
+                if is_ready(broker, produce):
+                    ready.append(produce)
+            except Exception as error:
+                fail_request(produce.request, broker, error)
         waits = append(broker, ready)
         if began_ns:
             share_time([produce.request for produce in ready], began_ns)
         finish(broker, ready, waits)
         if broker.action_queue.actions:
             broker.action_queue.run()
-        return declined
+
+
+def _directories_of(produce: Produce) -> frozenset[str]:
+    partitions = [entry.target.partition for entry in produce.admitted]
+    return frozenset([log.parent_dir for each in partitions if each is not None and (log := each.log) is not None])
 
 
 def _may_sync(log: PartitionLog) -> bool:

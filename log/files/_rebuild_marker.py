@@ -11,6 +11,7 @@ import os
 from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.handles import unlink_if_exists
 from odradek.log.files.names import DELETED_SUFFIX, INDEX_SUFFIX, is_of_segment, offset_file, offset_of
+from odradek.timer._disk import watched, watched_close
 
 # Kafka and earlier releases remove `.deleted` files when they start.
 _SUFFIX = ".rebuild" + DELETED_SUFFIX
@@ -18,7 +19,7 @@ _SUFFIX = ".rebuild" + DELETED_SUFFIX
 
 def begin_rebuild(directory: str, base_offset: int) -> None:
     """Call this before any index of the segment is created or changed."""
-    os.close(os.open(offset_file(directory, base_offset, _SUFFIX), os.O_WRONLY | os.O_CREAT, 0o666))
+    watched_close(watched(os.open, offset_file(directory, base_offset, _SUFFIX), os.O_WRONLY | os.O_CREAT, 0o666))
     fsync_directory(directory)
 
 

@@ -14,6 +14,7 @@ from odradek.log.files.checkpoint import _checked_text, _read_checked, fsync_dir
 from odradek.log.files.handles import unlink_if_exists, write_fully
 from odradek.log.files.names import DELETED_SUFFIX, is_of_segment, offset_file
 from odradek.log.files.spare_descriptors import open_with_spare
+from odradek.timer._disk import watched_close
 
 # Kafka and earlier releases change segments without regard to seals, and remove `.deleted` files when they start.
 SEAL_SUFFIX = ".seal" + DELETED_SUFFIX
@@ -46,7 +47,7 @@ def write_seal(directory: str, base_offset: int, seal: Seal) -> None:
     try:
         write_fully(fd, _checked_text(map(str, seal)))
     finally:
-        os.close(fd)
+        watched_close(fd)
 
 
 def unseal(directory: str, base_offsets: Iterable[int], *, sync: bool = True) -> None:

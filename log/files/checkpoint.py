@@ -16,7 +16,7 @@ from odradek.log.files.handles import NamedFile, unlink_if_exists, write_fully
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
 from odradek.log.records.checksum import crc32c
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._disk import full_sync
+from odradek.timer._disk import full_sync, watched, watched_close
 from odradek.timer.sharing import shared
 
 logger = logging.getLogger("log.management.loader")
@@ -52,7 +52,7 @@ def fsync_directory(path: str | os.PathLike[str]) -> None:
     try:
         full_sync(fd)
     finally:
-        os.close(fd)
+        watched_close(fd)
 
 
 def replace_file(
@@ -74,11 +74,11 @@ def replace_file(
     except BaseException:
         # A half-written temporary is of no use, and on a full disk its space is.
         with contextlib.suppress(OSError):
-            os.unlink(temporary)
+            watched(os.unlink, temporary)
         raise
     finally:
-        os.close(fd)
-    os.replace(temporary, path)
+        watched_close(fd)
+    watched(os.replace, temporary, path)
     if sync if sync_name is None else sync_name:
         fsync_directory(os.path.dirname(path) or ".")
 
@@ -108,7 +108,7 @@ class CheckpointFile(NamedFile, Generic[T]):
     def create_if_absent(self) -> None:
         """Makes an empty file, as Kafka does when it opens a checkpoint for the first time."""
         try:
-            os.close(open_with_spare(self.path, os.O_WRONLY | os.O_CREAT))
+            watched_close(open_with_spare(self.path, os.O_WRONLY | os.O_CREAT))
         except OSError as e:
             raise StorageError(f"cannot create {self.path}: {e}", self._log_directory) from e
 
@@ -129,7 +129,7 @@ class CheckpointFile(NamedFile, Generic[T]):
         """
         with self._lock:
             try:
-                data = with_spare(Path(self.path).read_bytes)
+                data = with_spare(lambda: watched(Path.read_bytes, Path(self.path)))
             except FileNotFoundError:
                 return []
             except OSError as e:
@@ -250,7 +250,7 @@ def _checked_text(lines: Iterable[str]) -> bytes:
 def _read_checked(path: str) -> list[str] | None:
     """The lines that `_write_checked` was given; None if the file is missing or damaged. Raises `OSError`."""
     try:
-        content = with_spare(Path(path).read_bytes)
+        content = with_spare(lambda: watched(Path.read_bytes, Path(path)))
     except FileNotFoundError:
         return None
     data, checksum = content[:-9], content[-9:]

@@ -6,10 +6,10 @@ descriptor closes when the segment has let go of it and the last range is releas
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 
 from odradek.log.files.handles import pread_fully
+from odradek.timer._disk import watched_close
 
 Piece = tuple[memoryview, object]
 """Bytes, and an owner that stays referenced until they have been sent."""
@@ -29,9 +29,8 @@ class OpenFile:
 
     def __del__(self) -> None:
         # The module may be half torn down at interpreter exit.
-        close = getattr(os, "close", None)
-        if close is not None and self.fd >= 0:
-            close(self.fd)
+        if watched_close is not None and self.fd >= 0:
+            watched_close(self.fd)
 
 
 class LogFileRange:

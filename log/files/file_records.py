@@ -19,7 +19,7 @@ from odradek.log.files.handles import MovableFile, pwrite_fully, unlink_if_exist
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
 from odradek.log.records.batch import MAGIC_OFFSET, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.timer._disk import full_sync
+from odradek.timer._disk import full_sync, watched
 
 LOG_OVERHEAD = 12
 HEADER_TO_MAGIC = 17
@@ -70,12 +70,12 @@ class FileRecords(MovableFile):
         if create:
             # Not kept open: most logs that are made together, by the thousand, are not written to soon.
             file = OpenFile(open_within(bound, self, path, os.O_RDWR | os.O_CREAT))
-            self.size = os.fstat(file.fd).st_size
+            self.size = watched(os.fstat, file.fd).st_size
             self.unused = self.size == 0
             if preallocate and self.size == 0:
-                os.ftruncate(file.fd, preallocate)
+                watched(os.ftruncate, file.fd, preallocate)
         else:
-            self.size = os.stat(path).st_size
+            self.size = watched(os.stat, path).st_size
         if self.size > MAX_FILE_SIZE:
             raise CorruptRecordError(f"{path} has {self.size} bytes; a segment has at most {MAX_FILE_SIZE} bytes")
 
@@ -107,26 +107,26 @@ class FileRecords(MovableFile):
         """Forget what was appended behind `size`, after a failure; the disk may be beyond help, so never raises."""
         self.size = size
         with contextlib.suppress(OSError):
-            os.truncate(self.path, size)
+            watched(os.truncate, self.path, size)
 
     def truncate(self, size: int) -> int:
         """Cut the file to `size` bytes; returns the bytes cut. Raises `ValueError` if `size` is beyond the end."""
         if not 0 <= size <= self.size:
             raise ValueError(f"cannot truncate {self.path} of {self.size} bytes to {size}")
         cut = self.size - size
-        if size < os.stat(self.path).st_size:
+        if size < watched(os.stat, self.path).st_size:
             self.dirty = True
             file = self.open()
-            os.ftruncate(file.fd, size)
+            watched(os.ftruncate, file.fd, size)
         self.size = size
         return cut
 
     def trim(self) -> None:
         """Cut the preallocated tail."""
         file = self.open()
-        if os.fstat(file.fd).st_size > self.size:
+        if watched(os.fstat, file.fd).st_size > self.size:
             self.dirty = True
-            os.ftruncate(file.fd, self.size)
+            watched(os.ftruncate, file.fd, self.size)
 
     def flush(self) -> bool:
         """fsync, if there is need to; returns whether there was."""
@@ -157,7 +157,7 @@ class FileRecords(MovableFile):
         position = start
         head, delta = _OFFSET_AND_SIZE.unpack_from, _INT.unpack_from
         while end - position > HEADER_TO_MAGIC:
-            chunk = os.pread(fd, min(_SCAN_BYTES, end - position), position)
+            chunk = watched(os.pread, fd, min(_SCAN_BYTES, end - position), position)
             at, limit = 0, len(chunk) - 27
             if limit < 0:
                 break
@@ -191,7 +191,7 @@ class FileRecords(MovableFile):
         while end - position > HEADER_TO_MAGIC:
             at = position - chunk_start
             if at + 27 > len(chunk):
-                chunk = os.pread(file.fd, min(scan_bytes, end - position), position)
+                chunk = watched(os.pread, file.fd, min(scan_bytes, end - position), position)
                 chunk_start, at = position, 0
                 if len(chunk) <= HEADER_TO_MAGIC:
                     return
@@ -235,7 +235,7 @@ class FileRecords(MovableFile):
                     yield position, chunk[at : at + need]
                     position += need
                     continue
-            chunk = memoryview(os.pread(file.fd, min(max(read_bytes, need), end - position), position))
+            chunk = memoryview(watched(os.pread, file.fd, min(max(read_bytes, need), end - position), position))
             chunk_start = position
             if len(chunk) < need:
                 return
@@ -259,11 +259,11 @@ class FileRecords(MovableFile):
     def reopen(self) -> None:
         """Use the file that has the name now. One that was deleted while it is open is written again."""
         old = self._file
-        is_lost = not os.path.exists(self.path)
+        is_lost = not watched(os.path.exists, self.path)
         file = OpenFile(open_within(self._bound, self, self.path, os.O_RDWR | os.O_CREAT))
         if is_lost and old is not None:
             for position in range(0, self.size, _READ_BYTES):
-                pwrite_fully(file.fd, os.pread(old.fd, _READ_BYTES, position), position)
+                pwrite_fully(file.fd, watched(os.pread, old.fd, _READ_BYTES, position), position)
             full_sync(file.fd)
         self.close()
 

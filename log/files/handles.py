@@ -11,6 +11,7 @@ from contextlib import suppress
 from threading import Lock, RLock
 
 from odradek.log.files.spare_descriptors import with_spare
+from odradek.timer._disk import watched
 from odradek.timer.sharing import shared
 
 logger = logging.getLogger("log.files.handles")
@@ -21,13 +22,13 @@ _DESCRIPTORS = 16_384
 
 def pread_fully(fd: int, size: int, position: int) -> bytes:
     """Exactly `size` bytes at `position`. Raises `EOFError` if the file ends early."""
-    data = os.pread(fd, size, position)
+    data = watched(os.pread, fd, size, position)
     if len(data) == size:
         return data
     parts = [data]
     got = len(data)
     while got < size and data:
-        data = os.pread(fd, size - got, position + got)
+        data = watched(os.pread, fd, size - got, position + got)
         parts.append(data)
         got += len(data)
     if got < size:
@@ -38,12 +39,12 @@ def pread_fully(fd: int, size: int, position: int) -> bytes:
 def pwrite_fully(fd: int, data: bytes | bytearray | memoryview, position: int) -> None:
     """Write all of `data` at `position`. Raises `OSError`; then any prefix of it may have been written."""
     size = len(data)
-    done = os.pwrite(fd, data, position)
+    done = watched(os.pwrite, fd, data, position)
     if done == size:
         return
     view = memoryview(data)
     while done < size:
-        n = os.pwrite(fd, view[done:], position + done)
+        n = watched(os.pwrite, fd, view[done:], position + done)
         if n == 0:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         done += n
@@ -53,11 +54,15 @@ def write_fully(fd: int, data: bytes | memoryview) -> None:
     """Write all of `data` where the descriptor stands. Raises `OSError`, as `pwrite_fully`."""
     view = memoryview(data)
     while view:
-        view = view[os.write(fd, view) :]
+        view = view[watched(os.write, fd, view) :]
 
 
 def file_names(directory: str | os.PathLike[str]) -> list[str]:
     """Names of the files in a directory, without those of directories, whatever these are called. Raises OSError."""
+    return watched(_file_names, directory)
+
+
+def _file_names(directory: str | os.PathLike[str]) -> list[str]:
     with with_spare(lambda: os.scandir(directory)) as entries:
         return [entry.name for entry in entries if entry.is_file()]
 
@@ -103,7 +108,7 @@ class MovableFile(NamedFile):
 def unlink_if_exists(path: str) -> bool:
     """Remove the file `path`; False if there is none."""
     try:
-        os.unlink(path)
+        watched(os.unlink, path)
     except FileNotFoundError:
         return False
     return True
@@ -112,7 +117,7 @@ def unlink_if_exists(path: str) -> bool:
 def rename_if_exists(source: str, target: str) -> bool:
     """Rename `source` over `target`; False if there is no `source`."""
     try:
-        os.rename(source, target)
+        watched(os.rename, source, target)
     except FileNotFoundError:
         return False
     return True

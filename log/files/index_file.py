@@ -20,7 +20,7 @@ from typing import ClassVar
 from odradek.log.errors import CorruptIndexError, LogError
 from odradek.log.files.handles import MovableFile, pread_fully, pwrite_fully, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within, with_descriptor
-from odradek.timer._disk import full_sync
+from odradek.timer._disk import full_sync, watched, watched_close
 
 WARM_BYTES = 8192
 
@@ -56,7 +56,7 @@ class IndexFile(MovableFile):
         # Whether something was written that no fsync has covered. A running `flush` replaces True by a token.
         self._dirty: object = False
         try:
-            self._length = os.stat(path).st_size
+            self._length = watched(os.stat, path).st_size
         except FileNotFoundError:
             self._length = 0
             self._create()
@@ -87,10 +87,10 @@ class IndexFile(MovableFile):
                 # Not dirty by this: a start notices a tail that was not cut after all, and rebuilds the index.
                 self._unmap()
                 if self._fd >= 0:
-                    os.ftruncate(self._fd, size)
+                    watched(os.ftruncate, self._fd, size)
                 else:
                     # Most logs that a start opens are not written to soon: no descriptor is kept for them.
-                    os.truncate(self.path, size)
+                    watched(os.truncate, self.path, size)
                 self._length = size
 
     def grow_to_maximum(self) -> None:
@@ -130,7 +130,7 @@ class IndexFile(MovableFile):
         try:
             full_sync(fd)
         finally:
-            os.close(fd)
+            watched_close(fd)
         with self._lock:
             if self._dirty is token:
                 self._dirty = False
@@ -185,7 +185,7 @@ class IndexFile(MovableFile):
             raise CorruptIndexError(f"index file {self.path} is shorter than {self._length} bytes") from error
         finally:
             if fd != self._fd:
-                os.close(fd)
+                watched_close(fd)
 
     def _view(self) -> mmap.mmap:
         """The mapping. Only called when there are entries, so the file is not empty."""
@@ -198,16 +198,16 @@ class IndexFile(MovableFile):
         if opened:
             fd = self._open(os.O_RDONLY)
         try:
-            actual = os.fstat(fd).st_size
+            actual = watched(os.fstat, fd).st_size
             if actual < self._length:
                 raise CorruptIndexError(f"index file {self.path} has {actual} bytes where {self._length} were written")
             # Start reading before the first page fault, which would stop every thread of the interpreter.
             if hasattr(os, "posix_fadvise"):  # not on macOS
-                os.posix_fadvise(fd, 0, self.used_bytes, os.POSIX_FADV_WILLNEED)
+                watched(os.posix_fadvise, fd, 0, self.used_bytes, os.POSIX_FADV_WILLNEED)
             mapping = with_descriptor(self._bound, self, lambda: mmap.mmap(fd, self._length, access=mmap.ACCESS_READ))
         finally:
             if opened:
-                os.close(fd)
+                watched_close(fd)
         self._map = mapping
         if self._bound is not None:
             self._bound.add(self)
@@ -227,8 +227,8 @@ class IndexFile(MovableFile):
             self._dirty = True
             self._unmap()
             self._open_for_writing()
-            os.ftruncate(self._fd, start)
-            os.ftruncate(self._fd, self._length)
+            watched(os.ftruncate, self._fd, start)
+            watched(os.ftruncate, self._fd, self._length)
             self.entries = entries
 
     def _require_room(self) -> None:
@@ -250,9 +250,9 @@ class IndexFile(MovableFile):
         size, _ = self._sizes(self.max_size)
         fd = self._open(os.O_RDWR | os.O_CREAT)
         try:
-            os.ftruncate(fd, size)
+            watched(os.ftruncate, fd, size)
         finally:
-            os.close(fd)
+            watched_close(fd)
         self._length = size
 
     def _sizes(self, size: int) -> tuple[int, int]:
@@ -268,7 +268,7 @@ class IndexFile(MovableFile):
     def _close_fd(self) -> None:
         fd, self._fd = self._fd, -1
         if fd >= 0:
-            os.close(fd)
+            watched_close(fd)
 
 
 def _whole(size: int, entry_size: int) -> tuple[int, int]:

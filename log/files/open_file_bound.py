@@ -16,6 +16,7 @@ from weakref import WeakSet
 
 from odradek.log.files.spare_descriptors import NO_DESCRIPTOR as NO_DESCRIPTOR
 from odradek.log.files.spare_descriptors import with_spare
+from odradek.timer._disk import watched
 
 T = TypeVar("T")
 
@@ -103,7 +104,7 @@ class OpenFileBound:
 
 def open_within(bound: OpenFileBound | None, file: object, path: str, flags: int) -> int:
     """A descriptor for `file`, by `with_descriptor`."""
-    return with_descriptor(bound, file, lambda: os.open(path, flags, 0o644))
+    return with_descriptor(bound, file, lambda: watched(os.open, path, flags, 0o644))
 
 
 def with_descriptor(bound: OpenFileBound | None, file: object, work: Callable[[], T]) -> T:

@@ -11,6 +11,7 @@ from pathlib import Path
 from odradek.log.errors import InconsistentMetadataError, StorageError
 from odradek.log.files.checkpoint import replace_file
 from odradek.log.files.spare_descriptors import with_spare
+from odradek.timer._disk import watched
 
 PARTITION_METADATA = "partition.metadata"
 _ZERO_ID = bytes(16)
@@ -36,7 +37,7 @@ class PartitionMetadataFile:
         Raises InconsistentMetadataError when it does not parse, and StorageError.
         """
         try:
-            text = with_spare(self.path.read_bytes).decode("utf-8", "replace")
+            text = with_spare(lambda: watched(Path.read_bytes, self.path)).decode("utf-8", "replace")
         except FileNotFoundError:
             return None
         except OSError as error:
@@ -74,6 +75,6 @@ class PartitionMetadataFile:
     def delete(self) -> None:
         """Removes the file, if there is one. Raises StorageError."""
         try:
-            self.path.unlink(missing_ok=True)
+            watched(Path.unlink, self.path, True)
         except OSError as error:
             raise StorageError(f"cannot delete {self.path}: {error}", self._log_directory) from error

@@ -12,6 +12,7 @@ from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import unlink_if_exists
 from odradek.log.files.split import copy_range
 from odradek.log.records.batch import LOG_OVERHEAD
+from odradek.timer._disk import watched
 
 logger = logging.getLogger("log.files.salvage")
 
@@ -21,9 +22,9 @@ _READ_BYTES = 1 << 20
 def is_torn_write(records: FileRecords, position: int, max_batch_bytes: int) -> bool:
     """Whether the file has at most one batch from `position` on, followed by nothing but zeros."""
     file = records.open()
-    length = int.from_bytes(os.pread(file.fd, LOG_OVERHEAD, position)[8:])
+    length = int.from_bytes(watched(os.pread, file.fd, LOG_OVERHEAD, position)[8:])
     end = position + LOG_OVERHEAD + (length if length <= max_batch_bytes else 0)
-    chunks = (os.pread(file.fd, _READ_BYTES, at) for at in range(end, records.size, _READ_BYTES))
+    chunks = (watched(os.pread, file.fd, _READ_BYTES, at) for at in range(end, records.size, _READ_BYTES))
     return all(chunk == bytes(len(chunk)) for chunk in chunks)
 
 
@@ -43,7 +44,7 @@ def salvage_segment(records: FileRecords) -> None:
     """Rename a segment file that is about to be deleted; the caller syncs the directory. Raises `OSError`."""
     if records.size:
         target = _unused_path(records.path)
-        os.rename(records.path, target)
+        watched(os.rename, records.path, target)
         logger.warning("removed %s from the log and saved it as %s", records.path, target)
 
 
@@ -51,4 +52,4 @@ def _unused_path(segment: str) -> str:
     # A name that began with the offset would be deleted together with its segment.
     path = Path(segment)
     candidates = (path.with_name(f"segment-{path.stem}-{number}.salvaged") for number in itertools.count())
-    return str(next(each for each in candidates if not each.exists()))
+    return str(next(each for each in candidates if not watched(Path.exists, each)))

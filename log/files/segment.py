@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import partial
 from threading import RLock
 
 from odradek.log.config import LogConfig
@@ -30,6 +31,7 @@ from odradek.log.files.open_file_bound import OpenFileBound
 from odradek.log.files.time_index import TimeIndex, TimestampOffset
 from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
 from odradek.log.records.batch import MAGIC_OFFSET
+from odradek.timer._disk import watched
 
 MAX_RELATIVE_OFFSET = 0x7FFFFFFF
 _RECENT_POSITIONS = 64
@@ -158,13 +160,13 @@ class LogSegment:
 
     @property
     def modified_ms(self) -> int:
-        return os.stat(self.path).st_mtime_ns // 1_000_000
+        return watched(os.stat, self.path).st_mtime_ns // 1_000_000
 
     def set_modified(self, modified_ms: int) -> None:
         """Give all files of the segment a modification time, as the cleaner does."""
         times = (modified_ms * 1_000_000, modified_ms * 1_000_000)
         for path in (self.path, self.offset_index.path, self.time_index.path):
-            os.utime(path, ns=times)
+            watched(partial(os.utime, ns=times), path)
 
     @property
     def first_batch_timestamp(self) -> int:

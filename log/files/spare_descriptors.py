@@ -9,6 +9,8 @@ from contextlib import suppress
 from threading import RLock
 from typing import TypeVar
 
+from odradek.timer._disk import watched
+
 T = TypeVar("T")
 
 NO_DESCRIPTOR = (errno.EMFILE, errno.ENFILE)
@@ -43,4 +45,4 @@ def with_spare(work: Callable[[], T]) -> T:
 
 def open_with_spare(path: str | os.PathLike[str], flags: int) -> int:
     """`os.open` by `with_spare`."""
-    return with_spare(lambda: os.open(path, flags, 0o644))
+    return with_spare(lambda: watched(os.open, path, flags, 0o644))

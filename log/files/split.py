@@ -12,7 +12,7 @@ from odradek.log.files.checkpoint import fsync_directory
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import write_fully
 from odradek.log.files.names import CLEANED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, offset_file
-from odradek.timer._disk import full_sync
+from odradek.timer._disk import full_sync, watched, watched_close
 
 MAX_RELATIVE_OFFSET = 0x7FFFFFFF
 _COPY_BYTES = 1 << 20
@@ -30,7 +30,7 @@ def split_overflowed_segment(directory: str, base_offset: int) -> list[int]:
     fsync_directory(directory)
     for base, _, _ in reversed(parts):
         path = offset_file(directory, base, LOG_SUFFIX)
-        os.replace(path + CLEANED_SUFFIX, path + SWAP_SUFFIX)
+        watched(os.replace, path + CLEANED_SUFFIX, path + SWAP_SUFFIX)
     fsync_directory(directory)
     source.close()
     return [base for base, _, _ in parts]
@@ -51,14 +51,14 @@ def _parts(source: FileRecords, base_offset: int) -> list[tuple[int, int, int]]:
 
 def copy_range(source: FileRecords, start: int, end: int, path: str) -> None:
     """Write the bytes from `start` to `end` to the file `path` and sync it. Raises `OSError`."""
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
+    fd = watched(os.open, path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
     try:
         position = start
         while position < end:
             file = source.open()  # Held: the descriptor closes with its last reference.
-            data = os.pread(file.fd, min(_COPY_BYTES, end - position), position)
+            data = watched(os.pread, file.fd, min(_COPY_BYTES, end - position), position)
             write_fully(fd, data)
             position += len(data)
         full_sync(fd)
     finally:
-        os.close(fd)
+        watched_close(fd)

@@ -17,7 +17,7 @@ from odradek.log.errors import CorruptIndexError, InconsistentMetadataError
 from odradek.log.files.file_range import OpenFile
 from odradek.log.files.handles import MovableFile, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
-from odradek.timer._disk import full_sync
+from odradek.timer._disk import full_sync, watched
 
 ENTRY = struct.Struct(">hqqqq")
 ENTRY_SIZE = ENTRY.size
@@ -70,11 +70,11 @@ class TransactionIndex(MovableFile):
             file = self._open(os.O_RDWR | os.O_CREAT)
             self._seen = self._dirty = True
             # A partial entry, left by a crash, is overwritten.
-            end = os.fstat(file.fd).st_size // ENTRY_SIZE * ENTRY_SIZE
+            end = watched(os.fstat, file.fd).st_size // ENTRY_SIZE * ENTRY_SIZE
             data = ENTRY.pack(VERSION, *txn)
-            written = os.pwrite(file.fd, data, end)
+            written = watched(os.pwrite, file.fd, data, end)
             if written < ENTRY_SIZE:
-                os.ftruncate(file.fd, end)
+                watched(os.ftruncate, file.fd, end)
                 raise OSError(f"{self.path}: only {written} of {ENTRY_SIZE} bytes could be written")
             self._last_offset = txn.last_offset
             if last is None:
@@ -166,7 +166,7 @@ class TransactionIndex(MovableFile):
         if offset is not None and self._can_search():
             first = bisect_left(positions, offset, key=lambda at: self._entry_at(file, at).last_offset) * ENTRY_SIZE
         for start in range(first, positions.stop, _READ_BYTES):
-            data = os.pread(file.fd, _READ_BYTES, start)
+            data = watched(os.pread, file.fd, _READ_BYTES, start)
             for at in range(0, len(data) - ENTRY_SIZE + 1, ENTRY_SIZE):
                 yield start + at, self._parse(data, at, start + at)
 
@@ -180,7 +180,7 @@ class TransactionIndex(MovableFile):
         return self._is_ordered
 
     def _entry_at(self, file: OpenFile, position: int) -> AbortedTxn:
-        return self._parse(os.pread(file.fd, ENTRY_SIZE, position), 0, position)
+        return self._parse(watched(os.pread, file.fd, ENTRY_SIZE, position), 0, position)
 
     def _parse(self, data: bytes, at: int, position: int) -> AbortedTxn:
         # Kafka's reader looks at the first byte of the version only.
@@ -199,7 +199,7 @@ class TransactionIndex(MovableFile):
 
     def _exists(self) -> bool:
         # Remembered: while its directory is being renamed a reader must fail, not hear that nothing was aborted.
-        self._seen = self._seen or os.path.exists(self.path)
+        self._seen = self._seen or watched(os.path.exists, self.path)
         return self._seen
 
     def _open(self, flags: int) -> OpenFile:
@@ -207,7 +207,7 @@ class TransactionIndex(MovableFile):
 
     def _cut(self, size: int) -> None:
         self._dirty = True
-        os.truncate(self.path, size)
+        watched(os.truncate, self.path, size)
 
 
 def _ends_search(txn: AbortedTxn, end: int) -> bool:
@@ -230,7 +230,7 @@ def _are_ordered(entries: Iterator[AbortedTxn]) -> bool:
 
 def _positions(file: OpenFile) -> range:
     """The positions of the whole entries."""
-    return range(0, os.fstat(file.fd).st_size // ENTRY_SIZE * ENTRY_SIZE, ENTRY_SIZE)
+    return range(0, watched(os.fstat, file.fd).st_size // ENTRY_SIZE * ENTRY_SIZE, ENTRY_SIZE)
 
 
 class _FutureVersion(CorruptIndexError):

@@ -44,6 +44,7 @@ from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.recovery import _correct_epochs, _restore_epochs, _scan_segment
 from odradek.log.producers.producer_state import ProducerStateConfig, ProducerStateManager
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._disk import watched
 from odradek.timer.sharing import shared
 
 logger = logging.getLogger("log.management.loader")
@@ -81,13 +82,13 @@ def open_log(
     Raises `OSError`, `StorageError` (a corrupt checkpoint), `LogError`.
     """
     directory, parent = shared(directory), shared(os.path.dirname(directory))
-    is_new = not os.path.isdir(directory)
+    is_new = not watched(os.path.isdir, directory)
     if is_new:
-        os.makedirs(directory)
+        watched(os.makedirs, directory)
     parsed, kind = parse_dir_name(os.path.basename(directory))
     tp = topic_partition if topic_partition is not None else parsed
     given = config
-    if kind is not DirectoryKind.DELETE and os.path.exists(os.path.join(directory, START_CHECKPOINT)):
+    if kind is not DirectoryKind.DELETE and watched(os.path.exists, os.path.join(directory, START_CHECKPOINT)):
         config = config.keeping_remote_records()
     checkpoint = leader_epoch_checkpoint(directory, parent)
     checkpoint.create_if_absent()
@@ -251,8 +252,8 @@ class _Loader:
                     logger.info("%s: removing %s, which is replaced by a complete swap file", self.tp, name)
                     unlink_if_exists(self._in_dir(name))
         for name in swaps:
-            if os.path.exists(self._in_dir(name)):
-                os.replace(self._in_dir(name), self._in_dir(name.removesuffix(SWAP_SUFFIX)))
+            if watched(os.path.exists, self._in_dir(name)):
+                watched(os.replace, self._in_dir(name), self._in_dir(name.removesuffix(SWAP_SUFFIX)))
 
     def _swap_end(self, base_offset: int) -> int:
         records = FileRecords(offset_file(self.directory, base_offset, LOG_SUFFIX) + SWAP_SUFFIX)

@@ -46,6 +46,7 @@ from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_state import ProducerStateConfig
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._disk import watched
 from odradek.timer.chance import Chance
 from odradek.timer.metrics import NULL_METRICS, Metrics
 
@@ -374,7 +375,7 @@ class LogManager:
         name = renamed_dir_name(tp, DirectoryKind.FUTURE, self.env.chance) if is_future else current_dir_name(tp)
         failure: Exception | None = None
         for parent in candidates:
-            if os.path.lexists(os.path.join(parent, name)) and name not in os.listdir(parent):
+            if watched(os.path.lexists, os.path.join(parent, name)) and name not in watched(os.listdir, parent):
                 raise StorageError(f"cannot create a log for {tp}: {parent} has its directory in another letter case")
             try:
                 log = open_log(

@@ -22,6 +22,7 @@ from odradek.log.management.log_table import LogTable
 from odradek.log.management.maintenance import LogMaintenance
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._disk import watched
 from odradek.timer.chance import Chance
 
 logger = logging.getLogger("log.management.moves")
@@ -172,7 +173,8 @@ class LogMoves:
         with suppress(StorageError):  # reported: that directory goes offline, and the broker starts without it
             kept.flush()
             spare.rename_dir(spare_dir_name(tp, self._chance))
-            if not os.path.isdir(kept.directory):  # network and FUSE mounts of one directory differ in their device
+            # Network and FUSE mounts of one directory differ in their device.
+            if not watched(os.path.isdir, kept.directory):
                 spare.rename_dir(current_dir_name(tp))
                 raise LogDirLayoutError(
                     f"{kept.directory} and {spare.directory} are the same directory; list it once in log.dirs"

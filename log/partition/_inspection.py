@@ -10,6 +10,7 @@ from odradek.log.errors import CorruptRecordError
 from odradek.log.files.segments import LogSegments
 from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET
+from odradek.timer._disk import watched
 
 
 def stored_epoch(segments: LogSegments, offset: int) -> EpochEntry | None:
@@ -21,7 +22,7 @@ def stored_epoch(segments: LogSegments, offset: int) -> EpochEntry | None:
     with suppress(CorruptRecordError):
         if segment is not None and (batch := segment.translate_offset(offset)) is not None:
             file = segment.records.open()
-            header = os.pread(file.fd, MAGIC_OFFSET + 1, batch.position)
+            header = watched(os.pread, file.fd, MAGIC_OFFSET + 1, batch.position)
             epoch = int.from_bytes(header[LOG_OVERHEAD:MAGIC_OFFSET], signed=True)
             if header[MAGIC_OFFSET] >= 2 and epoch >= 0:
                 return EpochEntry(epoch, batch.last_offset)

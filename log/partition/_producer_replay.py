@@ -20,6 +20,7 @@ from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._disk import watched
 from odradek.timer.clock import ManualClock
 
 
@@ -132,7 +133,7 @@ def _intact_batches(segment: LogSegment, start: int, end: int) -> Iterator[Recor
     """As `_stored_batches`, but it passes over damage, and needs no index."""
     file = segment.records.open()
     offsets = range(segment.base_offset, MAX_INT64)
-    for found in BatchScan(lambda size, at: os.pread(file.fd, size, at), segment.size, offsets):
+    for found in BatchScan(lambda size, at: watched(os.pread, file.fd, size, at), segment.size, offsets):
         if isinstance(found, Intact) and isinstance(found.batch, RecordBatch):
             if found.first_offset >= end:
                 return

@@ -19,6 +19,7 @@ from odradek.log.partition._producer_replay import open_transactions_at
 from odradek.log.partition._segment_check import Expected, ReadAt, SegmentCheck
 from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.timer._disk import watched
 
 logger = logging.getLogger("log.partition_log")
 
@@ -97,7 +98,7 @@ def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None) -> Ste
         )
         check = SegmentCheck(state.directory, expected, read_at)
         yield from check.steps()
-        os.stat(state.directory)  # without it, the disk has failed and not a file
+        watched(os.stat, state.directory)  # without it, the disk has failed and not a file
     except OSError as error:
         if _state(log, base_offset) == state:
             raise log.access_error(f"checking {log.topic_partition}", error) from error

@@ -18,6 +18,7 @@ from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX,
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
 from odradek.log.partition._index_checks import AbortCheck, OffsetIndexCheck, TimeIndexCheck
 from odradek.log.partition.leader_epoch import EpochEntry
+from odradek.timer._disk import watched
 
 ReadAt = Callable[[int, int, int], bytes]
 """As `os.pread`."""
@@ -125,7 +126,7 @@ class SegmentCheck:
             file = OpenFile(open_with_spare(offset_file(self._directory, self.base_offset, LOG_SUFFIX), os.O_RDONLY))
         except FileNotFoundError:
             return OpenFile(-1), 0
-        size, known = os.fstat(file.fd).st_size, self.expected.size
+        size, known = watched(os.fstat, file.fd).st_size, self.expected.size
         return file, min(size, known) if known is not None and self.expected.is_growing else size
 
     def _note_intact(self, found: Intact) -> None:

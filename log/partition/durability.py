@@ -15,6 +15,7 @@ from odradek.log.files.names import parse_dir_name
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.log.partition.base import LogBase
 from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT
+from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     pass
@@ -151,7 +152,7 @@ class LogDurability(LogBase):
         with self.lock, self.io(f"renaming {self.directory} to {name}"), self.files_lock:
             new = os.path.join(self.parent_dir, name)
             if new != self.directory:
-                os.rename(self.directory, new)
+                watched(os.rename, self.directory, new)
                 fsync_directory(self.parent_dir)
                 self.local.renamed(new)
                 self.producers.update_directory(new)

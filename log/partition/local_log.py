@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 from threading import RLock
 from typing import TYPE_CHECKING
 
+from odradek.log._stalls import DiskWatch
 from odradek.log.background import BackgroundWrites
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import LogError, OffsetOutOfRangeError
@@ -28,6 +29,7 @@ from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.partition.fetch_data import EMPTY_RANGE, FetchDataInfo
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._disk import watched
 from odradek.timer.metrics import NULL_METRICS, Metrics
 from odradek.timer.news import News
 
@@ -57,6 +59,7 @@ class LogEnvironment:
     ) -> None:
         self.clock = clock
         self.scheduler = scheduler
+        self.disks = DiskWatch(clock)
         self.writes = BackgroundWrites(scheduler)
         self.bound = bound if bound is not None else OpenFileBound(DEFAULT_OPEN_FILES)
         self.on_io_error = on_io_error
@@ -412,7 +415,7 @@ class LocalLog:
     def delete_directory(self) -> None:
         """Remove the partition directory and everything in it."""
         self.close_handles()
-        with_spare(lambda: shutil.rmtree(self.directory))
+        with_spare(lambda: watched(shutil.rmtree, self.directory))
         fsync_directory(self.parent_dir)
 
     def close(self) -> None:

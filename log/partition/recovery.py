@@ -34,6 +34,7 @@ from odradek.log.records.batch import (
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.validation import AppendOrigin
+from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -114,7 +115,7 @@ class _Scan:
         need = 0
         while size - self.valid > MIN_SIZE_FOR_MAGIC:
             wanted = min(max(_READ_BYTES, need), size - self.valid)
-            chunk = memoryview(os.pread(fd, wanted, self.valid))
+            chunk = memoryview(watched(os.pread, fd, wanted, self.valid))
             used, need = self._chunk(chunk)
             if not used and (need == 0 or need > size - self.valid or len(chunk) < wanted):
                 break  # What is left is no whole batch.

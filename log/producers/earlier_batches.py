@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from odradek.log.errors import CorruptRecordError
 from odradek.log.producers.producer_entry import NUM_BATCHES_TO_RETAIN, BatchMetadata, ProducerStateEntry
 from odradek.log.records.batch import HEADER_SIZE, RecordBatch, increment_sequence
+from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -89,7 +90,7 @@ def _headers(segment: LogSegment, start: int, end: int, most: int) -> list[Recor
             break
         if len(found) == most:
             return None
-        header = os.pread(file.fd, HEADER_SIZE, place.position)
+        header = watched(os.pread, file.fd, HEADER_SIZE, place.position)
         if place.size >= HEADER_SIZE and (batch := RecordBatch(header)).magic >= 2:
             found.append(batch)
     return found

@@ -17,7 +17,7 @@ from odradek.log.files.names import offset_in
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
 from odradek.log.producers.producer_entry import BatchMetadata, ProducerStateEntry
 from odradek.log.records.checksum import crc32c
-from odradek.timer._disk import full_sync
+from odradek.timer._disk import full_sync, watched, watched_close
 
 SNAPSHOT_SUFFIX = ".snapshot"
 VERSION = 1
@@ -95,12 +95,12 @@ def write_snapshot(path: str | os.PathLike[str], entries: Iterable[ProducerState
         if sync:
             full_sync(fd)
     finally:
-        os.close(fd)
+        watched_close(fd)
 
 
 def read_snapshot(path: str | os.PathLike[str]) -> list[ProducerStateEntry]:
     """The entries of a file. Raises CorruptSnapshotError and OSError."""
-    return decode_snapshot(with_spare(Path(path).read_bytes))
+    return decode_snapshot(with_spare(lambda: watched(Path.read_bytes, Path(path))))
 
 
 def list_snapshots(directory: str | os.PathLike[str]) -> list[int]:

@@ -36,7 +36,7 @@ from odradek.log.producers.unstable_transactions import UnstableTransactions
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._disk import full_sync
+from odradek.timer._disk import full_sync, watched, watched_close
 from odradek.timer.clock import Clock
 
 __all__ = [
@@ -129,7 +129,7 @@ class ProducerStateManager:
         # Both made when there is the first of them: thousands of logs never have any.
         self._unstable: UnstableTransactions | None = None
         self._verifications: dict[int, VerificationState] | None = None
-        self._snapshots = list_snapshots(directory) if os.path.isdir(directory) else []
+        self._snapshots = list_snapshots(directory) if watched(os.path.isdir, directory) else []
         self.is_durable = False
         """Whether the newest snapshot and its name are known to be on the disk."""
 
@@ -375,7 +375,7 @@ class ProducerStateManager:
             try:
                 full_sync(fd)
             finally:
-                os.close(fd)
+                watched_close(fd)
 
     def truncate_and_reload(self, log_start_offset: int, log_end_offset: int, now_ms: int) -> None:
         """Brings the state to the newest usable snapshot at or below `log_end_offset`.
@@ -444,7 +444,7 @@ class ProducerStateManager:
         """Deletes the snapshot at `offset`, if there is one."""
         self._forget_snapshot(offset)
         with contextlib.suppress(FileNotFoundError):
-            os.unlink(self.snapshot_path(offset))
+            watched(os.unlink, self.snapshot_path(offset))
 
     def mark_snapshot_for_deletion(self, offset: int) -> str | None:
         """Renames the snapshot at `offset` to end in `.deleted` and returns the new path; None if there is none."""
@@ -462,7 +462,7 @@ class ProducerStateManager:
         """The second half, which needs only the log's `files_lock`."""
         path = self.snapshot_path(offset)
         try:
-            os.replace(path, path + ".deleted")
+            watched(os.replace, path, path + ".deleted")
         except FileNotFoundError:
             return None
         return path + ".deleted"
@@ -471,7 +471,7 @@ class ProducerStateManager:
         """Removes what `mark_snapshot_for_deletion` has renamed; needs no lock."""
         # The partition directory may have another name by now.
         with contextlib.suppress(FileNotFoundError):
-            os.unlink(os.path.join(self.directory, os.path.basename(path)))
+            watched(os.unlink, os.path.join(self.directory, os.path.basename(path)))
 
     def _forget_snapshot(self, offset: int) -> bool:
         if offset not in self._snapshots:

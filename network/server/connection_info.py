@@ -39,6 +39,7 @@ class ConnectionInfo:
         "id",
         "listener_name",
         "on_close",
+        "patience_ms",
         "principal",
         "privileged",
         "provisional",
@@ -68,6 +69,9 @@ class ConnectionInfo:
         self.provisional: Callable[[], bool] | None = None
         self.on_close: Callable[[str], None] | None = None
         """Called with `id` when the connection has closed, on the processor's thread; must not block."""
+        self.patience_ms: int | None = None
+        """Set for a follower: how long its fetch may wait. If a disk keeps the response for longer, the connection is
+        closed, so that the follower can go on with the partitions of the other disks."""
         self.repeated: dict[int, Any] = {}
         """By API key: what a group handler keeps of this connection's last request, to recognize the next one."""
         self.token_authenticated = False

@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import socket
 from collections import OrderedDict
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -169,6 +171,12 @@ class ConnectionTable:
         self._handshakes.done(connection)
         self._logins.done(connection)
         self._provisional.done(connection)
+        if connection.is_lent:
+            _hang_up(connection.fd)  # its descriptor must not be reused yet
+        else:
+            self._release(connection)
+
+    def _release(self, connection: ServerConnection) -> None:
         try:
             connection.transport.close()
         except OSError as error:
@@ -216,3 +224,10 @@ class ConnectionTable:
                     self.close(oldest, "idle for too long")
         finally:
             self.watch_idle()
+
+
+def _hang_up(fd: int) -> None:
+    borrowed = socket.socket(fileno=fd)
+    with suppress(OSError):
+        borrowed.shutdown(socket.SHUT_RDWR)
+    borrowed.detach()

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from odradek.network.server.request import Request
 from odradek.network.server.request_channel import ChannelClosed, RequestChannel
+from odradek.timer._relief import Hold, Spares
 
 if TYPE_CHECKING:
     from odradek.timer.metrics import Meter
@@ -57,6 +58,7 @@ class HandlerPool:
         self._next_id = 0
         self._lock = threading.Lock()
         self._idle_meter = idle_meter
+        self._spares = Spares()
 
     @property
     def size(self) -> int:
@@ -72,16 +74,32 @@ class HandlerPool:
         if threads < 1:
             raise ValueError("a handler pool requires at least one thread")
         with self._lock:
-            for _ in range(threads - self._size):
-                self._start_thread()
-            for _ in range(self._size - threads):
-                self.channel.stop_one_handler()
+            self._change_by(threads - self._size)
             self._size = threads
+
+    def _relieve(self, hold: Hold | None) -> None:
+        """The pool's `Crew`."""
+        spares = self._spares
+        needed = spares.needed(self._size, is_slow=hold is not None, has_waiting=not self.channel.is_empty())
+        if needed == spares.count:
+            return
+        if hold is not None and spares.count:
+            hold([thread.ident for thread in self._threads])
+        with self._lock:
+            if not self.channel._closed:
+                self._change_by(needed - spares.count)
+                spares.count = needed
+
+    def _change_by(self, threads: int) -> None:
+        for _ in range(threads):
+            self._start_thread()
+        for _ in range(-threads):
+            self.channel.stop_one_handler()
 
     def shutdown(self, timeout_s: float = 10.0) -> bool:
         """Serve what is queued, then stop the threads. False if one is still running after `timeout_s`."""
-        self.channel.close(self._size)
         with self._lock:
+            self.channel.close(self._size + self._spares.count)
             threads = list(self._threads)
         for thread in threads:
             thread.join(timeout_s)
@@ -109,5 +127,6 @@ class HandlerPool:
                 meter.mark((now() - idle_from) // self._size)
             if item is None:
                 continue
+            self._spares.taken += 1
             run_request(item, handler, now())
             item = None  # keeps neither the body nor the message alive while waiting

@@ -9,6 +9,7 @@ from typing import Any, Final, cast
 
 from odradek.network.protocol._file_range import FileRange, InMemory, is_file_range
 from odradek.network.server.transport import Transport
+from odradek.timer._disk import watched
 
 # What became of a write.
 DONE: Final = 0
@@ -44,7 +45,7 @@ def in_page_cache(fd: int, position: int, size: int) -> bool:
     at = position
     try:
         while True:
-            os.preadv(fd, _probe_buffers, at, os.RWF_NOWAIT)
+            watched(os.preadv, fd, _probe_buffers, at, os.RWF_NOWAIT)
             if at == last:
                 return True
             at = min(at + _PROBE_STRIDE, last)
@@ -66,13 +67,13 @@ def read_cached(fd: int, position: int, size: int) -> bytearray | None:
     if not size:
         return buffer
     try:
-        count = os.preadv(fd, [buffer], position, os.RWF_NOWAIT if _probe_supported else 0)
+        count = watched(os.preadv, fd, [buffer], position, os.RWF_NOWAIT if _probe_supported else 0)
     except BlockingIOError:
         return None
     except OSError as error:
         if error.errno not in _CANNOT_TELL:
             return None  # the usual way will find it too
-        count = os.preadv(fd, [buffer], position)
+        count = watched(os.preadv, fd, [buffer], position)
     return buffer if count == size else None
 
 
@@ -230,7 +231,7 @@ class Outbox:
                 self._cold = (file_range, at, chunk)
                 return -1
             self._warm_until = at + chunk
-        sent = transport.sendfile(file_range.fd, at, self._warm_until - at)
+        sent = watched(transport.sendfile, file_range.fd, at, self._warm_until - at)
         if sent == 0:
             raise ShortFile(f"file ended at {at}, {self._range_end - at} bytes before the end of its range")
         self._range_at = at + sent

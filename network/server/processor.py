@@ -4,6 +4,8 @@ Each turn of the loop reads all ready connections. A connection is muted when it
 right here (the inline rule), alone or in a group with the turn's other requests of its API, or goes through the request
 channel to a handler. Its response comes back through the writer and is written: at once when it was produced on this
 thread, else after a wake-up that serves every response that waits.
+
+If a disk stops the thread, a new one takes over the loop: see `_baton`.
 """
 
 from __future__ import annotations
@@ -12,10 +14,14 @@ import asyncio
 import logging
 import socket
 import threading
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
 from queue import Empty, Full, Queue
 from typing import TYPE_CHECKING, Any
 
+from odradek.network.server._baton import Replaced, SharedLoop
 from odradek.network.server.connection_budget import ConnectionBudget
 from odradek.network.server.connection_info import ANONYMOUS, ConnectionInfo, java_host
 from odradek.network.server.connection_table import ConnectionTable
@@ -29,6 +35,7 @@ from odradek.network.server.server_config import NEW_CONNECTIONS_PER_PROCESSOR, 
 from odradek.network.server.server_connection import ServerConnection
 from odradek.network.server.turn_selector import TurnSelector
 from odradek.network.server.wake_up import WakeUp
+from odradek.timer._relief import MAX_SPARES, Hold
 
 if TYPE_CHECKING:
     from odradek.network.server.connection_quotas import ConnectionQuotas
@@ -41,6 +48,11 @@ _METRICS_FLUSH_S = 1.0
 _DRAIN_POLL_S = 0.01
 _JOIN_S = 10
 _MAX_INDEX = 2147483647
+_CHECKS_IF_SLOW, _CHECKS = 2, 7
+"""For how many checks of the disks the loop may be away with the same work, with and without a slow disk."""
+_MS = 1_000_000
+_ABANDONED_MS, _OVERDUE_MS, _COLD_MS = 200, 500, 1_000
+"""How long a follower's fetch may stay with a replaced thread, outlast its own wait, and wait for a cold read."""
 
 
 class Processor:
@@ -73,7 +85,7 @@ class Processor:
         self._privileged = privileged
         self._request_metrics = request_metrics
         self._selector = TurnSelector(clock)
-        self._loop = asyncio.SelectorEventLoop(self._selector)
+        self._loop = SharedLoop(self._selector)
         self._table = ConnectionTable(self._loop, listener.name, quotas, clock, max_idle_ms, max_login_ms, budget)
         self._writer = ResponseWriter(self._table, request_metrics, cold_reads, clock, self._wake)
         self._reader = RequestReader(
@@ -92,6 +104,7 @@ class Processor:
         self._table.on_writable = self._writer.on_writable
         self._table.on_closed = self._on_closed
         self._writer.resume = self._reader.resume
+        self._writer._dispatch = self._reader._dispatch
         self._new: Queue[tuple[socket.socket, str]] = Queue(NEW_CONNECTIONS_PER_PROCESSOR)
         self._index = 0
         self._made = 0
@@ -102,7 +115,8 @@ class Processor:
         self._woken = False
         self._stopping = False
         self._drained = threading.Event()
-        self._thread = threading.Thread(target=self._run, name=name, daemon=True)
+        self._thread = self._new_thread(name, self._begin)
+        self._replaced: list[threading.Thread] = []
         self._memory_pool = memory_pool
         if memory_pool is not None:
             memory_pool.subscribe(self._wake)
@@ -213,31 +227,82 @@ class Processor:
             self._woken = True
             self._wake_up.wake()
 
+    # -- stuck disks ---------------------------------------------------------------------------------------------
+
+    def _relieve(self, hold: Hold | None) -> None:
+        """The processor's `Crew`. Without a slow disk too: the call that has stopped the loop may be unwatched."""
+        baton = self._writer._baton
+        self._replaced = [thread for thread in self._replaced if thread.is_alive()]
+        is_stuck = baton.checks_away() >= (_CHECKS if hold is None else _CHECKS_IF_SLOW)
+        if is_stuck and len(self._replaced) < MAX_SPARES and (seized := baton.seize()) is not None:
+            if hold is not None:
+                hold([seized[0]])
+            self._replaced.append(self._thread)
+            successor = self._new_thread(self._thread.name, partial(self._take_over, seized[1]))
+            successor.start()
+            self._thread = successor
+            logger.info("%s is stuck; another thread has taken over", successor.name)
+        if hold is not None:
+            with suppress(RuntimeError):  # the loop is closed
+                self._loop.call_soon_threadsafe(self._release_followers, hold)
+
+    def _take_over(self, taken_along: object) -> None:
+        if isinstance(taken_along, ServerConnection):
+            self._writer._note_lent(taken_along)
+        try:
+            self._reader._take_over()
+        except Exception:
+            logger.exception("%s cannot finish the turn of its predecessor", self._thread.name)
+        self._wake_up.wake()  # the predecessor may have been delivering responses
+
+    def _release_followers(self, hold: Hold) -> None:
+        """Close the connections of followers whose fetch is stuck."""
+        now = self._clock.monotonic_ns()
+        for connection in [each for each in self._table if each.info.patience_ms is not None]:
+            request, patience_ms = connection.request, connection.info.patience_ms or 0
+            if connection.warming is not None:
+                is_stuck = now - connection.unsent[0].response_ready_ns > _COLD_MS * _MS
+            elif request is not None:
+                limit_ms = patience_ms + _OVERDUE_MS if request.local_done_ns or not self._replaced else _ABANDONED_MS
+                is_stuck = now - request.received_ns > limit_ms * _MS
+            else:
+                is_stuck = connection.is_lent
+            if is_stuck:
+                hold(())
+                self._table.close(connection, "closed: a log directory does not respond to its fetch")
+
     # -- the loop ------------------------------------------------------------------------------------------------
 
-    def _run(self) -> None:
-        self._writer.thread_id = threading.get_ident()
+    def _new_thread(self, name: str, first: Callable[[], None]) -> threading.Thread:
+        return threading.Thread(target=self._run, args=(first,), name=name, daemon=True)
+
+    def _begin(self) -> None:
         loop = self._loop
-        asyncio.set_event_loop(loop)
         loop.set_exception_handler(self._on_loop_error)
         loop.add_reader(self._wake_up.fileno(), self._on_wake_up)
         loop.call_later(_METRICS_FLUSH_S, self._flush_metrics)
         self._table.watch_idle()
+
+    def _run(self, first: Callable[[], None]) -> None:
+        self._writer.thread_id = threading.get_ident()
+        asyncio.set_event_loop(self._loop)
         try:
-            loop.run_forever()
+            first()
+            self._loop.run_forever()
+        except Replaced:
+            return
         except BaseException:
             logger.exception("%s stopped because of an error", self._thread.name)
-        finally:
-            self._table.close_all()
-            self._writer.stop()
-            while not self._new.empty():
-                sock, address = self._new.get_nowait()
-                sock.close()
-                self._quotas.release(self.listener.name, address)
-            self._request_metrics.flush()
-            loop.close()
-            self._wake_up.close()
-            self._drained.set()
+        self._table.close_all()
+        self._writer.stop()
+        while not self._new.empty():
+            sock, address = self._new.get_nowait()
+            sock.close()
+            self._quotas.release(self.listener.name, address)
+        self._request_metrics.flush()
+        self._loop.close()
+        self._wake_up.close()
+        self._drained.set()
 
     def _on_loop_error(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         logger.error("%s: %s", self._thread.name, context.get("message"), exc_info=context.get("exception"))
@@ -247,6 +312,7 @@ class Processor:
         self._woken = False  # before looking at the queues, so that nothing put after the look is missed
         if self._stopping:
             self._loop.stop()
+            self._wake_up.wake()  # a replaced thread that ends right now makes asyncio forget the stop
             return
         self._register_new()
         self._writer.deliver_queued()

@@ -24,6 +24,8 @@ NO_OP: Final = 1
 CLOSE_CONNECTION: Final = 2
 START_THROTTLING: Final = 3
 RESUME: Final = 4
+_STEP: Final = 5
+_AGAIN: Final = 6
 
 _API_VERSIONS: Final = int(ApiKey.API_VERSIONS)
 
@@ -209,6 +211,15 @@ class Request:
     def resume_on_loop(self, work: Callable[[], None]) -> None:
         """Continue with the request on its processor's thread, unless that has stopped. `work` must not block."""
         self.responder.respond(self, RESUME, work)
+
+    def continue_in_turn(self, work: Callable[[], None]) -> None:
+        """For a group handler: do `work` before the turn ends, on another thread if a disk stops this one."""
+        self.responder.respond(self, _STEP, work)
+
+    def dispatch_again(self) -> None:
+        """Have the request served as if it had just been read and had no group."""
+        self.local_done_ns = 0
+        self.responder.respond(self, _AGAIN, None)
 
     def __repr__(self) -> str:
         return f"Request({self.header!r}, {self.size} bytes, {self.connection.id})"

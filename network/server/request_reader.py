@@ -56,6 +56,8 @@ class RequestReader(Admission):
     Small requests are read with whatever came with them, in one call; a body that has not come in full gets a buffer
     of the announced size and is received straight into it. Muting is lazy: most clients send nothing before they have
     their answer, so a connection stays registered with the loop until bytes come that may not be read yet.
+
+    Serving a request may raise `Replaced`, after which the state is another thread's: no `finally` may touch it.
     """
 
     def __init__(
@@ -84,6 +86,7 @@ class RequestReader(Admission):
         self._short = 4 + min(_SCRATCH_BYTES, max_request_bytes) if memory_pool is None else 0
         self._hungry: OrderedDict[ServerConnection, None] = OrderedDict()  # refused by the memory pool
         self._turn = Turn(inline.groups, table, self._dispatch)
+        self._baton = self._turn._baton = writer._baton
         self._groups = self._turn.groups
         self._joined: Request | None = None  # the request that joined a group last
         self._large_bytes = 0  # of the requests in the groups that are larger than MAX_GROUPED_BYTES
@@ -142,6 +145,12 @@ class RequestReader(Admission):
                 if not connection.closed:
                     self._continue(connection)
             self._run_groups()
+
+    def _take_over(self) -> None:
+        """Finish the turn of a thread that has lost the baton."""
+        self._pipelined = [connection for connection in self._table if connection.in_service]
+        self._turn._finish()
+        self._end_turn()
 
     def _run_groups(self) -> None:
         self._joined, self._large_bytes = None, 0
@@ -230,10 +239,8 @@ class RequestReader(Admission):
         if 4 < count <= self._short and _SIZE(scratch)[0] == count - 4 and not connection.rest:
             # Exactly one request, which is the rule: none of the cases of `_serve` applies.
             connection.in_service = True
-            try:
-                self._receive(connection, memoryview(bytearray(scratch[4:count])), 0)
-            finally:
-                connection.in_service = False
+            self._receive(connection, memoryview(bytearray(scratch[4:count])), 0)
+            connection.in_service = False
             if connection.request is self._joined is not None and connection.authenticator is None:
                 self._remember_header(connection, self._joined)
         elif count == 0:
@@ -281,23 +288,19 @@ class RequestReader(Admission):
         connection.body = None
         pooled, connection.body_pooled = connection.body_pooled, 0
         connection.in_service = True
-        try:
-            self._receive(connection, body, pooled)
-        finally:
-            connection.in_service = False
+        self._receive(connection, body, pooled)
+        connection.in_service = False
 
     # -- frames --------------------------------------------------------------------------------------------------
 
     def _serve(self, connection: ServerConnection) -> None:
         """Serve the whole requests among the bytes read ahead, until one must be waited for."""
         connection.in_service = True
-        try:
-            if connection.authenticator is None and self._memory_pool is None:
-                self._serve_whole(connection)
-            while not self._awaits_group(connection) and self._next_frame(connection):
-                pass
-        finally:
-            connection.in_service = False
+        if connection.authenticator is None and self._memory_pool is None:
+            self._serve_whole(connection)
+        while not self._awaits_group(connection) and self._next_frame(connection):
+            pass
+        connection.in_service = False
         if connection.closed:
             return
         if self._awaits_group(connection):
@@ -435,7 +438,10 @@ class RequestReader(Admission):
         """Run a request by itself, here or on the handler pool."""
         channel = self._channel
         if request.header.api_key in self._inline_apis and channel.is_empty() and self._inline.allows(request):
-            run_request(request, self._handler, self._now())
+            self._baton.run(self._run_inline, request)
         elif not channel.put(request):
             request.release_buffer()
             self._table.close(request.link, "the server is shutting down", logging.DEBUG)
+
+    def _run_inline(self, request: Request) -> None:
+        run_request(request, self._handler, self._now())

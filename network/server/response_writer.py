@@ -9,15 +9,19 @@ import socket
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
+from operator import call
 from threading import get_ident
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.network.protocol._file_range import FileRange, release_parts
 from odradek.network.server import mute
+from odradek.network.server._baton import Baton, Replaced
 from odradek.network.server.mute import NOT_MUTED, REFUSED, TRANSITIONS
 from odradek.network.server.outbox import COLD, DONE, ShortFile, read_small_ranges
-from odradek.network.server.request import CLOSE_CONNECTION, NO_OP, RESUME, SEND, START_THROTTLING
+from odradek.network.server.request import _AGAIN, _STEP, CLOSE_CONNECTION, NO_OP, RESUME, SEND, START_THROTTLING
 from odradek.network.server.server_connection import HOLD_CLOSING, HOLD_OUTPUT, ServerConnection
+from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     from odradek.network.server.connection_table import ConnectionTable
@@ -65,7 +69,9 @@ class ResponseWriter:
     ) -> None:
         self.resume: Callable[[ServerConnection], None]
         """Goes on reading from a connection; set by the processor."""
-        self.thread_id = 0
+        self._dispatch: Callable[[Request], None]
+        """Set by the processor too."""
+        self._baton = Baton()
         self._table = table
         self._metrics = request_metrics
         self._record = request_metrics.record
@@ -75,15 +81,39 @@ class ResponseWriter:
         self._queue: deque[tuple[Request, int, Any]] = deque()
         self._stopped = False
 
+    @property
+    def thread_id(self) -> int:
+        """The processor's thread."""
+        return self._baton.holder
+
+    @thread_id.setter
+    def thread_id(self, thread_id: int) -> None:
+        self._baton.holder = thread_id
+
     def __len__(self) -> int:
         """Responses that wait for the processor."""
         return len(self._queue)
 
     def respond(self, request: Request, kind: int, payload: Any) -> None:
         """Take a response or a throttle marker for a request of this processor."""
-        if get_ident() == self.thread_id:
-            self._deliver(request, kind, payload, request.response_ready_ns)
+        me, baton = get_ident(), self._baton
+        was_away = baton.away.pop(me, None)
+        if kind != _AGAIN and (was_away or me == baton.holder):
+            try:
+                if kind == _STEP:
+                    baton.steps.append(payload)
+                else:
+                    self._deliver(request, kind, payload, request.response_ready_ns)
+            except Replaced:
+                if not was_away:
+                    raise
+                was_away = None  # the handler goes on, and finds out when it is done
+            finally:
+                if was_away:
+                    baton.away[me] = was_away
             return
+        if was_away:
+            baton.away[me] = was_away
         self._queue.append((request, kind, payload))
         if self._stopped:
             self.discard()
@@ -92,9 +122,23 @@ class ResponseWriter:
 
     def respond_group(self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...]) -> None:
         """Answer requests of one turn and API with encoded frames. One reading of the clock serves them all."""
+        me, baton = get_ident(), self._baton
+        was_away = baton.away.pop(me, None)
+        try:
+            others = self._send_group(requests, frames, error_codes, was_away is not None or me == baton.holder)
+        finally:
+            if was_away:
+                baton.away[me] = was_away
+        for request, frame in others:
+            self.respond(request, SEND, [frame])
+
+    def _send_group(
+        self, requests: list[Request], frames: list[bytes], error_codes: tuple[int, ...], is_here: bool
+    ) -> list[tuple[Request, bytes]]:
+        """Send the frames that need nothing but a write. Returns what is left of the others."""
         now = self.now_ns()
-        is_here = get_ident() == self.thread_id and not self._metrics.is_logging
-        sent_requests = []
+        is_here = is_here and not self._metrics.is_logging
+        sent_requests, others = [], []
         for request, frame in zip(requests, frames):  # noqa: B905  (the keyword makes the call several times slower)
             connection: ServerConnection = request.link
             if (
@@ -119,9 +163,10 @@ class ResponseWriter:
                 frame = frame[sent:]
             request.dequeued_ns = request.dequeued_ns or request.received_ns
             request.response_ready_ns, request.error_codes = now, error_codes
-            self.respond(request, SEND, [frame])
+            others.append((request, frame))
         if sent_requests:
             self._metrics.record_group(sent_requests, error_codes, now, self.now_ns())
+        return others
 
     def is_gone(self, request: Request) -> bool:
         """From any thread. While a request is in service its connection is not read, so the system is asked."""
@@ -155,8 +200,10 @@ class ResponseWriter:
     def _deliver(self, request: Request, kind: int, payload: Any, taken_ns: int) -> None:
         connection: ServerConnection = request.link
         try:
-            if kind == RESUME:  # also if the connection has closed, as a request in the handler pool continues
-                payload()
+            if kind in (RESUME, _STEP):  # also if the connection has closed, as a request in the handler pool continues
+                self._baton.run(call, payload)
+            elif kind == _AGAIN:
+                self._dispatch(request)
             elif connection.request is not request:
                 self._drop(request, kind, payload)
             elif kind == SEND:
@@ -181,7 +228,9 @@ class ResponseWriter:
 
     def _send(self, connection: ServerConnection, request: Request, parts: list[Any]) -> None:
         if len(parts) > 1:
-            parts = read_small_ranges(parts)
+            parts = self._lend(connection, read_small_ranges, parts, partial(self._send_late, connection, request))
+            if isinstance(parts, Exception):
+                raise parts
         single = len(parts) == 1
         # With more requests of this connection at hand, the serving loop writes short answers together.
         together = connection.ahead is not None and connection.in_service and single and len(parts[0]) <= _SHORT
@@ -204,6 +253,12 @@ class ResponseWriter:
         if not together:
             self.flush(connection)
 
+    def _send_late(self, connection: ServerConnection, request: Request, parts: list[Any] | Exception) -> None:
+        connection.unsent.append(request)
+        if not isinstance(parts, Exception):
+            connection.outbox.extend(parts)
+        self._go_on(connection, parts)
+
     def _drop(self, request: Request, kind: int, payload: Any) -> None:
         """A response for a connection that is gone."""
         if kind == START_THROTTLING:
@@ -215,7 +270,8 @@ class ResponseWriter:
 
     def forget(self, connection: ServerConnection) -> None:
         """The connection is closed: its answers are not written any more."""
-        connection.outbox.clear(keep=connection.warming)
+        if not connection.is_lent:
+            connection.outbox.clear(keep=connection.warming)
         unsent, connection.unsent = connection.unsent, []
         for request in unsent:
             self._count_dropped(request)
@@ -230,17 +286,11 @@ class ResponseWriter:
 
     def flush(self, connection: ServerConnection) -> None:
         """Write what the connection has to send, as far as the peer takes it."""
-        try:
-            status = connection.outbox.write(connection.transport)
-        except ShortFile as error:
-            self._table.close(connection, str(error), logging.ERROR)
+        if connection.is_lent:
             return
-        except OSError as error:
-            self._table.close(connection, f"lost while responding: {error}", logging.DEBUG)
-            return
-        except Exception:
-            logger.exception("closing %s: cannot read the data for its response", connection.info.id)
-            self._table.close(connection)
+        status = self._lend(connection, connection.outbox.write, connection.transport, partial(self._go_on, connection))
+        if isinstance(status, Exception):
+            self._close_after(connection, status)
             return
         if status == DONE:
             connection.hold &= ~HOLD_OUTPUT
@@ -261,6 +311,15 @@ class ResponseWriter:
             self._warm(connection)
         else:
             self._table.start_writing(connection)
+
+    def _close_after(self, connection: ServerConnection, error: Exception) -> None:
+        if isinstance(error, ShortFile):
+            self._table.close(connection, str(error), logging.ERROR)
+        elif isinstance(error, OSError):
+            self._table.close(connection, f"lost while responding: {error}", logging.DEBUG)
+        else:
+            logger.error("closing %s: cannot read the data for its response", connection.info.id, exc_info=error)
+            self._table.close(connection)
 
     def on_writable(self, connection: ServerConnection) -> None:
         """The loop says that the socket takes bytes again."""
@@ -291,6 +350,43 @@ class ResponseWriter:
         connection.mute_state = state if unmuted == REFUSED else unmuted
         if connection.mute_state == NOT_MUTED:
             self._table.loop.call_soon(self.resume, connection)
+
+    # -- files that do not respond -------------------------------------------------------------------------------
+
+    def _lend(
+        self, connection: ServerConnection, work: Callable[[Any], Any], argument: Any, late: Callable[[Any], None]
+    ) -> Any:
+        """Be away with the connection for `work`, which reads files. Returns its result or its exception.
+
+        A thread that loses the baton meanwhile has its successor call `late` with that, and raises `Replaced`.
+        """
+        me, baton = get_ident(), self._baton
+        baton.absences += 1
+        baton.away[me] = connection
+        try:
+            outcome = work(argument)
+        except Exception as error:
+            outcome = error
+        if baton.away.pop(me, None) is None:
+            self._call(late, outcome)
+            raise Replaced
+        return outcome
+
+    def _note_lent(self, connection: ServerConnection) -> None:
+        connection.is_lent = True
+        connection.hold |= HOLD_OUTPUT
+        self._table.stop_writing(connection)
+
+    def _go_on(self, connection: ServerConnection, outcome: object) -> None:
+        """A lent connection is back."""
+        connection.is_lent = False
+        if connection.closed:
+            self.forget(connection)
+            self._table._release(connection)
+        elif isinstance(outcome, Exception):
+            self._close_after(connection, outcome)
+        else:
+            self.flush(connection)
 
     # -- cold file ranges ----------------------------------------------------------------------------------------
 
@@ -342,7 +438,7 @@ def _read_through(fd: int, position: int, size: int) -> None:
     buffer = [bytearray(min(size, _WARM_CHUNK))]
     end = position + size
     while position < end:
-        count = os.preadv(fd, buffer, position)
+        count = watched(os.preadv, fd, buffer, position)
         if count == 0:
             return
         position += count

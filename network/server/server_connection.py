@@ -55,6 +55,7 @@ class ServerConnection:
         "hold",
         "in_service",
         "info",
+        "is_lent",
         "last_active_ns",
         "last_header",
         "mute_state",
@@ -95,6 +96,7 @@ class ServerConnection:
         self.outbox = Outbox()
         self.unsent: list[Request] = []  # answered, not yet written in full
         self.warming: FileRange | None = None
+        self.is_lent = False  # a thread that has lost the baton still uses the outbox and the socket
         # Service.
         self.request: Request | None = None  # handed over, not yet answered
         self.in_service = False  # the reader's serving loop is at work on this connection

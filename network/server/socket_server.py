@@ -23,6 +23,7 @@ from odradek.network.server.request_metrics import RequestLog, RequestMetrics, n
 from odradek.network.server.server_config import CONTROL_PLANE_QUEUE, ListenerConfig, SocketServerConfig
 
 if TYPE_CHECKING:
+    from odradek.timer._relief import Hold
     from odradek.timer.clock import Clock
     from odradek.timer.metrics import Metrics
 
@@ -33,7 +34,8 @@ DATA_PLANE = "data-plane"
 CONTROL_PLANE = "control-plane"
 _SOCKET_METRICS = "socket-server-metrics"
 _DRAIN_S = 1.0
-_COLD_READ_THREADS = 2
+_COLD_READ_THREADS = 32
+"""Started as needed. Enough that reads which hang on one disk leave some for the others."""
 _PROCESSOR_GAUGES: tuple[tuple[str, str, str, Callable[[Processor], float]], ...] = (
     ("Processor", "IdlePercent", "networkProcessor", Processor.idle_ratio),
     ("RequestChannel", "ResponseQueueSize", "processor", lambda processor: processor.response_queue_size),
@@ -220,6 +222,13 @@ class SocketServer:
         """Close the connections of clients that have named their software, so that they ask for versions again."""
         for processor in self.processors():
             processor.close_negotiated()
+
+    def relieve(self, hold: Hold | None) -> None:
+        """The `Crew` of its event loops and handler pools."""
+        for plane in self._planes():
+            plane.handlers._relieve(hold)
+            for processor in plane.processors[:]:
+                processor._relieve(hold)
 
     def stop_accepting(self) -> None:
         """Accept no more connections and read no more requests; what has been read is still answered."""

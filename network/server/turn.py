@@ -7,8 +7,13 @@ never waits for more requests: a lone request is a group of one.
 from __future__ import annotations
 
 import logging
+import threading
+from collections import deque
 from collections.abc import Callable, Mapping, Sequence
+from operator import call
 from typing import TYPE_CHECKING, Final
+
+from odradek.network.server._baton import Baton, Replaced
 
 if TYPE_CHECKING:
     from odradek.network.server.connection_table import ConnectionTable
@@ -32,26 +37,63 @@ class Turn:
         self._handlers = [(self.groups[key], handler) for key, handler in handlers.items()]
         self._table = table
         self._dispatch = dispatch
+        self._baton = Baton()
+        """Replaced by the processor's."""
+        self._declined: deque[Request] = deque()
 
     def run(self) -> None:
-        """Hand each group to its handler."""
+        """Hand each group to its handler. Raises `Replaced`."""
+        baton = self._baton
         for group, handler in self._handlers:
             if not group:
                 continue
             requests = group[:]
             group.clear()
+            me, declined = threading.get_ident(), None
+            baton.absences += 1
+            baton.away[me] = True
             try:
                 declined = handler(requests)
-                if requests[0].pooled:
-                    _release_buffers(requests, declined)
-                for request in declined:
-                    self._dispatch(request)
             except Exception:
                 logger.exception("a group of %d %s requests failed", len(requests), requests[0].spec.name)
-                for request in requests:
-                    request.release_buffer()
-                    if request.link.request is request:
-                        self._table.close(request.link)
+            if requests[0].pooled:
+                _release_buffers(requests, declined or ())
+            if baton.away.pop(me, None) is None:
+                _hand_over(requests, declined)
+                raise Replaced
+            if declined is None:
+                self._close(requests)
+            elif declined or baton.steps:
+                self._declined.extend(declined)
+                self._finish()
+
+    def _finish(self) -> None:
+        """Do what the last handler has left. A thread that takes over finds the rest of it."""
+        while self._declined:
+            request = self._declined.popleft()
+            try:
+                self._dispatch(request)
+            except Exception:
+                logger.exception("cannot dispatch %r", request)
+                self._close([request])
+        steps = self._baton.steps
+        while steps:
+            self._baton.run(call, steps.popleft())
+
+    def _close(self, requests: list[Request]) -> None:
+        for request in requests:
+            request.release_buffer()
+            if request.link.request is request:
+                self._table.close(request.link)
+        self._finish()
+
+
+def _hand_over(requests: list[Request], declined: Sequence[Request] | None) -> None:
+    """For a thread that has lost the baton. `declined` is None if the handler has failed."""
+    for request in requests if declined is None else ():
+        request.close_connection()
+    for request in declined or ():
+        request.dispatch_again()
 
 
 def _release_buffers(requests: list[Request], declined: Sequence[Request]) -> None:

@@ -81,11 +81,15 @@ class EventLoop:
         self._calls.append(partial(callback, *arguments))
         self._has_work.set()
 
+    call_soon_threadsafe = call_soon
+
     def call_later(self, seconds: float, callback: Callable[..., None], *arguments: Any) -> None:
         """Returns no handle: only throttles and logins cancel a timer, and neither is simulated."""
         self._runtime.after(seconds * 1000, partial(self.call_soon, callback, *arguments))
 
     def run_forever(self) -> None:
+        for source in self._readers:  # those that the turn of a replaced thread has not come to
+            self.notify(source)
         while not self._stopped and not self._runtime.over:
             if not self._calls:
                 self._has_work.clear()

@@ -24,7 +24,8 @@ _DRAIN_S = 1
 
 
 def install_event_loop(patch: Callable[[Any, str, Any], None]) -> None:
-    patch(processor, "asyncio", SimpleNamespace(SelectorEventLoop=EventLoop, set_event_loop=_ignore))
+    patch(processor, "asyncio", SimpleNamespace(set_event_loop=_ignore))
+    patch(processor, "SharedLoop", EventLoop)
     patch(processor, "TurnSelector", lambda clock: SimpleNamespace())
     patch(processor, "WakeUp", Readable)
     patch(processor, "ResponseWriter", _TappedWriter)
@@ -108,6 +109,10 @@ class SimServer:
 
     def close_negotiated(self) -> None:
         self._processor.close_negotiated()
+
+    def relieve(self, hold: Any) -> None:
+        self._pool._relieve(hold)
+        self._processor._relieve(hold)
 
     def start(self) -> None:
         self._pool.start()

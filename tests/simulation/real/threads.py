@@ -237,6 +237,10 @@ class Thread:
             task.joiners.append((_me(), token))
             runtime().block(None if timeout is None else timeout * 1000, token)
 
+    @property
+    def ident(self) -> int | None:
+        return None if self.task is None else self.task.number
+
     def is_alive(self) -> bool:
         return self.task is not None and not self.task.finished
 
