@@ -20,11 +20,12 @@ from __future__ import annotations
 from typing import Any, Final
 
 from odradek.broker.requests._produce import wire
-from odradek.broker.requests._produce.admission import Admission, Produce, check_batches
+from odradek.broker.requests._produce.admission import admit, check_costly
 from odradek.broker.requests._produce.admission import first_batch_fault as first_batch_fault
 from odradek.broker.requests._produce.appending import finish_alone, is_ready
 from odradek.broker.requests._produce.responses import Results as Results
 from odradek.broker.requests._produce.responses import fail, respond_with
+from odradek.broker.requests._produce.routes import Routes
 from odradek.broker.requests.old_producers import convert_and_append
 from odradek.broker.requests.produce_topics import TOPIC_IDS_VERSION, name_topics
 from odradek.broker.requests.registry import Call, api
@@ -66,25 +67,22 @@ def _error_form(call: Call[ProduceRequest], code: ErrorCode, message: str | None
 
 @api(ApiKey.PRODUCE, versions=(0, 13), kafka4_from=12, error_form=_error_form)
 def handle(call: Call[ProduceRequest]) -> None:
-    broker, produce = call.broker, _admit(call)
-    costly = check_batches(produce, _budget(call, _POOL_LOOP_BYTES))
+    broker = call.broker
+    produce = admit(broker, Routes(broker), call.raw, _parsed(call), _budget(call, _POOL_LOOP_BYTES), call)
 
     def proceed(converted: dict[TopicPartition, Any]) -> None:
         try:
-            for entry in costly:
-                entry.records = converted[entry.target.tp]
-            if costly:
-                check_batches(produce, _budget(call, UNLIMITED))
+            check_costly(produce, converted, _budget(call, UNLIMITED))
             if is_ready(broker, produce):
                 finish_alone(broker, produce)
         except Exception as error:
             fail(broker, produce, error)
 
-    convert_and_append(call, {entry.target.tp: entry.records for entry in costly}, proceed)
+    convert_and_append(call, {route.tp: records for route, records in produce.costly.items()}, proceed)
 
 
-def _admit(call: Call[ProduceRequest]) -> Produce:
-    return Admission(call.broker).admit(call.raw, wire.of_message(call.request, call.header.api_version), call)
+def _parsed(call: Call[ProduceRequest]) -> wire.Parsed:
+    return wire.of_message(call.request, call.header.api_version)
 
 
 def _budget(call: Call[ProduceRequest], loop_bytes: int) -> Budget:
@@ -96,11 +94,14 @@ def check_partitions(call: Call[ProduceRequest]) -> tuple[dict[TopicPartition, A
     """The records to append, the partitions that fail before that, and those whose batch is transactional."""
     if call.header.api_version >= TOPIC_IDS_VERSION:
         name_topics(call.request, call.broker.metadata_cache.snapshot)
-    produce = _admit(call)
+    parsed, no_work = _parsed(call), Budget(call.broker.clock.wall_ms(), loop_bytes_left=0, bytes_left=0)
+    produce = admit(call.broker, Routes(call.broker), call.raw, parsed, no_work, call)
+    call.raw.conversion = None
+    sent = {key: batches for key, _, batches in parsed[3]}
     return (
-        {entry.target.tp: entry.records for entry in produce.admitted},
-        {entry.target.tp: result for entry, result in produce.failures.items()},
-        [entry.target.tp for entry in produce.transactional],
+        {route.tp: sent[key][route.index] for key, _, _, batches in produce.topics for route in batches},
+        {route.tp: result for route, result in produce.failures.items()},
+        [route.tp for route in produce.transactional],
     )
 
 

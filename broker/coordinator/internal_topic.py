@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import filterfalse
+from operator import attrgetter, itemgetter
+from typing import TYPE_CHECKING, Final
 
 from odradek.broker.coordinator.batch_verification import Ask, Errors, Question
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS, Batch, VerifiedAppend, Write
-from odradek.log.partition.appends import Append
+from odradek.broker.replication.waiting.delayed_appends import _waiters_of
+from odradek.log.partition._leader_appends import Run
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._stored_checks import verified
 from odradek.log.records.batch import RecordBatch
@@ -22,6 +25,8 @@ if TYPE_CHECKING:
 _DEFAULT_MAX_BATCH_BYTES = 1_048_588
 _COORDINATOR = AppendOrigin.COORDINATOR
 _NONE = ErrorCode.NONE
+_BATCH, _SENDER = itemgetter(0), attrgetter("sender")
+_ON_DONE: Final = 1
 _new = tuple.__new__  # a third of the time of a named tuple's constructor
 
 
@@ -100,24 +105,25 @@ class InternalTopic:
     def append_group(self, partition: int, writes: Sequence[Write], required_acks: int, timeout_ms: int) -> None:
         """`append` for several non-transactional batches, which share a write and the wait for the replicas."""
         tp, appender = _new(TopicPartition, (self.name, partition)), self._replica_manager.appender
-        needs_all_replicas = required_acks == ALL_REPLICAS
-        group = []
-        for batch, on_done in writes:
-            group.append(Append(batch, needs_all_replicas, on_done))
-        if not needs_all_replicas and required_acks not in (0, 1):
-            for append in group:
-                append.sender(ErrorCode.INVALID_REQUIRED_ACKS, -1)
+        if not -1 <= required_acks <= 1:
+            for _, on_done in writes:
+                on_done(ErrorCode.INVALID_REQUIRED_ACKS, -1)
             return
-        all_stored, log_start_offset = appender.append(tp, group, _COORDINATOR)
-        if not all_stored:
-            for append in group:
-                if isinstance(append.outcome, Exception):
-                    append.sender(appender.result(tp, append, log_start_offset).error, -1)
-            group = [append for append in group if not isinstance(append.outcome, Exception)]
-        if group and needs_all_replicas and not appender.is_replicated(tp, group[-1].last_offset):
-            appender.await_replication(tp, group, timeout_ms, _on_replicated)
-        else:
-            _on_replicated(group, _NONE)
+        run = Run(
+            _COORDINATOR, _always if required_acks == ALL_REPLICAS else _never
+        )  # a sender is its place in `writes`
+        is_replicated = appender._append_records(tp, run, enumerate(map(_BATCH, writes)))
+        written: Iterable[int] = run.batches
+        if run.aside:
+            for number in filter(run.has_failed, run.aside):
+                writes[number][_ON_DONE](appender._result_of(run, number).error, -1)
+            written = filterfalse(run.has_failed, run.batches)
+        if is_replicated or required_acks != ALL_REPLICAS:
+            _call_back(writes, run, written, _NONE)
+        elif waiters := _waiters_of(run):
+            appender.await_replication(
+                tp, waiters, timeout_ms, lambda done, error: _call_back(writes, run, map(_SENDER, done), error)
+            )
 
     def read(self, partition: int, buffer_bytes: int) -> Iterator[Batch]:
         """All batches of the partition, `buffer_bytes` at a time. Raises LookupError without a local log."""
@@ -143,12 +149,20 @@ class InternalTopic:
         return self._replica_manager.partitions.log_of(self.name, partition)
 
 
-def _on_replicated(appends: list[Append], error: ErrorCode) -> None:
+def _always(_: object) -> bool:
+    return True
+
+
+def _never(_: object) -> bool:
+    return False
+
+
+def _call_back(writes: Sequence[Write], run: Run, numbers: Iterable[int], error: ErrorCode) -> None:
     """Every callback runs; the first that fails has its exception raised afterwards."""
     failure = None
-    for append in appends:
+    for number in numbers:
         try:
-            append.sender(error, append.first_offset)
+            writes[number][_ON_DONE](error, run.offsets[number])
         except Exception as raised:
             failure = failure or raised
     if failure is not None:

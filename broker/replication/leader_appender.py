@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -16,7 +16,9 @@ from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, R
 from odradek.broker.replication.waiting.delayed_produce import DelayedProduce, ProduceCallback
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log.errors import DecompressionError, LogError, UnknownCompressionError
-from odradek.log.partition.appends import Append
+from odradek.log.partition._leader_appends import Append, LogAppendInfo, Run
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records._append_types import DELTA, CheckedBatch
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
@@ -24,6 +26,7 @@ from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 logger = logging.getLogger("broker.replication.replica_manager")
 
 _NONE: Final = ErrorCode.NONE
+_REPLICATED: Final = True, _NONE
 _PRODUCER_STATE = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID})
 """With these errors a producer is told the log start offset, which shows whether retention has removed its records."""
 
@@ -52,33 +55,51 @@ class LeaderAppender:
 
         Returns whether all were stored as sent, and the log start offset.
         """
+        run = Run.of(group, origin, self._log_for(tp, partition))
+        self._append_run(tp, run, partition)
+        return run.settle() >= 0, run.log_start_offset
+
+    def _append_records(self, tp: TopicPartition, run: Run, sent: Iterable[tuple[Any, Any]]) -> bool:
+        """`_append_run` for senders and their records, which are checked here."""
+        partition = self._partitions.get(tp)
+        run.add(sent, self._log_for(tp, partition))
+        return self._append_run(tp, run, partition)
+
+    def _log_for(self, tp: TopicPartition, partition: Partition | None) -> PartitionLog | Exception:
+        """The log to check records for. An append replaces the error with the partition's own."""
+        partition = partition or self._partitions.get(tp)
+        log = None if partition is None else partition.log
+        return ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER) if log is None else log
+
+    def _append_run(self, tp: TopicPartition, run: Run, partition: Partition | None) -> bool:
+        """Append checked batches. Returns whether those that were written are replicated already."""
         try:
             partition = partition or self._partitions.get_or_raise(tp)
             resignations = partition._resignations
             if self._partitions._disks.is_holding:
-                self._partitions._refuse_held(tp, origin)
-            size, log_start_offset, moved = partition.append_group(group, origin)
+                self._partitions._refuse_held(tp, run.origin)
+            moved = partition._append_run(run)
+            is_replicated = moved and partition.has_enough_replicas(run.end_offset) == _REPLICATED
             if partition._resignations != resignations:  # a late write is never acknowledged
                 raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         except Exception as error:
-            for append in group:
-                append.outcome = error
-            size, log_start_offset, moved = -1, -1, False
+            run.fail(error)
+            moved = is_replicated = False
         if self._delayed.is_watched(tp):
             # Followers wait for the log end, consumers and producers for the high watermark.
             check = self._delayed.check_all if moved else self._delayed.fetch.check_and_complete
             self._action_queue.add(partial(check, tp))
-        if size < 0:
-            for append in group:
-                self._count(tp, append)
-            return False, log_start_offset
-        self._metrics.appended(tp[0], size, group[-1].last_offset - group[0].first_offset + 1, len(group))
-        return True, log_start_offset
+        if run.aside:
+            for sender in run.batches:
+                self._count(tp, run, sender)
+        else:
+            self._metrics.appended(tp.topic, run.size, run.end_offset - run.first_offset, len(run.batches))
+        return is_replicated
 
-    def _count(self, tp: TopicPartition, append: Append) -> None:
-        outcome, size = append.outcome, len(append.records)
+    def _count(self, tp: TopicPartition, run: Run, sender: Any) -> None:
+        outcome, batch = run.aside.get(sender), CheckedBatch._make(run.batches[sender])
         if not isinstance(outcome, Exception):
-            self._metrics.appended(tp.topic, size, append.last_offset - append.first_offset + 1)
+            self._metrics.appended(tp.topic, batch.sent_bytes, batch.last_offset_delta + 1)
             if outcome is not None and outcome.conversion is not None:
                 self._metrics.produce_converted(tp.topic, outcome.conversion.records)
             return
@@ -87,28 +108,24 @@ class LeaderAppender:
             # Bytes that cannot be decompressed are the producer's fault, not one of this code.
             of_client = isinstance(outcome, DecompressionError | UnknownCompressionError)
             logger.error("append to %s failed: %s", tp, outcome, exc_info=None if of_client else outcome)
-        self._metrics.append_failed(tp.topic, code, size)
+        self._metrics.append_failed(tp.topic, code, batch.sent_bytes)
         if isinstance(outcome, LogError):
             self._metrics.refused(outcome.faults)
 
     def result(self, tp: TopicPartition, append: Append, log_start_offset: int) -> PartitionAppendResult:
         """The outcome of an append in the terms of a response."""
-        outcome = append.outcome
-        if outcome is None:
-            result = PartitionAppendResult(_NONE, append.first_offset, append.last_offset, -1, log_start_offset)
-            result.conversion = None if append.checked is None else append.checked.conversion
-            return result
-        if isinstance(outcome, Exception):
-            code, message = error_of(outcome)
-            record_errors: Sequence[Any] = getattr(outcome, "record_errors", ())
-            if not record_errors:  # a message goes to the producer only if it says what is wrong with its records
-                return PartitionAppendResult(code, -1, -1, -1, log_start_offset if code in _PRODUCER_STATE else -1)
-            return PartitionAppendResult(code, -1, -1, -1, log_start_offset, record_errors, message)
-        result = PartitionAppendResult(
-            _NONE, outcome.first_offset, outcome.last_offset, outcome.log_append_time, outcome.log_start_offset
-        )
-        result.conversion = outcome.conversion
+        if append.outcome is not None:
+            return _as_result(append.outcome, log_start_offset)
+        result = PartitionAppendResult(_NONE, append.first_offset, append.last_offset, -1, log_start_offset)
+        result.conversion = None if append.checked is None else append.checked.conversion
         return result
+
+    def _result_of(self, run: Run, sender: Any) -> PartitionAppendResult:
+        """The outcome of a batch in the terms of a response. The last offset is known while the run has the batch."""
+        if sender in run.aside:
+            return _as_result(run.aside[sender], run.log_start_offset)
+        first, batch = run.offsets[sender], run.batches.get(sender)
+        return PartitionAppendResult(_NONE, first, first + batch[DELTA] if batch else -1, -1, run.log_start_offset)
 
     def acknowledge(
         self,
@@ -136,4 +153,18 @@ class LeaderAppender:
     def is_replicated(self, tp: TopicPartition, last_offset: int) -> bool:
         """Whether an append with acks=all up to this offset has succeeded already."""
         partition = self._partitions.get(tp)
-        return partition is not None and partition.has_enough_replicas(last_offset + 1) == (True, _NONE)
+        return partition is not None and partition.has_enough_replicas(last_offset + 1) == _REPLICATED
+
+
+def _as_result(outcome: LogAppendInfo | Exception, log_start_offset: int) -> PartitionAppendResult:
+    if isinstance(outcome, Exception):
+        code, message = error_of(outcome)
+        record_errors: Sequence[Any] = getattr(outcome, "record_errors", ())
+        if not record_errors:  # a message goes to the producer only if it says what is wrong with its records
+            return PartitionAppendResult(code, -1, -1, -1, log_start_offset if code in _PRODUCER_STATE else -1)
+        return PartitionAppendResult(code, -1, -1, -1, log_start_offset, record_errors, message)
+    result = PartitionAppendResult(
+        _NONE, outcome.first_offset, outcome.last_offset, outcome.log_append_time, outcome.log_start_offset
+    )
+    result.conversion = outcome.conversion
+    return result

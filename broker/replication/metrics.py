@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import threading
 from collections import Counter, deque
-from collections.abc import Callable, Mapping, Sequence
-from itertools import groupby
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import groupby, repeat, starmap
 from operator import itemgetter
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from odradek.log.errors import RecordFault
 from odradek.log.topic_partition import TopicPartition
@@ -188,17 +188,10 @@ class ReplicaMetrics:
                 self._metrics.meter(_SERVER, _TOPIC, name, topic=topic).mark(count)
 
     def flush(self) -> None:
-        """Give the meters what has been noted; most of it is equal, and is counted first."""
+        """Give the meters what has been noted, summed by topic."""
         with self._flush_lock:
-            appends, reads = Counter(_taken(self._appends)), Counter(_taken(self._reads))
-            sent = Counter(_taken(self._sent))
-        totals: dict[str, list[int]] = {}
-        for (topic, size, messages, batches), count in appends.items():
-            total = totals.setdefault(topic, [0, 0, 0])
-            total[0] += batches * count
-            total[1] += size * count
-            total[2] += messages * count
-        for topic, (batches, size, messages) in totals.items():
+            appends, reads, sent = _taken(self._appends), Counter(_taken(self._reads)), _taken(self._sent)
+        for topic, size, messages, batches in _totals(appends):
             for meters in self._both(topic):
                 meters.total_produce.mark(batches)
                 meters.bytes_in.mark(size)
@@ -207,9 +200,9 @@ class ReplicaMetrics:
             topic, times = (read, 1) if isinstance(read, str) else read
             for meters in self._both(topic):
                 meters.total_fetch.mark(count * times)
-        for (topic, size), count in sent.items():
+        for topic, size in _totals(sent):
             for meters in self._both(topic):
-                meters.bytes_out.mark(size * count)
+                meters.bytes_out.mark(size)
 
     def _both(self, topic: str) -> tuple[TopicMeters, TopicMeters]:
         return self.topic(topic), self.all_topics
@@ -241,4 +234,11 @@ class ReplicaMetrics:
 
 def _taken(noted: deque[T]) -> list[T]:
     """What is there now; what comes meanwhile stays for the next time."""
-    return [noted.popleft() for _ in range(len(noted))]
+    return list(starmap(noted.popleft, repeat((), len(noted))))
+
+
+def _totals(noted: list[Any]) -> Iterator[tuple[Any, ...]]:
+    """For each topic, the sums of the numbers that follow it in the entries."""
+    for topic, entries in groupby(sorted(noted, key=_FIRST), _FIRST):
+        _, *columns = zip(*entries, strict=True)
+        yield topic, *map(sum, columns)

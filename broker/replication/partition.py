@@ -19,19 +19,13 @@ from odradek.broker.replication.isr.state import CommittedIsr, IsrState, LeaderA
 from odradek.broker.replication.partition_environment import PartitionEnvironment
 from odradek.log.errors import StorageError, UnexpectedAppendOffsetError
 from odradek.log.partition._cuts import keep_gap, start_after_remote
-from odradek.log.partition._leader_appends import (
-    Append,
-    LogAppendInfo,
-    check_appends,
-    flush_appends,
-    is_flush_due,
-    write_appends,
-)
+from odradek.log.partition._leader_appends import Append, LogAppendInfo, Run, flush_run, is_flush_due, write_run
 from odradek.log.partition.follower_appends import append_unflushed
 from odradek.log.partition.leader_epoch import EpochEntry
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard
+from odradek.log.records._append_types import Batch
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import Doubt
@@ -309,27 +303,28 @@ class Partition:
         Returns the bytes written (-1 unless every batch was stored as sent), the log start offset, and whether the high
         watermark moved. The batches are checked before the lock is taken, and flushed after it is released.
         """
+        run = Run.of(group, origin, self._led_log())
+        moved = self._append_run(run)
+        return run.settle(), run.log_start_offset, moved
+
+    def _append_run(self, run: Run) -> bool:
+        """Append checked batches in order. Returns whether the high watermark moved. Raises NOT_LEADER_OR_FOLLOWER."""
         # Also before the lock, which a follower holds while it truncates.
-        log = self._led_log()
-        check_appends(log, group, origin)
-        if log.metadata_dirty:
+        if (log := self._led_log()).metadata_dirty:
             log.maybe_flush_metadata_file()
         with self.lock:
             log, epoch, in_sync = self._led_log(), self.leader_epoch, len(self.isr_state.isr)
-            if in_sync >= log.local.config.min_insync_replicas or in_sync >= self.effective_min_isr:
-                size = write_appends(log, group, epoch, origin)
-            else:
-                size = -1
-                write_appends(log, self._refuse_acks_all(group), epoch, origin)
-            if size < 0 and all(isinstance(append.outcome, Exception) for append in group):
-                return size, log.log_start_offset, False
+            has_enough = in_sync >= log.local.config.min_insync_replicas or in_sync >= self.effective_min_isr
+            write_run(log, run, run.batches if has_enough else self._refuse_acks_all(run), epoch)
+            if run.aside and all(map(run.has_failed, run.batches)):
+                return False
             if self.remote_replicas:
                 self.end_rests()
             if not is_flush_due(log):
-                return size, log.log_start_offset, self.maybe_advance_high_watermark()
+                return in_sync == 1 and self.maybe_advance_high_watermark()  # no follower has the records yet
             written, truncations = log.log_end_offset_metadata, log.local.truncations
-        if not flush_appends(log, group):
-            return -1, log.log_start_offset, False
+        if not flush_run(log, run):
+            return False
         with self.lock:
             if log.local.truncations != truncations:  # as a follower meanwhile; the offsets may be those of others
                 raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
@@ -337,9 +332,9 @@ class Partition:
                 raise log.offline_error()
             # The log of a move to another directory has taken over the high watermark from before this append.
             if self.remote_replicas or not is_flush_due(log) or self.log is not log or self.leader_epoch != epoch:
-                return size, log.log_start_offset, self.maybe_advance_high_watermark()
+                return self.maybe_advance_high_watermark()
             # A later append is not flushed yet.
-            return size, log.log_start_offset, self._advance_alone(log, written)
+            return self._advance_alone(log, written)
 
     def _led_log(self) -> PartitionLog:
         log = self.log
@@ -347,17 +342,15 @@ class Partition:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return log
 
-    def _refuse_acks_all(self, group: Sequence[Append]) -> list[Append]:
-        """Fail the appends that need more in-sync replicas than there are; returns the others."""
+    def _refuse_acks_all(self, run: Run) -> dict[Any, Batch]:
+        """Fail the batches that need more in-sync replicas than there are; returns the others."""
         error = ApiError(
             ErrorCode.NOT_ENOUGH_REPLICAS,
             f"The size of the current ISR {list(self.isr_state.isr)} is insufficient to satisfy the min.isr "
             f"requirement of {self.effective_min_isr} for partition {self.topic_partition}",
         )
-        for append in group:
-            if append.needs_all_replicas:
-                append.outcome = error
-        return [append for append in group if not append.needs_all_replicas]
+        run.aside |= dict.fromkeys(filter(run.needs_all_replicas, run.batches), error)
+        return {sender: batch for sender, batch in run.batches.items() if sender not in run.aside}
 
     def append_as_follower(
         self, records: Any, *, source_start: int = 0, is_future: bool = False
@@ -442,7 +435,7 @@ class Partition:
         log = self.log
         if log is None or self.leader_id != self.environment.broker_id:
             return True, ErrorCode.NOT_LEADER_OR_FOLLOWER
-        if log.high_watermark < required_offset:
+        if log._high_watermark.message_offset < required_offset:
             return _NOT_YET
         if log.local.config.min_insync_replicas <= len(self.isr_state.maximal):
             return _ENOUGH

@@ -36,6 +36,8 @@ class Partitions:
         self.slots: dict[TopicPartition, Partition | OfflineSlot] = {}
         self._is_known = is_known
         self._of_topic: dict[str, int] = {}
+        self._revision = object()
+        """Replaced after a slot has changed."""
         self._counting = threading.Lock()  # the threads of two log directories may change slots together
         self._disks = DiskWatch(SystemClock())
         """Replaced by that of the logs."""
@@ -46,11 +48,13 @@ class Partitions:
             if tp not in self.slots:
                 self._of_topic[tp.topic] = self._of_topic.get(tp.topic, 0) + 1
             self.slots[tp] = slot
+            self._revision = object()
 
     def remove(self, tp: TopicPartition) -> Partition | OfflineSlot | None:
         """Take a slot out, which is returned if there was one. Call under the state change lock."""
         with self._counting:
             slot = self.slots.pop(tp, None)
+            self._revision = object()
             if slot is not None:
                 left = self._of_topic[tp.topic] - 1
                 if left:

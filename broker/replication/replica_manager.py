@@ -44,9 +44,10 @@ from odradek.broker.replication.waiting.delayed_fetch import DelayedFetch, Fetch
 from odradek.broker.replication.waiting.delayed_produce import ProduceCallback
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log.management.manager import LogManager
-from odradek.log.partition.appends import Append, MarkerAppend
+from odradek.log.partition._leader_appends import Run
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard
+from odradek.log.records._append_types import MEMORY
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
@@ -295,21 +296,22 @@ class ReplicaManager:
 
         Purgatory checks that the append calls for are put on the action queue: the caller may hold locks.
         """
-        appender = self.appender
+        appender, are_replicated = self.appender, True
         results: dict[TopicPartition, PartitionAppendResult] = {}
         for tp, records in entries.items():
             if (refusal := refusal_of(tp.topic, required_acks, internal_topics_allowed)) is not None:
                 results[tp] = appender.refuse(tp, refusal, len(records))
                 continue
-            if transaction_version:
-                append: Append = MarkerAppend(records, required_acks == ALL_REPLICAS, transaction_version)
-            else:
-                append = Append(
-                    records, required_acks == ALL_REPLICAS, None, None if guards is None else guards.get(tp)
-                )
-            _, log_start_offset = appender.append(tp, [append], origin)
-            results[tp] = appender.result(tp, append, log_start_offset)
-        appender.acknowledge(timeout_ms, required_acks, results, callback)
+            run = Run(origin, lambda _: required_acks == ALL_REPLICAS)
+            run.guards, run.transaction_versions = guards or {}, {tp: transaction_version}
+            are_replicated &= appender._append_records(tp, run, ((tp, records),))
+            result = results[tp] = appender._result_of(run, tp)
+            if run.batches[tp][MEMORY] and not result.error:
+                result.conversion = run.info(tp).conversion
+        if are_replicated:
+            callback(results)
+        else:
+            appender.acknowledge(timeout_ms, required_acks, results, callback)
 
     # ------------------------------------------------------------------ fetch
 

@@ -12,8 +12,9 @@ from typing import Final
 
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests._produce import wire
-from odradek.broker.requests._produce.admission import Admission, Produce, check_batches
+from odradek.broker.requests._produce.admission import Produce, admit
 from odradek.broker.requests._produce.appending import append, finish, is_ready
+from odradek.broker.requests._produce.routes import Routes
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.produce_outline import has_more_than
 from odradek.broker.turns.calls import _by_directory, _may_wait, has_quotas, share_time
@@ -48,20 +49,23 @@ class ProduceGroups:
 
     def __init__(self, broker: BrokerContext, rule: InlineRule | None = None) -> None:
         self._broker = broker
+        self._routes: Routes | None = None
+        """Lock-free: replaced as a whole."""
 
     def handle(self, requests: list[Request]) -> list[Request]:
         broker = self._broker
         clock = broker.clock
         began_ns = requests[0].responder.now_ns() if has_quotas(broker) else 0
-        admission = Admission(broker, _may_sync)
+        routes = self._routes = self._routes.current() if self._routes else Routes(broker, _may_sync)
         budget = Budget(clock.wall_ms(), clock.monotonic_ns, _TURN_LOOP_BYTES, _TURN_BYTES, _BATCH_BYTES)
         checked: list[Produce] = []
         declined = []
         for request in requests:
             try:
-                produce = admission.admit(request, _parse(request))
-                if check_batches(produce, budget):
+                produce = admit(broker, routes, request, _parse(request), budget)
+                if produce.costly:
                     produce.release()
+                    request.conversion = None
                     declined.append(request)
                 else:
                     checked.append(produce)
@@ -93,7 +97,7 @@ class ProduceGroups:
 
 
 def _directories_of(produce: Produce) -> frozenset[str]:
-    partitions = [entry.target.partition for entry in produce.admitted]
+    partitions = [route.partition for _, _, _, batches in produce.topics for route in batches]
     return frozenset([log.parent_dir for each in partitions if each is not None and (log := each.log) is not None])
 
 

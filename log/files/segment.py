@@ -35,6 +35,11 @@ from odradek.timer._disk import watched
 
 MAX_RELATIVE_OFFSET = 0x7FFFFFFF
 _RECENT_POSITIONS = 64
+_new = tuple.__new__  # a third of the time of a named tuple's constructor
+
+_Window = tuple[int | None, int, int, int]
+"""A leader epoch, and the size, timestamp and offset up to which its appends need nothing but the write."""
+_CLOSED: _Window = None, -1, -2, -1
 
 
 class SegmentOffsetOverflowError(LogError):
@@ -69,6 +74,7 @@ class LogSegment:
         "_recent",
         "_rolling_timestamp",
         "_suffix",
+        "_window",
         "base_offset",
         "bytes_since_last_index_entry",
         "config",
@@ -120,6 +126,7 @@ class LogSegment:
         self._first_write_ms: int | None = None
         # Lock-free: written under the log's lock, looked up by readers in one step. None while there is none.
         self._recent: dict[int, int] | None = None
+        self._window = _CLOSED
 
     # ---- facts
 
@@ -211,18 +218,37 @@ class LogSegment:
         if current > config.segment_bytes - size:
             return True
         if current > 0:
-            first = self._rolling_timestamp
-            if first is None:
-                first = self.load_first_batch_timestamp()
+            first = self.load_first_batch_timestamp()
             waited = max_timestamp - first if first >= 0 else now_ms - self.created_ms
-            if waited > config.max_segment_ms - self.jitter_ms:
+            if waited > self._max_age_ms():
                 return True
+        return self._free_entries() <= 0 or not self.can_convert(last_offset)
+
+    def _max_age_ms(self) -> int:
+        return self.config.max_segment_ms - self.jitter_ms
+
+    def _free_entries(self) -> int:
+        """How many more writes may get an index entry. The time index keeps a slot for its closing entry."""
         offsets, times = self.offset_index, self.time_index
-        return (
-            offsets.entries >= offsets.max_entries
-            or times.entries >= times.max_entries - 1
-            or not 0 <= last_offset - self.base_offset <= MAX_RELATIVE_OFFSET
-        )
+        return min(offsets.max_entries - offsets.entries, times.max_entries - 1 - times.entries)
+
+    def _open_window(self, leader_epoch: int) -> None:
+        """Work out how far `should_roll` stays false. The window stays closed where each batch needs a look.
+
+        That is in an empty segment, whose age counts from the timestamp of its first write; in one that ages by the
+        clock; and where batches do not share writes.
+        """
+        config, first = self.config, self.load_first_batch_timestamp()
+        if first < 0 or not config.shares_writes:
+            self._window = _CLOSED
+            return
+        indexable = self.records.size + (self._free_entries() - 1) * (config.index_interval_bytes + 1)
+        size, timestamp = min(config.segment_bytes, indexable), first + self._max_age_ms()
+        self._window = leader_epoch, size, timestamp, self.base_offset + MAX_RELATIVE_OFFSET
+
+    def _close_window(self) -> None:
+        """Something that the window rests on has changed."""
+        self._window = _CLOSED
 
     # ---- appending
 
@@ -247,7 +273,7 @@ class LogSegment:
             if largest is None:
                 largest = self.max_timestamp
             if max_timestamp > largest.timestamp:
-                largest = TimestampOffset(max_timestamp, offset_of_max_timestamp)
+                largest = _new(TimestampOffset, (max_timestamp, offset_of_max_timestamp))
             if self.bytes_since_last_index_entry > self.config.index_interval_bytes:
                 self._index(last_offset, position, largest)
         except BaseException:
@@ -358,7 +384,7 @@ class LogSegment:
         # More entries will come.
         self.offset_index.grow_to_maximum()
         self.time_index.grow_to_maximum()
-        self._recent = None
+        self._recent, self._window = None, _CLOSED
         cut = 0 if found is None else self.records.truncate(found.position)
         if self.records.size == 0:
             self._rolling_timestamp = self._first_write_ms = None
@@ -381,7 +407,7 @@ class LogSegment:
         self.offset_index.reset()
         self.time_index.reset()
         self.txn_index.reset()
-        self._recent = None
+        self._recent, self._window = None, _CLOSED
 
     def finish_recovery(self, size: int, largest: TimestampOffset) -> None:
         """The first `size` bytes are good and `largest` is their largest timestamp: cut log and indexes."""
@@ -442,7 +468,7 @@ class LogSegment:
         self.offset_index.seal()
         self.time_index.seal()
         self.records.trim()
-        self._recent = None
+        self._recent, self._window = None, _CLOSED
 
     def add_closing_time_entry(self) -> None:
         """The last entry of the time index becomes the segment's largest timestamp."""
@@ -459,6 +485,7 @@ class LogSegment:
 
     def close(self) -> None:
         """Closing time index entry, indexes and log cut to what they hold; the log is fsynced unless it is blank."""
+        self._window = _CLOSED
         if self._max_timestamp is not None:
             self.add_closing_time_entry()
         self.offset_index.close()
@@ -471,6 +498,7 @@ class LogSegment:
 
     def close_handles(self) -> None:
         """Let go of all files without touching them."""
+        self._window = _CLOSED
         self.offset_index.close_handles()
         self.time_index.close_handles()
         self.records.close()

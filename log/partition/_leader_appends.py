@@ -1,42 +1,43 @@
 """A leader's append: numbering checked batches and writing them, with one write for consecutive small ones.
 
 The log, the producer state and each batch's outcome are those of appending the batches one by one; only the sparse
-indexes differ, which get at most one entry for each write, as a follower's do. A failed check must leave what Kafka
-leaves, so the order is Kafka's: leader epoch, size limit, roll, producer state, write.
+indexes differ, which get at most one entry for each write, as a follower's do.
+
+A batch inside the active segment's window needs nothing but its producer's check and the write. For any other,
+`_do_what_is_due` comes first. A failed check must leave what Kafka leaves, so the order is Kafka's: leader epoch, size
+limit, roll, producer state, write.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import dropwhile
+from operator import attrgetter
 from struct import Struct
+from types import MappingProxyType
 from typing import Any, Final
 
-from odradek.log.errors import InvalidTxnStateError, LogError, RecordBatchTooLargeError
-from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment
+from odradek.log.errors import InvalidTxnStateError, RecordBatchTooLargeError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.earlier_batches import recall_earlier_batches
 from odradek.log.producers.producer_entry import BatchMetadata, CompletedTxn, ProducerAppendInfo, VerificationGuard
-from odradek.log.records._append_types import AppendOrigin, CheckedBatch
+from odradek.log.records._append_types import DELTA, DETAIL, AppendOrigin, Batch, CheckedBatch, refused
 from odradek.log.records._batch_checks import check_batch
 from odradek.log.records._budget import Budget
-from odradek.log.records.batch import (
-    CONTROL_MASK,
-    LOG_APPEND_TIME,
-    LOG_OVERHEAD,
-    MAGIC_OFFSET,
-    TRANSACTIONAL_MASK,
-    RecordBatch,
-)
+from odradek.log.records._traits import CONTROL, NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REBUILT, REFUSED, TRANSACTIONAL
+from odradek.log.records.batch import LOG_OVERHEAD, MAGIC_OFFSET, RecordBatch
 from odradek.log.records.validation import Conversion
 
 MAX_BATCHES_PER_WRITE: Final = 128
 """Bounds the batch headers that a read scans from an index entry."""
+_MAX_PARTS: Final = 2 * MAX_BATCHES_PER_WRITE
 _MAX_JOINED_BYTES: Final = 128 << 10
 """Beyond this, copying batches into one buffer costs more than another write."""
 
-_ASSIGNED: Final = Struct(">qii")  # base offset, length, leader epoch
-_assigned: Final = _ASSIGNED.pack
+_STAMPED: Final = NEEDS_APPEND_TIME | NEEDS_CREATE_TIME
+_NOT_AS_SENT: Final = _STAMPED | REBUILT | REFUSED
+_assigned: Final = Struct(">qii").pack  # base offset, length, leader epoch
 
 
 @dataclass(slots=True)
@@ -67,7 +68,7 @@ class LogAppendInfo:
 
 
 class Append:
-    """One batch for a partition, and its outcome.
+    """One batch for a partition, and its outcome, for callers that do not make a `Run` themselves.
 
     `needs_all_replicas` is acks=all. `outcome` stays None if the batch was stored as sent from `first_offset` to
     `last_offset`; otherwise it is the error, or the details of an append that has done more.
@@ -122,34 +123,85 @@ class MarkerAppend(Append):
         self.transaction_version = transaction_version
 
 
-def check_appends(log: PartitionLog, appends: Sequence[Append], origin: AppendOrigin) -> None:
-    """Check the batches that their sender has not checked, whatever that costs. Call it without a lock."""
-    for append in appends:
-        if append.checked is None and append.outcome is None:
-            try:
-                clock = log.env.clock
-                budget = Budget(clock.wall_ms(), clock.monotonic_ns)
-                append.checked = check_batch(append.records, origin, log.local.config, budget)
-            except Exception as error:
-                append.outcome = as_outcome(error)
+class Run:
+    """The batches that one partition takes together, and their outcomes. Each is under a key for its sender.
 
-
-def as_outcome(error: Exception) -> Exception:
-    """The error of a check. A refusal loses its traceback, whose frames would keep the expanded records."""
-    return error.with_traceback(None) if isinstance(error, LogError) else error
-
-
-def write_appends(log: PartitionLog, appends: Sequence[Append], leader_epoch: int, origin: AppendOrigin) -> int:
-    """Write the checked batches in order and set the outcome of each; `flush_appends` must follow if `is_flush_due`.
-
-    Returns the bytes of all batches if each was stored as sent, otherwise -1.
+    A batch that is not in `aside` was stored as sent, and `offsets` has its first offset. `aside` has the error of any
+    other, or the details of an append that has done more. `size` counts the bytes written.
     """
+
+    guards: Mapping[Any, VerificationGuard | None] = MappingProxyType({})
+    """For the transactional batches that were verified with their coordinator."""
+    transaction_versions: Mapping[Any, int] = MappingProxyType({})
+    """For the markers whose coordinator has named one."""
+
+    def __init__(self, origin: AppendOrigin, needs_all_replicas: Callable[[Any], bool]) -> None:
+        """`needs_all_replicas` says whether a sender has asked for acks=all."""
+        self.origin = origin
+        self.needs_all_replicas = needs_all_replicas
+        self.batches: dict[Any, Batch] = {}
+        self.offsets: dict[Any, int] = {}
+        self.aside: dict[Any, LogAppendInfo | Exception] = {}
+        self.size = 0
+        self.first_offset = self.end_offset = self.log_start_offset = -1
+
+    @classmethod
+    def of(cls, appends: Sequence[Append], origin: AppendOrigin, log: PartitionLog | Exception) -> Run:
+        """A run whose senders are `appends`; `settle` gives them their outcomes."""
+        run = cls(origin, attrgetter("needs_all_replicas"))
+        run.guards = {append: append.guard for append in appends}
+        run.transaction_versions = {append: append.transaction_version for append in appends}
+        run.add(((append, append.records) for append in appends), log)
+        return run
+
+    def settle(self) -> int:
+        """Returns the bytes of all batches if each was stored as sent, otherwise -1."""
+        for append, batch in self.batches.items():
+            append.outcome = self.aside.get(append)
+            if not self.has_failed(append):
+                append.checked = CheckedBatch._make(batch)
+                append.first_offset = self.offsets[append]
+                append.last_offset = append.first_offset + batch[DELTA]
+        return -1 if self.aside else self.size
+
+    def add(self, sent: Iterable[tuple[Any, Any]], log: PartitionLog | Exception) -> None:
+        """Check the records of senders, whatever that costs. Call it without a lock; an error stands for no log."""
+        if isinstance(log, Exception):
+            self.batches |= {sender: refused(records, log) for sender, records in sent}
+            return
+        clock = log.env.clock
+        budget = Budget(clock.wall_ms(), clock.monotonic_ns)
+        for sender, records in sent:
+            try:
+                self.batches[sender] = check_batch(records, self.origin, log.local.config, budget)
+            except Exception as error:
+                self.batches[sender] = refused(records, error)
+
+    def fail(self, error: Exception) -> None:
+        """Fail every batch."""
+        self.aside = dict.fromkeys(self.batches, error)
+
+    def has_failed(self, sender: Any) -> bool:
+        return isinstance(self.aside.get(sender), Exception)
+
+    def info(self, sender: Any, leader_epoch: int = -1) -> LogAppendInfo:
+        """The outcome of a batch in full. Raises its error if it has failed."""
+        outcome = self.aside.get(sender)
+        if isinstance(outcome, Exception):
+            raise outcome
+        if outcome is None:
+            batch = CheckedBatch._make(self.batches[sender])
+            return _details(batch, self.offsets[sender], self.log_start_offset, leader_epoch)
+        return outcome
+
+
+def write_run(log: PartitionLog, run: Run, batches: dict[Any, Batch], leader_epoch: int) -> None:
+    """Write batches of the run in order and note their outcomes; `flush_run` must follow if `is_flush_due`."""
     with log.lock:
-        count, size = _write_leading(log, appends, leader_epoch, origin)
-        while count < len(appends):
-            more, written = _write_leading(log, appends[count : count + MAX_BATCHES_PER_WRITE], leader_epoch, origin)
-            count, size = count + more, size + written if size >= 0 <= written else -1
-    return size
+        run.first_offset, run.log_start_offset = log.local.end.message_offset, log.log_start_offset
+        while batches:
+            batches = _write_leading(log, run, batches, leader_epoch)
+        run.end_offset = log.local.end.message_offset
 
 
 def is_flush_due(log: PartitionLog) -> bool:
@@ -158,12 +210,12 @@ def is_flush_due(log: PartitionLog) -> bool:
     return local.end[0] - local.recovery_point >= local.config.flush_messages
 
 
-def flush_appends(log: PartitionLog, appends: Sequence[Append]) -> bool:
-    """Flush the log, without a lock. False if that fails, and with it every append that has not failed before."""
+def flush_run(log: PartitionLog, run: Run) -> bool:
+    """Flush the log, without a lock. False if that fails, and with it every batch that has not failed before."""
     try:
         log.flush()
     except Exception as error:
-        _fail([append for append in appends if not isinstance(append.outcome, Exception)], error)
+        run.aside |= {sender: error for sender in run.batches if not run.has_failed(sender)}
         return False
     return True
 
@@ -178,112 +230,120 @@ class _ProducerChanges:
         self.completed: list[CompletedTxn] = []
 
 
-def _write_leading(
-    log: PartitionLog, appends: Sequence[Append], leader_epoch: int, origin: AppendOrigin
-) -> tuple[int, int]:
-    """Handle the first batch, and those after it that can share its write.
-
-    Returns their number, and their bytes if each was stored as sent, otherwise -1.
-    """
-    if (log.offline or log.metadata_dirty) and not _make_writable(log, appends):
-        return len(appends), -1
-    offset, now_ms = log.local.end[0], log.env.clock.wall_ms()
-    count = size = 0
+def _write_leading(log: PartitionLog, run: Run, batches: dict[Any, Batch], leader_epoch: int) -> dict[Any, Batch]:
+    """Handle the first batch, and those after it that can share its write. Returns the others."""
+    local, offsets = log.local, run.offsets
+    first = offset = local.end[0]
+    segment = local.segments.active
+    epoch, max_size, latest, last_indexable = segment._window
+    room = max_size - segment.records.size if epoch == leader_epoch else -1
+    if room > _MAX_JOINED_BYTES:
+        room = _MAX_JOINED_BYTES
     max_timestamp = offset_of_max = -1
-    as_sent = True
-    taken: list[tuple[Append, Any]] = []
+    parts: list[Any] = []
     continued: dict[int, Any] = {}  # by producer id: what `add_next` needs, or None if the producer is in `changes`
-    changes = None
-    for append in appends:
-        checked = append.checked
-        if checked is None:
-            count, as_sent = count + 1, False
-            continue
+    changes, rest = None, {}
+    for sender, batch in batches.items():
+        data, traits, delta, timestamp, producer, producer_epoch, sequence, _, _, _ = batch
         try:
-            data, attributes, delta, timestamp, producer, epoch, sequence, stamp, _, rebuilt = checked
-            if stamp is not None:
-                batch = checked.stamped(now_ms)
-                data, timestamp = batch.buffer, batch.max_timestamp
-            last_offset, joined = offset + delta, size + len(data)
-            if not taken:
-                active, room = _begin_write(log, leader_epoch, joined, timestamp, last_offset, now_ms)
-                last_indexable = active.base_offset + MAX_RELATIVE_OFFSET
-            elif (
-                joined > room or producer in continued or count >= MAX_BATCHES_PER_WRITE or last_offset > last_indexable
-            ) or (timestamp > max_timestamp and active.should_roll(timestamp, last_offset, joined, now_ms)):
-                break
-            append.first_offset, append.last_offset = offset, last_offset
-            if stamp is not None or rebuilt is not None:
-                append.outcome, as_sent = _details(log, append, timestamp, leader_epoch), False
+            if traits & _NOT_AS_SENT:
+                data, timestamp = _finish(log, run, sender, batch, offset, leader_epoch)
+            size, last_offset = len(data), offset + delta
+            if size > room or timestamp > latest or last_offset > last_indexable or producer in continued:
+                if parts:
+                    rest = _starting_with(sender, batches)
+                    break
+                room, latest, last_indexable = _do_what_is_due(log, leader_epoch, size, timestamp, last_offset)
             if producer >= 0:
-                entry = log.producers.continued_entry(producer, epoch, sequence, attributes & TRANSACTIONAL_MASK != 0)
-                if entry is not None and not attributes & CONTROL_MASK:
+                entry = log.producers.continued_entry(producer, producer_epoch, sequence, traits & TRANSACTIONAL != 0)
+                if entry is not None and not traits & CONTROL:
                     continued[producer] = entry, last_offset, delta, timestamp
                 else:
                     changes = changes or _ProducerChanges()
-                    if (duplicate := _check_producer(log, append, data, origin, changes)) is not None:
-                        _answer_duplicate(append, _details(log, append, timestamp, leader_epoch), duplicate)
-                        count, as_sent = count + 1, False
+                    if (earlier := _check_producer(log, run, sender, data, offset, changes)) is not None:
+                        _answer_duplicate(run, sender, offset, leader_epoch, earlier)
                         continue
                     continued[producer] = None
                     room = 0 if changes.completed else room  # an abort is indexed with the state right after it
         except Exception as error:
-            append.outcome = _storage_error(log, error)
-            count, as_sent = count + 1, False
+            run.aside[sender] = _storage_error(log, error)
             continue
         if timestamp > max_timestamp:
             max_timestamp, offset_of_max = timestamp, last_offset
-        taken.append((append, data))
-        count, size, offset = count + 1, joined, last_offset + 1
-    if taken and not _write(log, taken, leader_epoch, max_timestamp, offset_of_max, continued, changes):
-        return count, -1
-    return count, size if as_sent else -1
+        parts += _assigned(offset, size - LOG_OVERHEAD, leader_epoch), data[MAGIC_OFFSET:]
+        offsets[sender], offset, last_data = offset, last_offset + 1, data
+        room = room - size if len(parts) < _MAX_PARTS else 0
+    if parts:
+        try:
+            data = b"".join(parts) if len(parts) > 2 or type(last_data) is bytes else _in_place(last_data, parts)
+            _write(log, data, first, offset, max_timestamp, offset_of_max, continued, changes)
+            run.size += len(data)
+        except Exception as error:
+            failure = _storage_error(log, error)
+            run.aside |= {sender: failure for sender, written in offsets.items() if written >= first}
+    return rest
 
 
-def _make_writable(log: PartitionLog, appends: Sequence[Append]) -> bool:
-    """False, having failed the appends, if the log is offline or its topic id cannot be written."""
-    try:
-        if log.offline:
-            raise log.offline_error()
-        log.maybe_flush_metadata_file()
-    except Exception as error:
-        _fail(appends, error)
-        return False
-    return True
+def _finish(log: PartitionLog, run: Run, sender: Any, batch: Batch, offset: int, leader_epoch: int) -> tuple[Any, int]:
+    """The final bytes and timestamp of a batch that is not stored as sent. Raises the error of a refused one."""
+    if isinstance(batch[DETAIL], Exception):
+        _make_writable(log)
+        raise batch[DETAIL]
+    checked = CheckedBatch._make(batch)
+    info = run.aside[sender] = _details(checked, offset, log.log_start_offset, leader_epoch)
+    if not checked.traits & _STAMPED:
+        return checked.data, checked.max_timestamp
+    stamped = checked.stamped(log.env.clock.wall_ms())
+    info.max_timestamp = stamped.max_timestamp
+    if checked.traits & NEEDS_APPEND_TIME:
+        info.log_append_time = stamped.max_timestamp
+    return stamped.buffer, stamped.max_timestamp
 
 
-def _begin_write(
-    log: PartitionLog, leader_epoch: int, size: int, timestamp: int, last_offset: int, now_ms: int
-) -> tuple[LogSegment, int]:
-    """Prepare the log for the first batch of a write. Returns its segment, and the size up to which others may join."""
+def _starting_with(sender: Any, batches: dict[Any, Batch]) -> dict[Any, Batch]:
+    return dict(dropwhile(lambda each: each[0] is not sender, batches.items()))
+
+
+def _make_writable(log: PartitionLog) -> None:
+    if log.offline:
+        raise log.offline_error()
+    log.maybe_flush_metadata_file()
+
+
+def _do_what_is_due(
+    log: PartitionLog, leader_epoch: int, size: int, timestamp: int, last_offset: int
+) -> tuple[int, int, int]:
+    """Prepare the log for the first batch of a write, and open the window again.
+
+    Returns the bytes, the timestamp and the offset up to which the write can grow.
+    """
+    _make_writable(log)
     local = log.local
-    config, active = local.config, local.segments.active
+    config, segment = local.config, local.segments.active
     if leader_epoch >= 0:
-        log.leader_epoch_cache.assign(leader_epoch, local.end[0])
-    if active.should_roll(timestamp, last_offset, size, now_ms):
+        log.leader_epoch_cache.assign(leader_epoch, local.end.message_offset)
+    if segment.should_roll(timestamp, last_offset, size, log.env.clock.wall_ms()):
         if size > config.segment_bytes:
             raise RecordBatchTooLargeError(
                 f"{log.topic_partition}: the batches ({size} bytes) exceed segment.bytes ({config.segment_bytes})"
             )
-        active = log.roll(local.end[0])
-    used = active.records.size
-    if not used or not config.shares_writes:  # the age of a segment counts from the timestamp of its first write
-        return active, 0
-    room = config.segment_bytes - used
-    return active, room if room < _MAX_JOINED_BYTES else _MAX_JOINED_BYTES
+        segment = log.roll(local.end.message_offset)
+    segment._open_window(leader_epoch)
+    _, max_size, latest, last_indexable = segment._window
+    return min(max_size - segment.size, _MAX_JOINED_BYTES), latest, last_indexable
 
 
 def _check_producer(
-    log: PartitionLog, append: Append, data: Any, origin: AppendOrigin, changes: _ProducerChanges
+    log: PartitionLog, run: Run, sender: Any, data: Any, offset: int, changes: _ProducerChanges
 ) -> BatchMetadata | None:
     """Check the epoch, sequence and transaction of a batch that does not simply continue its producer's sequence.
 
     Returns the earlier batch that it repeats, if it does.
     """
     batch, producers = RecordBatch(data), log.producers
-    batch.base_offset = append.first_offset
+    batch.base_offset = offset
     producer_id = batch.producer_id
-    if origin is AppendOrigin.CLIENT:
+    if run.origin is AppendOrigin.CLIENT:
         entry = producers.last_entry(producer_id)
         if entry is not None:
             duplicate = entry.find_duplicate(batch)
@@ -294,71 +354,64 @@ def _check_producer(
                 return duplicate
         # A late write is rejected below, for its epoch.
         is_late = entry is not None and entry.has_ended(batch.producer_epoch)
-        if batch.is_transactional and not is_late and not producers.is_verified(batch, append.guard):
+        if batch.is_transactional and not is_late and not producers.is_verified(batch, run.guards.get(sender)):
             raise InvalidTxnStateError(
                 f"{log.topic_partition}: the transaction of producer {producer_id} with epoch "
                 f"{batch.producer_epoch} is not verified"
             )
-    update = producers.prepare_update(producer_id, origin)
-    txn = update.append(batch, append.transaction_version)
+    update = producers.prepare_update(producer_id, run.origin)
+    txn = update.append(batch, run.transaction_versions.get(sender, 0))
     changes.updates[producer_id] = update
     if txn is not None:
         changes.completed.append(txn)
     return None
 
 
+def _in_place(data: Any, parts: list[Any]) -> Any:
+    """A lone batch, which may be large, with its offset and leader epoch: in its own buffer if that is writable."""
+    if memoryview(data).readonly:
+        return b"".join(parts)
+    data[:MAGIC_OFFSET] = parts[0]
+    return data
+
+
 def _write(
     log: PartitionLog,
-    taken: list[tuple[Append, Any]],
-    leader_epoch: int,
+    data: Any,
+    first_offset: int,
+    end_offset: int,
     max_timestamp: int,
     offset_of_max: int,
     continued: dict[int, Any],
     changes: _ProducerChanges | None,
-) -> bool:
-    """Write the batches with their offsets, then update the producers. False, having failed them, if that fails."""
-    first, data = taken[0]
+) -> None:
+    """Write numbered batches, then update their producers."""
     try:
-        if len(taken) == 1 and type(data) is not bytes and not memoryview(data).readonly:
-            append = first
-            _ASSIGNED.pack_into(data, 0, first.first_offset, len(data) - LOG_OVERHEAD, leader_epoch)
-        else:
-            parts: list[Any] = []
-            for append, data in taken:
-                parts += _assigned(append.first_offset, len(data) - LOG_OVERHEAD, leader_epoch), data[MAGIC_OFFSET:]
-            data = b"".join(parts)
-        try:
-            log.local.append(first.first_offset, append.last_offset, max_timestamp, offset_of_max, data)
-        except OSError as error:
-            raise log.access_error(f"appending to {log.topic_partition}", error) from error
-        if continued:
-            for entry, last_offset, delta, timestamp in filter(None, continued.values()):
-                entry.add_next(last_offset, delta, timestamp)
-        if changes is None:
-            log.after_append(append.last_offset, None, ())
-        else:
-            log.after_append(append.last_offset, changes.updates, changes.completed)
-    except Exception as error:
-        _fail([append for append, _ in taken], _storage_error(log, error))
-        return False
-    return True
+        log.local.append(first_offset, end_offset - 1, max_timestamp, offset_of_max, data)
+    except OSError as error:
+        raise log.access_error(f"appending to {log.topic_partition}", error) from error
+    if continued:
+        for entry, last_offset, delta, timestamp in filter(None, continued.values()):
+            entry.add_next(last_offset, delta, timestamp)
+    if changes is None:
+        log.producers.map_end_offset = end_offset
+    else:
+        log.after_append(end_offset - 1, changes.updates, changes.completed)
 
 
-def _details(log: PartitionLog, append: Append, timestamp: int, leader_epoch: int) -> LogAppendInfo:
-    append.outcome = None
-    info = append.info(log.log_start_offset, leader_epoch)
-    info.max_timestamp = timestamp
-    if append.checked is not None and append.checked.stamp == LOG_APPEND_TIME:
-        info.log_append_time = timestamp
-    return info
+def _details(batch: CheckedBatch, offset: int, log_start_offset: int, leader_epoch: int) -> LogAppendInfo:
+    last_offset = offset + batch.last_offset_delta
+    return LogAppendInfo(
+        offset, last_offset, batch.max_timestamp, last_offset, -1, log_start_offset, leader_epoch, len(batch.data),
+        False, batch.conversion,
+    )  # fmt: skip
 
 
-def _answer_duplicate(append: Append, info: LogAppendInfo, earlier: BatchMetadata) -> None:
-    append.first_offset = info.first_offset = earlier.first_offset
-    append.last_offset = info.last_offset = earlier.last_offset
-    info.log_append_time = earlier.timestamp
-    info.duplicate = True
-    append.outcome = info
+def _answer_duplicate(run: Run, sender: Any, offset: int, leader_epoch: int, earlier: BatchMetadata) -> None:
+    run.offsets[sender] = offset
+    info = run.aside[sender] = run.info(sender, leader_epoch)
+    run.offsets[sender] = info.first_offset = earlier.first_offset
+    info.last_offset, info.log_append_time, info.duplicate = earlier.last_offset, earlier.timestamp, True
 
 
 def _storage_error(log: PartitionLog, error: Exception) -> Exception:
@@ -368,8 +421,3 @@ def _storage_error(log: PartitionLog, error: Exception) -> Exception:
     failure = log.storage_error(f"appending to {log.topic_partition}", error)
     failure.__cause__ = error
     return failure
-
-
-def _fail(appends: Sequence[Append], error: Exception) -> None:
-    for append in appends:
-        append.outcome = error

@@ -8,12 +8,7 @@ from odradek.log.partition._leader_appends import MAX_BATCHES_PER_WRITE as MAX_B
 from odradek.log.partition._leader_appends import Append as Append
 from odradek.log.partition._leader_appends import LogAppendInfo as LogAppendInfo
 from odradek.log.partition._leader_appends import MarkerAppend as MarkerAppend
-from odradek.log.partition._leader_appends import (
-    check_appends,
-    flush_appends,
-    is_flush_due,
-    write_appends,
-)
+from odradek.log.partition._leader_appends import Run, flush_run, is_flush_due, write_run
 from odradek.log.partition.follower_appends import append_as_follower as append_as_follower
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard
@@ -45,6 +40,8 @@ def append_group(log: PartitionLog, appends: Sequence[Append], leader_epoch: int
 
     Returns the bytes of all batches if each was stored as sent, otherwise -1.
     """
-    check_appends(log, appends, origin)
-    size = write_appends(log, appends, leader_epoch, origin)
-    return -1 if is_flush_due(log) and not flush_appends(log, appends) else size
+    run = Run.of(appends, origin, log)
+    write_run(log, run, run.batches, leader_epoch)
+    if is_flush_due(log):
+        flush_run(log, run)
+    return run.settle()

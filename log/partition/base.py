@@ -120,6 +120,12 @@ class LogBase:
             self.local.config = config
             for segment in self.local.segments:
                 segment.config = config
+            self._note_change()
+
+    def _note_change(self) -> None:
+        """Under the lock: the decisions that appends rest on have to be made again."""
+        self.active_segment._close_window()
+        self.env._revision = object()
 
     @property
     def segments(self) -> list[LogSegment]:

@@ -32,7 +32,8 @@ class LogDurability(LogBase):
         """Note that `epoch` starts at `offset`; the file has it soon, and before anything else is flushed."""
         self.leader_epoch_cache.assign(epoch, offset, has_batch=False)
 
-    def _flush_leader_epochs_later(self) -> None:
+    def _on_leader_epochs_changed(self) -> None:
+        self.active_segment._close_window()
         if self.leader_epoch_cache.is_urgent:
             self.env.writes.soon("leader-epoch-cache-flush", self.store_leader_epochs)
         else:
@@ -80,6 +81,7 @@ class LogDurability(LogBase):
                 return
             self.topic_id = topic_id
             self.metadata_dirty = True
+            self._note_change()
         self.env.writes.soon("flush-metadata-file", self.maybe_flush_metadata_file)
 
     def maybe_flush_metadata_file(self) -> None:

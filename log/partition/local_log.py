@@ -65,6 +65,8 @@ class LogEnvironment:
         self.on_io_error = on_io_error
         self._failed_dirs: frozenset[str] = frozenset()
         """Lock-free: replaced as a whole."""
+        self._revision = object()
+        """Lock-free: replaced after the settings or the topic id of a log have changed."""
         self._records_starts = False
         """True for a broker, whose logs get their start from a checkpoint without a checksum. Anybody else who opens a
         log vouches for the start that they pass."""
@@ -183,7 +185,7 @@ class LocalLog:
         """Write to the active segment and move the log end offset behind `last_offset`. Raises `OSError`."""
         active = self.segments.active
         active.append(first_offset, last_offset, max_timestamp, offset_of_max_timestamp, records)
-        self.end = LogOffsetMetadata(last_offset + 1, active.base_offset, active.records.size)
+        self.end = tuple.__new__(LogOffsetMetadata, (last_offset + 1, active.base_offset, active.records.size))
 
     def roll(self, expected_next_offset: int = 0) -> LogSegment:
         """Seal the active segment and start a new one at max(`expected_next_offset`, log end offset).

@@ -79,21 +79,17 @@ class LogOffsets(LogBase):
             return old
 
     def _set_high_watermark(self, mark: LogOffsetMetadata) -> None:
-        if mark.message_offset < self._high_watermark.message_offset:
+        offset = mark.message_offset
+        if offset < self._high_watermark.message_offset:
             logger.warning(
-                "%s: high watermark decreased from %d to %d",
-                self.topic_partition,
-                self._high_watermark.message_offset,
-                mark.message_offset,
+                "%s: high watermark decreased from %d to %d", self.topic_partition, self.high_watermark, offset
             )
         self._high_watermark = mark
         if self._first_unstable is not None or self.producers.has_unstable:
-            self.producers.on_high_watermark_updated(mark.message_offset)
+            self.producers.on_high_watermark_updated(offset)
             self.update_first_unstable_offset()
         # That the last stable offset is not above it is how that is made.
-        assert self.log_start_offset <= mark.message_offset <= self.local.end.message_offset, (
-            f"inconsistent log offsets: {self!r}"
-        )
+        assert self.log_start_offset <= offset <= self.local.end.message_offset, f"inconsistent log offsets: {self!r}"
 
     @property
     def last_stable_offset(self) -> int:

@@ -60,7 +60,7 @@ class PartitionLog(LogOffsets, LogDurability):
         topic_id: bytes | None,
     ) -> None:
         super().__init__(local, log_start_offset, epochs, epoch_checkpoint, producers, topic_id)
-        epochs.defer = self._flush_leader_epochs_later
+        epochs.defer = self._on_leader_epochs_changed
         self.update_first_unstable_offset()
 
     def update_config(self, config: LogConfig) -> None:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum
-from typing import NamedTuple
+from typing import Any, Final, NamedTuple
 
 from odradek.log.config import LogConfig
-from odradek.log.records.batch import LOG_APPEND_TIME, NO_TIMESTAMP, Buffer, RecordBatch
+from odradek.log.errors import LogError
+from odradek.log.records._traits import NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REFUSED
+from odradek.log.records.batch import CREATE_TIME, LOG_APPEND_TIME, NO_TIMESTAMP, Buffer, RecordBatch
 
 
 class AppendOrigin(Enum):
@@ -94,34 +96,64 @@ class UpConverted:
         return ValidatedRecords(batch.view, batch, self.source_codec, append_ms, True, self.conversion)
 
 
+class Rebuilt(NamedTuple):
+    """What was sent in place of a batch, and the work of building that."""
+
+    source_codec: int
+    sent_bytes: int
+    conversion: Conversion
+
+
 class CheckedBatch(NamedTuple):
-    """One valid batch of format 2 that lacks only its offsets and leader epoch, with the fields that the log needs."""
+    """Names the fields of a `Batch`: one of format 2 that lacks only its offsets and leader epoch."""
 
     data: Buffer
-    attributes: int
+    traits: int
     last_offset_delta: int
     max_timestamp: int
     """The largest timestamp of its records."""
     producer_id: int
     producer_epoch: int
     base_sequence: int
-    stamp: int | None
-    """The timestamp type that `stamped` has to write into the header; None if the header is right."""
     memory_bytes: int
     """Taken for decompressed and for rebuilt records."""
-    rebuilt: tuple[int, Conversion] | None
-    """The codec as sent and the work done, if `data` is not the batch that was sent."""
+    min_timestamp: int
+    detail: Rebuilt | Exception | None
+    """With the traits REBUILT and REFUSED."""
+
+    @property
+    def sent_bytes(self) -> int:
+        return self.detail.sent_bytes if isinstance(self.detail, Rebuilt) else len(self.data)
 
     @property
     def conversion(self) -> Conversion | None:
-        if self.rebuilt is not None:
-            return self.rebuilt[1]
+        if isinstance(self.detail, Rebuilt):
+            return self.detail.conversion
         return Conversion(0, 0, self.memory_bytes) if self.memory_bytes else None
 
     def stamped(self, now_ms: int) -> RecordBatch:
         """The batch with its final timestamp, in a writable buffer: `data` itself or a copy."""
         data = self.data
         batch = RecordBatch(bytearray(data) if memoryview(data).readonly else data)
-        if self.stamp is not None:
-            batch.set_max_timestamp(self.stamp, now_ms if self.stamp == LOG_APPEND_TIME else self.max_timestamp)
+        if self.traits & NEEDS_APPEND_TIME:
+            batch.set_max_timestamp(LOG_APPEND_TIME, now_ms)
+        elif self.traits & NEEDS_CREATE_TIME:
+            batch.set_max_timestamp(CREATE_TIME, self.max_timestamp)
         return batch
+
+
+Batch = tuple[Any, int, int, int, int, int, int, int, int, Any]
+"""What a scan returns and the log writes. It is a plain tuple, which is made and unpacked several times faster."""
+DATA: Final = 0
+TRAITS: Final = 1
+DELTA: Final = 2
+MEMORY: Final = 7
+DETAIL: Final = 9
+
+
+def refused(records: Buffer | UpConverted, error: Exception) -> Batch:
+    """Records that have failed a check. They still go to their partition, whose own errors come first.
+
+    A refusal loses its traceback, whose frames would keep the expanded records.
+    """
+    return records, REFUSED, 0, 0, 0, 0, 0, 0, 0, error.with_traceback(None) if isinstance(error, LogError) else error

@@ -5,117 +5,110 @@ They stand in the order in which Kafka makes them, because the first that fails 
 
 from __future__ import annotations
 
-from typing import Any, Final
+from functools import lru_cache
+from typing import Any, Final, NoReturn
 
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import InvalidRecordError, InvalidTimestampError, LogError, RecordFault, RecordTooLargeError
-from odradek.log.records._append_types import AppendOrigin, CheckedBatch, UpConverted
+from odradek.log.records import _traits
+from odradek.log.records._append_types import DATA, TRAITS, AppendOrigin, Batch, Rebuilt, UpConverted
 from odradek.log.records._budget import Budget
-from odradek.log.records._rebuilding import as_checked, rebuild, target_codec, up_convert
+from odradek.log.records._rebuilding import as_checked, rebuild, up_convert
 from odradek.log.records._record_checks import check_record, raise_record_errors, timestamps_pass
-from odradek.log.records._summary import IS_NATIVE, summarize
-from odradek.log.records.batch import (
-    ATTRIBUTES_OFFSET,
-    CODEC_MASK,
-    CONTROL_MASK,
-    CREATE_TIME,
-    HEADER,
-    HEADER_SIZE,
-    LOG_APPEND_TIME,
-    LOG_OVERHEAD,
-    MAGIC_OFFSET,
-    TIMESTAMP_TYPE_MASK,
-    Buffer,
-    RecordBatch,
-)
-from odradek.log.records.checksum import crc32c
-from odradek.log.records.compression import Codec, codec_for
+from odradek.log.records._summary import scan
+from odradek.log.records.batch import CREATE_TIME, HEADER_SIZE, LOG_APPEND_TIME, Buffer, RecordBatch
+from odradek.log.records.compression import codec_for, codec_named
 from odradek.log.records.old_formats import iter_entries
 from odradek.log.records.record import iter_records
 
-_PYTHON_WALK_COST: Final = 200
-"""Walking one record without the C extension, in the units of a budget."""
-
 _CLIENT: Final = AppendOrigin.CLIENT
-_LAST_CODEC: Final = int(max(Codec))
-_HEADER: Final = HEADER.unpack_from
-_new: Final = tuple.__new__  # a third of the time of a named tuple's constructor
+
+_UNREADABLE: Final = _traits.MISFRAMED | _traits.OVERSIZED | _traits.WRONG_CHECKSUM | _traits.UNKNOWN_CODEC
+HEADER_FAULTS: Final = _UNREADABLE | _traits.NUMBERED | _traits.MISCOUNTED | _traits.CONTROL
+"""With one of these, the records of a client's batch are not read."""
+_TIME_FAULTS: Final = _traits.SENT_WITH_APPEND_TIME | _traits.WRONG_MAX_TIMESTAMP
 
 
-def check_batch(records: Any, origin: AppendOrigin, config: LogConfig, budget: Budget) -> CheckedBatch:
+def concerns_of(config: LogConfig) -> int:
+    """The traits to which a topic's rules apply: `apply_rules` returns a client's batch without any of them as it is."""
+    if not config.any_timestamp or config.message_timestamp_type == "LogAppendTime":
+        return _traits.EVERYTHING
+    concerns = HEADER_FAULTS | _TIME_FAULTS | _traits.ODD_TIMESTAMP | _traits.UNORDERED
+    return concerns | _other_codecs(config.compression_type) | (_traits.NULL_KEY if config.compact else 0)
+
+
+def check_batch(records: Any, origin: AppendOrigin, config: LogConfig, budget: Budget) -> Batch:
     """Check a buffer or an `UpConverted`. What follows the last complete batch is dropped.
 
     Raises TooCostlyError, CorruptRecordError, InvalidRecordError, InvalidTimestampError, RecordTooLargeError,
     UnknownCompressionError and DecompressionError.
     """
-    size = len(records)
-    if size < HEADER_SIZE or type(records) is UpConverted or records[MAGIC_OFFSET] != 2:
+    if type(records) is UpConverted:
+        if records.config is config:
+            return as_checked(records.batch, Rebuilt(records.source_codec, len(records), records.conversion))
+        records = records.sent  # the topic's settings have changed meanwhile
+    if origin is _CLIENT:
+        return apply_rules(scan(records, config.max_message_bytes, HEADER_FAULTS, budget), origin, config, budget)
+    # A coordinator has built it in this process, so its records are read only to be rebuilt.
+    batch = scan(records, config.max_message_bytes, _traits.EVERYTHING, budget)
+    traits = batch[TRAITS]
+    if traits & _UNREADABLE or not (config.compression_type == "producer" or _keeps_codec(traits, config)):
+        return apply_rules(scan(records, config.max_message_bytes, _UNREADABLE, budget), origin, config, budget)
+    return _with_stamp(batch, config)
+
+
+def apply_rules(batch: Batch, origin: AppendOrigin, config: LogConfig, budget: Budget) -> Batch:
+    """`check_batch` for the result of a scan."""
+    records, traits, _, largest, _, _, _, memory, smallest, _ = batch
+    if traits & _traits.MISFRAMED:
         return _check_entries(records, origin, config, budget)
-    base, length, _, _, crc, attributes, delta, earliest, latest, producer, epoch, sequence, count = _HEADER(records)
-    if length + LOG_OVERHEAD != size:
-        return _check_entries(records, origin, config, budget)
-    is_client, codec = origin is _CLIENT, attributes & CODEC_MASK
-    if base or size > config.max_message_bytes:
-        _check_start_and_size(base if is_client else 0, size, config)
-    if crc32c(records[ATTRIBUTES_OFFSET:]) != crc or codec > _LAST_CODEC:
-        _check_crc_and_codec(RecordBatch(records))
-    if is_client:
-        if not 0 <= delta == count - 1 or attributes & CONTROL_MASK or sequence < 0 <= producer:
-            raise _header_fault(RecordBatch(records))
-    elif _keeps_codec(attributes, config):  # a coordinator has built it in this process
-        stamp = _stamp(attributes, True, config)
-        return _new(CheckedBatch, (records, attributes, delta, latest, producer, epoch, sequence, stamp, 0, None))
-    if not IS_NATIVE:
-        budget.spend(count * _PYTHON_WALK_COST)
-    if codec:
-        plain, start = budget.expand(codec, records[HEADER_SIZE:]), 0
-        size = len(plain)
-        memory = HEADER_SIZE + size
-    else:
-        plain, start, memory = records, HEADER_SIZE, 0
-    largest, smallest, in_sequence, null_keys = summarize(plain, count, start, size)
-    if attributes & TIMESTAMP_TYPE_MASK:
-        largest = smallest = latest
-    else:
-        largest += earliest
-        smallest += earliest
+    if traits & (HEADER_FAULTS if origin is _CLIENT else _UNREADABLE):
+        _refuse_header(RecordBatch(records), origin, config)
     if largest > MAX_INT64 and config.message_timestamp_type != "LogAppendTime":
         raise InvalidTimestampError(f"the timestamp {largest} does not fit in 64 bits")
-    has_rules = not config.stores_as_sent  # about keys, timestamps or the codec
-    if has_rules or smallest < 0:
-        sent_type = LOG_APPEND_TIME if attributes & TIMESTAMP_TYPE_MASK else CREATE_TIME
-        if (null_keys and config.compact) or not timestamps_pass(sent_type, largest, smallest, config, budget.now_ms):
-            _check_each_record(RecordBatch(records), size, config, budget)
-    if (codec and not in_sequence) or (has_rules and not _keeps_codec(attributes, config)):
-        return rebuild(RecordBatch(records), bytes(plain[start:]), largest, in_sequence, config, budget)
-    stamp = None
-    if has_rules or largest != latest or attributes & TIMESTAMP_TYPE_MASK:
-        stamp = _stamp(attributes, largest == latest, config)
-    return _new(CheckedBatch, (records, attributes, delta, largest, producer, epoch, sequence, stamp, memory, None))
+    size = (memory or len(records)) - HEADER_SIZE
+    sent_type = LOG_APPEND_TIME if traits & _traits.SENT_WITH_APPEND_TIME else CREATE_TIME
+    lacks_key = traits & _traits.NULL_KEY and config.compact
+    if lacks_key or not timestamps_pass(sent_type, largest, smallest, config, budget.now_ms):
+        _check_each_record(RecordBatch(records), size, config, budget)
+    in_sequence, is_compressed = not traits & _traits.UNORDERED, not traits & _traits.FIRST_CODEC
+    if (is_compressed and not in_sequence) or not _keeps_codec(traits, config):
+        return rebuild(RecordBatch(records), size, largest, in_sequence, config, budget)
+    return _with_stamp(batch, config)
 
 
-def _keeps_codec(attributes: int, config: LogConfig) -> bool:
-    if config.compression_type == "producer":
-        return True
-    codec = attributes & CODEC_MASK
-    return target_codec(codec, config) == codec or bool(attributes & CONTROL_MASK and not codec)
+@lru_cache
+def _other_codecs(compression_type: str) -> int:
+    """The traits of the codecs that a topic does not store."""
+    if compression_type == "producer":
+        return 0
+    return _traits.ANY_CODEC & ~(_traits.FIRST_CODEC << codec_named(compression_type))
 
 
-def _stamp(attributes: int, has_max_timestamp: bool, config: LogConfig) -> int | None:
-    """See `CheckedBatch.stamp`."""
+def _keeps_codec(traits: int, config: LogConfig) -> bool:
+    is_marker = traits & _traits.CONTROL and traits & _traits.FIRST_CODEC
+    return bool(is_marker) or not traits & _other_codecs(config.compression_type)
+
+
+def _with_stamp(batch: Batch, config: LogConfig) -> Batch:
+    """The batch with the trait that says how the timestamp in its header must change, if it must."""
     if config.message_timestamp_type == "LogAppendTime":
-        return LOG_APPEND_TIME
-    return None if has_max_timestamp and not attributes & TIMESTAMP_TYPE_MASK else CREATE_TIME
+        stamp = _traits.NEEDS_APPEND_TIME
+    elif batch[TRAITS] & _TIME_FAULTS:
+        stamp = _traits.NEEDS_CREATE_TIME
+    else:
+        return batch
+    return (batch[DATA], batch[TRAITS] | stamp, *batch[2:])
 
 
-def _check_entries(
-    records: Buffer | UpConverted, origin: AppendOrigin, config: LogConfig, budget: Budget
-) -> CheckedBatch:
+def _refuse_header(batch: RecordBatch, origin: AppendOrigin, config: LogConfig) -> NoReturn:
+    _check_start_and_size(batch.base_offset if origin is _CLIENT else 0, batch.size_in_bytes, config)
+    _check_crc_and_codec(batch)
+    raise _header_fault(batch)
+
+
+def _check_entries(records: Buffer, origin: AppendOrigin, config: LogConfig, budget: Budget) -> Batch:
     """`check_batch` for anything but exactly one batch of format 2."""
-    if isinstance(records, UpConverted):
-        if records.config is config:
-            return as_checked(records.batch, records.source_codec, records.conversion)
-        return check_batch(records.sent, origin, config, budget)  # the topic's settings have changed meanwhile
     budget.spend_on_loop(len(records))
     entries: list[Any] = []
     for entry in iter_entries(records, strict_magic=True):

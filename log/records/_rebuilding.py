@@ -7,9 +7,10 @@ from typing import Final
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import InvalidRecordError, InvalidTimestampError, RecordError, RecordTooLargeError
-from odradek.log.records._append_types import CheckedBatch, Conversion
+from odradek.log.records._append_types import Batch, Conversion, Rebuilt
 from odradek.log.records._budget import Budget
 from odradek.log.records._record_checks import check_record, raise_record_errors
+from odradek.log.records._traits import CONTROL, NEEDS_APPEND_TIME, REBUILT, TRANSACTIONAL
 from odradek.log.records.batch import CREATE_TIME, HEADER_SIZE, LOG_APPEND_TIME, RecordBatch
 from odradek.log.records.compression import Codec, codec_for, codec_named
 from odradek.log.records.old_formats import LegacyBatch
@@ -26,40 +27,42 @@ def target_codec(source: int, config: LogConfig) -> Codec:
     return codec_for(source) if config.compression_type == "producer" else codec_named(config.compression_type)
 
 
-def as_checked(data: bytearray, source: int, conversion: Conversion) -> CheckedBatch:
+def as_checked(data: bytearray, rebuilt: Rebuilt) -> Batch:
     """A batch that was built for a topic. One of type LogAppendTime gets its time again when it is appended."""
     batch = RecordBatch(data)
-    return CheckedBatch(
-        data, batch.attributes, batch.last_offset_delta, batch.max_timestamp, batch.producer_id, batch.producer_epoch,
-        batch.base_sequence, LOG_APPEND_TIME if batch.timestamp_type == LOG_APPEND_TIME else None,
-        conversion.memory_bytes, (source, conversion),
+    traits = batch.attributes & (TRANSACTIONAL | CONTROL) | REBUILT
+    if batch.timestamp_type == LOG_APPEND_TIME:
+        traits |= NEEDS_APPEND_TIME
+    return (
+        data, traits, batch.last_offset_delta, batch.max_timestamp, batch.producer_id, batch.producer_epoch,
+        batch.base_sequence, rebuilt.conversion.memory_bytes, batch.max_timestamp, rebuilt,
     )  # fmt: skip
 
 
 def rebuild(
-    sent: RecordBatch, plain: bytes, max_timestamp: int, in_sequence: bool, config: LogConfig, budget: Budget
-) -> CheckedBatch:
-    """`plain` are the checked records of `sent`; `in_sequence` says whether their offset deltas count up from 0."""
+    sent: RecordBatch, size: int, max_timestamp: int, in_sequence: bool, config: LogConfig, budget: Budget
+) -> Batch:
+    """The checked records of `sent` expand to `size` bytes. `in_sequence`: their offset deltas count up from 0."""
     began_ns = budget.now_ns()
-    builder = _builder(sent.codec, len(plain), config, budget)
+    builder = _builder(sent.codec, size, config, budget)
     builder.producer_id = sent.producer_id
     builder.producer_epoch = sent.producer_epoch
     builder.base_sequence = sent.base_sequence
     builder.transactional = sent.is_transactional
     builder.control = sent.is_control
     keeps_times = sent.timestamp_type == CREATE_TIME and config.message_timestamp_type != "LogAppendTime"
-    if keeps_times and in_sequence and _begins_with_base_timestamp(plain):
+    if keeps_times and in_sequence and _begins_with_base_timestamp(plain := _records_of(sent, budget)):
         # The new batch would hold the same record bytes, so no record is built.
         builder.append_encoded(plain, sent.record_count, sent.base_timestamp, max_timestamp)
     else:
-        budget.spend_on_loop(len(plain))
+        budget.spend_on_loop(size)
         _add(iter_records(sent, budget.decompression_limit), builder)
     data = _built(builder, config)
-    memory = HEADER_SIZE + len(plain) + builder.uncompressed_size
-    return as_checked(data, sent.codec, Conversion(builder.count, budget.now_ns() - began_ns, memory))
+    conversion = Conversion(builder.count, budget.now_ns() - began_ns, HEADER_SIZE + size + builder.uncompressed_size)
+    return as_checked(data, Rebuilt(sent.codec, sent.size_in_bytes, conversion))
 
 
-def up_convert(entries: Sequence[LegacyBatch], config: LogConfig, budget: Budget) -> CheckedBatch:
+def up_convert(entries: Sequence[LegacyBatch], config: LogConfig, budget: Budget) -> Batch:
     """One batch with the messages of an old format. Raises as one error what is wrong with any of them."""
     began_ns, source = budget.now_ns(), entries[0].codec
     size = sum(budget.decompression_limit if entry.is_compressed else entry.size_in_bytes for entry in entries)
@@ -76,7 +79,13 @@ def up_convert(entries: Sequence[LegacyBatch], config: LogConfig, budget: Budget
     _add(found, builder)
     data = _built(builder, config)
     memory = builder.uncompressed_size * (1 if source == target_codec(source, config) == Codec.NONE else 2)
-    return as_checked(data, source, Conversion(builder.count, budget.now_ns() - began_ns, memory))
+    conversion = Conversion(builder.count, budget.now_ns() - began_ns, memory)
+    return as_checked(data, Rebuilt(source, sum(entry.size_in_bytes for entry in entries), conversion))
+
+
+def _records_of(sent: RecordBatch, budget: Budget) -> bytes:
+    payload = sent.view[HEADER_SIZE:]
+    return budget.expand(sent.codec, payload) if sent.codec else bytes(payload)
 
 
 def _begins_with_base_timestamp(plain: bytes) -> bool:

@@ -1,8 +1,15 @@
-"""Selects the record walk: the C module `_walk` if it was built, otherwise `_python_walk`.
+"""Selects who reads the bytes of produced batches: the C module `_walk` if it was built, otherwise Python.
 
 `summarize(data, count, start, end)` validates the `count` records that must fill `data[start:end]` exactly. It returns
 the fields of `log.records.record_walk.WalkResult` as a plain tuple, and raises InvalidRecordError for a malformed
-record or a range outside `data`. `data` is any contiguous buffer, and all arguments are positional.
+record or a range outside `data`. `data` is any contiguous buffer.
+
+`scan(records, max_size, stop, budget)` reads a batch: its header, its checksum and, through `budget.expand` if they are
+compressed, its records. It returns a `Batch` with the `_traits` that it has found. The records are not read if the
+batch is misframed or oversized, has an unknown codec, or has a trait of `stop`; the header's largest timestamp then
+stands for theirs. It raises what `summarize` and the budget raise. `records` is a buffer of bytes.
+
+All arguments are positional.
 """
 
 from __future__ import annotations
@@ -10,30 +17,38 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from odradek.log.records._append_types import Batch
+    from odradek.log.records._budget import Budget
 
 Summarize = Callable[[bytes | bytearray | memoryview, int, int, int], tuple[int, int, bool, bool]]
+Scan = Callable[[Any, int, int, "Budget"], "Batch"]
 
 _SWITCH = "ODRADEK_NO_EXTENSIONS"
 _MODULE = "odradek.log.records._walk"
 
 
-def _select() -> tuple[Summarize, str | None]:
-    """The walk, and a line for the broker's log if it is the one in Python."""
+def _select() -> tuple[Summarize, Scan, str | None]:
+    """The functions, and a line for the broker's log if they are those in Python."""
     if os.environ.get(_SWITCH, "") not in ("", "0"):
         cause = f"{_SWITCH} is set; unset it to use the C module"
     else:
         try:
-            return import_module(_MODULE).summarize, None
-        except ImportError as error:
+            module = import_module(_MODULE)
+            return module.summarize, module.scan, None
+        except (ImportError, AttributeError) as error:  # a checkout may have the module of an earlier commit
             state = "was not built" if isinstance(error, ModuleNotFoundError) else f"cannot be loaded ({error})"
             cause = (
                 f"the C module {state}; install a C compiler and Python's headers (Debian: gcc, libc6-dev and "
                 "python3-dev), then install Odradek again with pip's --force-reinstall and --no-cache-dir"
             )
-    from odradek.log.records._python_walk import summarize as in_python
+    from odradek.log.records import _python_scan, _python_walk
 
-    return in_python, f"produced records are validated in Python, which is slower, because {cause}"
+    notice = f"produced records are validated in Python, which is slower, because {cause}"
+    return _python_walk.summarize, _python_scan.scan, notice
 
 
-summarize, FALLBACK_NOTICE = _select()
+summarize, scan, FALLBACK_NOTICE = _select()
 IS_NATIVE = FALLBACK_NOTICE is None

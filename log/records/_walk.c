@@ -1,6 +1,6 @@
-/* Validates the records of a batch and returns their summary.
+/* Reads a produced batch and returns a summary of it. It keeps no state and decides nothing.
  *
- * This is the native form of `log.records._python_walk.summarize`; the two accept exactly the same bytes.
+ * This is the native form of `log.records._python_walk` and `_python_scan`, which give exactly the same results.
  *
  * Another thread may write to the buffer while the GIL is released. Each byte is therefore read once, through a
  * volatile pointer, and every length is compared with the remaining space before the cursor moves.
@@ -17,6 +17,29 @@
 
 #define VARINT_BYTES 5
 #define VARLONG_BYTES 10
+
+#define HEADER_SIZE 61
+#define LOG_OVERHEAD 12
+#define ATTRIBUTES_OFFSET 21
+#define CODEC_MASK 0x07
+
+/* As in `log.records._traits`. */
+enum {
+    SENT_WITH_APPEND_TIME = 0x08,
+    TRANSACTIONAL = 0x10,
+    CONTROL = 0x20,
+    FIRST_CODEC = 1 << 8,
+    UNKNOWN_CODEC = 0xE0 << 8,
+    MISFRAMED = 1 << 16,
+    OVERSIZED = 1 << 17,
+    WRONG_CHECKSUM = 1 << 18,
+    NUMBERED = 1 << 19,
+    MISCOUNTED = 1 << 20,
+    NULL_KEY = 1 << 21,
+    UNORDERED = 1 << 22,
+    ODD_TIMESTAMP = 1 << 23,
+    WRONG_MAX_TIMESTAMP = 1 << 24,
+};
 
 typedef struct {
     const volatile uint8_t *at;
@@ -40,7 +63,23 @@ typedef struct {
 } Place;
 
 typedef struct {
+    int64_t base_offset, length, magic, crc, attributes, last_offset_delta, base_timestamp, max_timestamp;
+    int64_t producer_id, producer_epoch, base_sequence, count;
+} Header;
+
+/* The result of a scan. The records' timestamps are `base_timestamp` plus a delta, which may not fit in 64 bits. */
+typedef struct {
+    long long traits;
+    Header header;
+    long long memory;
+    int64_t base_timestamp;
+    Summary summary;
+} Scan;
+
+typedef struct {
     PyObject *invalid_record_error;
+    PyObject *crc32c;
+    PyObject *expand; /* the name of the budget's method */
 } State;
 
 /* Reads groups of seven bits, low group first. Bits beyond the 64th are dropped. */
@@ -195,8 +234,9 @@ static PyObject *as_tuple(const Summary *summary)
     return result;
 }
 
-static PyObject *summarize_buffer(PyObject *error, const Py_buffer *data, long long count, long long start,
-                                  long long end)
+/* Like every function below that returns bool, it returns false with an exception set. */
+static bool summarize_buffer(PyObject *error, const Py_buffer *data, long long count, long long start, long long end,
+                             Summary *summary)
 {
     if (start < 0 || start > end || end > data->len)
         return PyErr_Format(error, "the records lie outside the %zd bytes of data", data->len);
@@ -204,13 +244,13 @@ static PyObject *summarize_buffer(PyObject *error, const Py_buffer *data, long l
         return PyErr_Format(error, "record count %lld is negative", count);
 
     const uint8_t *bytes = data->len ? data->buf : (const void *)""; /* an empty buffer may have no address */
-    Summary summary = {0, 0, true, false};
     Place place = {0, 0, 0};
+    *summary = (Summary){0, 0, true, false};
     PyThreadState *released = end - start > MAX_BYTES_WITH_GIL ? PyEval_SaveThread() : NULL;
-    Fault fault = walk((Cursor){bytes + start, bytes + end}, count, &summary, &place);
+    Fault fault = walk((Cursor){bytes + start, bytes + end}, count, summary, &place);
     if (released)
         PyEval_RestoreThread(released);
-    return fault == VALID ? as_tuple(&summary) : raise_fault(error, fault, &place);
+    return fault == VALID || raise_fault(error, fault, &place);
 }
 
 /* Converts an int. One beyond 64 bits becomes the nearest that fits, which no data satisfies either. */
@@ -235,37 +275,226 @@ static PyObject *summarize(PyObject *module, PyObject *const *args, Py_ssize_t n
     if (PyObject_GetBuffer(args[0], &data, PyBUF_SIMPLE) < 0)
         return NULL;
     State *state = PyModule_GetState(module);
-    PyObject *result = summarize_buffer(state->invalid_record_error, &data, count, start, end);
+    Summary summary;
+    bool is_valid = summarize_buffer(state->invalid_record_error, &data, count, start, end, &summary);
     PyBuffer_Release(&data);
-    return result;
+    return is_valid ? as_tuple(&summary) : NULL;
+}
+
+/* A signed big-endian number of `size` bytes. */
+static inline int64_t read_fixed(const volatile uint8_t *at, int size)
+{
+    uint64_t value = (uint64_t)(int64_t)(int8_t)*at;
+    while (--size)
+        value = value << 8 | *++at;
+    return (int64_t)value;
+}
+
+static Header read_header(const volatile uint8_t *at)
+{
+    return (Header){
+        .base_offset = read_fixed(at, 8),
+        .length = read_fixed(at + 8, 4),
+        .magic = read_fixed(at + 16, 1),
+        .crc = read_fixed(at + 17, 4) & UINT32_MAX,
+        .attributes = read_fixed(at + ATTRIBUTES_OFFSET, 2),
+        .last_offset_delta = read_fixed(at + 23, 4),
+        .base_timestamp = read_fixed(at + 27, 8),
+        .max_timestamp = read_fixed(at + 35, 8),
+        .producer_id = read_fixed(at + 43, 8),
+        .producer_epoch = read_fixed(at + 51, 2),
+        .base_sequence = read_fixed(at + 53, 4),
+        .count = read_fixed(at + 57, 4),
+    };
+}
+
+static bool compare_checksum(const State *state, const Py_buffer *data, Scan *scan)
+{
+    /* The view has no owner, but the library does not keep it. */
+    PyObject *view =
+        PyMemoryView_FromMemory((char *)data->buf + ATTRIBUTES_OFFSET, data->len - ATTRIBUTES_OFFSET, PyBUF_READ);
+    PyObject *checksum = view ? PyObject_CallFunctionObjArgs(state->crc32c, view, NULL) : NULL;
+    long long value;
+    bool is_done = checksum && as_number(checksum, &value);
+    Py_XDECREF(view);
+    Py_XDECREF(checksum);
+    if (is_done && value != scan->header.crc)
+        scan->traits |= WRONG_CHECKSUM;
+    return is_done;
+}
+
+static bool scan_header(const State *state, const Py_buffer *data, long long max_size, Scan *scan)
+{
+    Header header = data->len < HEADER_SIZE ? (Header){0} : read_header(data->buf);
+    if (header.magic != 2 || header.length + LOG_OVERHEAD != data->len) {
+        scan->traits = MISFRAMED | (header.magic == 2 ? header.attributes & TRANSACTIONAL : 0);
+        return true;
+    }
+    scan->header = header;
+    scan->base_timestamp = header.max_timestamp;
+    scan->traits = header.attributes & (SENT_WITH_APPEND_TIME | TRANSACTIONAL | CONTROL);
+    scan->traits |= FIRST_CODEC << (header.attributes & CODEC_MASK);
+    if (header.base_offset)
+        scan->traits |= NUMBERED;
+    if (header.last_offset_delta < 0 || header.last_offset_delta != header.count - 1
+        || (header.base_sequence < 0 && header.producer_id >= 0))
+        scan->traits |= MISCOUNTED;
+    if (data->len <= max_size)
+        return compare_checksum(state, data, scan);
+    scan->traits |= OVERSIZED;
+    return true;
+}
+
+static bool summarize_compressed(const State *state, PyObject *records, Py_ssize_t size, PyObject *budget, Scan *scan)
+{
+    PyObject *codec = PyLong_FromLongLong(scan->header.attributes & CODEC_MASK);
+    PyObject *payload = codec ? PySequence_GetSlice(records, HEADER_SIZE, size) : NULL;
+    PyObject *expanded = payload ? PyObject_CallMethodObjArgs(budget, state->expand, codec, payload, NULL) : NULL;
+    Py_buffer plain;
+    bool is_valid = expanded && PyObject_GetBuffer(expanded, &plain, PyBUF_SIMPLE) == 0;
+    if (is_valid) {
+        scan->memory = HEADER_SIZE + plain.len;
+        is_valid =
+            summarize_buffer(state->invalid_record_error, &plain, scan->header.count, 0, plain.len, &scan->summary);
+        PyBuffer_Release(&plain);
+    }
+    Py_XDECREF(codec);
+    Py_XDECREF(payload);
+    Py_XDECREF(expanded);
+    return is_valid;
+}
+
+static inline bool sum_fits(int64_t base, int64_t delta)
+{
+    return delta < 0 ? base >= INT64_MIN - delta : base <= INT64_MAX - delta;
+}
+
+static bool scan_records(const State *state, PyObject *records, const Py_buffer *data, PyObject *budget, Scan *scan)
+{
+    const Header *header = &scan->header;
+    Summary *summary = &scan->summary;
+    if (header->attributes & CODEC_MASK
+            ? !summarize_compressed(state, records, data->len, budget, scan)
+            : !summarize_buffer(state->invalid_record_error, data, header->count, HEADER_SIZE, data->len, summary))
+        return false;
+    if (header->attributes & SENT_WITH_APPEND_TIME)
+        summary->max_timestamp_delta = summary->min_timestamp_delta = 0;
+    else
+        scan->base_timestamp = header->base_timestamp;
+    int64_t base = scan->base_timestamp, most = summary->max_timestamp_delta, least = summary->min_timestamp_delta;
+    if (summary->null_keys)
+        scan->traits |= NULL_KEY;
+    if (!summary->offsets_in_sequence)
+        scan->traits |= UNORDERED;
+    if (!sum_fits(base, least) || !sum_fits(base, most) || base + least < 0)
+        scan->traits |= ODD_TIMESTAMP;
+    if (!sum_fits(base, most) || base + most != header->max_timestamp)
+        scan->traits |= WRONG_MAX_TIMESTAMP;
+    return true;
+}
+
+static PyObject *as_sum(int64_t base, int64_t delta)
+{
+    if (sum_fits(base, delta))
+        return PyLong_FromLongLong(base + delta);
+    PyObject *left = PyLong_FromLongLong(base);
+    PyObject *right = left ? PyLong_FromLongLong(delta) : NULL;
+    PyObject *sum = right ? PyNumber_Add(left, right) : NULL;
+    Py_XDECREF(left);
+    Py_XDECREF(right);
+    return sum;
+}
+
+/* The fields of `log.records._append_types.CheckedBatch`. */
+static PyObject *as_batch(PyObject *records, const Scan *scan)
+{
+    const Header *header = &scan->header;
+    const int64_t sums[][2] = {
+        {scan->traits, 0},
+        {header->last_offset_delta, 0},
+        {scan->base_timestamp, scan->summary.max_timestamp_delta},
+        {header->producer_id, 0},
+        {header->producer_epoch, 0},
+        {header->base_sequence, 0},
+        {scan->memory, 0},
+        {scan->base_timestamp, scan->summary.min_timestamp_delta},
+    };
+    const Py_ssize_t count = sizeof sums / sizeof *sums;
+    PyObject *batch = PyTuple_New(count + 2);
+    if (!batch)
+        return NULL;
+    PyTuple_SetItem(batch, 0, Py_NewRef(records));
+    PyTuple_SetItem(batch, count + 1, Py_NewRef(Py_None));
+    for (Py_ssize_t index = 0; index < count; index++) {
+        PyObject *number = as_sum(sums[index][0], sums[index][1]);
+        if (!number) {
+            Py_DECREF(batch);
+            return NULL;
+        }
+        PyTuple_SetItem(batch, index + 1, number);
+    }
+    return batch;
+}
+
+static PyObject *scan(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
+{
+    long long max_size, stop;
+    Py_buffer data;
+    if (nargs != 4)
+        return PyErr_Format(PyExc_TypeError, "scan() takes 4 positional arguments but %zd were given", nargs);
+    if (!as_number(args[1], &max_size) || !as_number(args[2], &stop))
+        return NULL;
+    if (PyObject_GetBuffer(args[0], &data, PyBUF_SIMPLE) < 0)
+        return NULL;
+    const State *state = PyModule_GetState(module);
+    Scan found = {0};
+    bool is_done = scan_header(state, &data, max_size, &found);
+    if (is_done && !(found.traits & (stop | MISFRAMED | OVERSIZED | UNKNOWN_CODEC)))
+        is_done = scan_records(state, args[0], &data, args[3], &found);
+    PyBuffer_Release(&data);
+    return is_done ? as_batch(args[0], &found) : NULL;
+}
+
+static PyObject *imported(const char *module_name, const char *name)
+{
+    PyObject *module = PyImport_ImportModule(module_name);
+    PyObject *found = module ? PyObject_GetAttrString(module, name) : NULL;
+    Py_XDECREF(module);
+    return found;
 }
 
 static int exec_module(PyObject *module)
 {
     State *state = PyModule_GetState(module);
-    PyObject *errors = PyImport_ImportModule("odradek.log.errors");
-    if (!errors)
-        return -1;
-    state->invalid_record_error = PyObject_GetAttrString(errors, "InvalidRecordError");
-    Py_DECREF(errors);
-    return state->invalid_record_error ? 0 : -1;
+    bool is_done = (state->invalid_record_error = imported("odradek.log.errors", "InvalidRecordError"))
+                   && (state->crc32c = imported("odradek.log.records.checksum", "crc32c"))
+                   && (state->expand = PyUnicode_InternFromString("expand"));
+    return is_done ? 0 : -1;
 }
 
 static int traverse_module(PyObject *module, visitproc visit, void *arg)
 {
-    Py_VISIT(((State *)PyModule_GetState(module))->invalid_record_error);
+    State *state = PyModule_GetState(module);
+    Py_VISIT(state->invalid_record_error);
+    Py_VISIT(state->crc32c);
     return 0;
 }
 
 static void free_module(void *module)
 {
-    Py_CLEAR(((State *)PyModule_GetState(module))->invalid_record_error);
+    State *state = PyModule_GetState(module);
+    Py_CLEAR(state->invalid_record_error);
+    Py_CLEAR(state->crc32c);
+    Py_CLEAR(state->expand);
 }
 
 static PyMethodDef methods[] = {
     {"summarize", (PyCFunction)(void (*)(void))summarize, METH_FASTCALL,
      "summarize($module, data, count, start, end, /)\n--\n\n"
      "Validate the records in data[start:end]; see odradek.log.records._summary."},
+    {"scan", (PyCFunction)(void (*)(void))scan, METH_FASTCALL,
+     "scan($module, records, max_size, stop, budget, /)\n--\n\n"
+     "Read one batch; see odradek.log.records._summary."},
     {NULL, NULL, 0, NULL},
 };
 
@@ -274,7 +503,7 @@ static PyModuleDef_Slot slots[] = {{Py_mod_exec, exec_module}, {0, NULL}};
 static PyModuleDef definition = {
     PyModuleDef_HEAD_INIT,
     .m_name = "odradek.log.records._walk",
-    .m_doc = "The record walk in C.",
+    .m_doc = "The scan of a batch in C.",
     .m_size = sizeof(State),
     .m_methods = methods,
     .m_slots = slots,

@@ -12,17 +12,18 @@ from typing import Any, Final
 
 from odradek.log.config import LogConfig
 from odradek.log.records._append_types import AppendOrigin as AppendOrigin
+from odradek.log.records._append_types import CheckedBatch, Rebuilt
 from odradek.log.records._append_types import Conversion as Conversion
 from odradek.log.records._append_types import UpConverted as UpConverted
 from odradek.log.records._append_types import ValidatedRecords as ValidatedRecords
 from odradek.log.records._batch_checks import check_batch
 from odradek.log.records._budget import UNLIMITED, Budget, untimed
 from odradek.log.records._record_checks import check_record as check_record
+from odradek.log.records._traits import NEEDS_APPEND_TIME
 from odradek.log.records.batch import (
     ATTRIBUTES_OFFSET,
     HEADER,
     HEADER_SIZE,
-    LOG_APPEND_TIME,
     LOG_OVERHEAD,
     NO_TIMESTAMP,
     Buffer,
@@ -59,12 +60,13 @@ def validate_for_leader(
     clock that tells how long conversions take.
     """
     budget = Budget(now_ms, now_ns, UNLIMITED, UNLIMITED, decompression_limit, decompression_limit)
-    checked = check_batch(records, origin, config, budget)
+    checked = CheckedBatch._make(check_batch(records, origin, config, budget))
     batch = checked.stamped(now_ms)
     batch.assign(next_offset, leader_epoch)
-    source = codec_for(batch.codec if checked.rebuilt is None else checked.rebuilt[0])
-    append_ms = now_ms if checked.stamp == LOG_APPEND_TIME else NO_TIMESTAMP
-    return ValidatedRecords(batch.view, batch, source, append_ms, checked.rebuilt is not None, checked.conversion)
+    rebuilt = checked.detail if isinstance(checked.detail, Rebuilt) else None
+    source = codec_for(batch.codec if rebuilt is None else rebuilt.source_codec)
+    append_ms = now_ms if checked.traits & NEEDS_APPEND_TIME else NO_TIMESTAMP
+    return ValidatedRecords(batch.view, batch, source, append_ms, rebuilt is not None, checked.conversion)
 
 
 @dataclass(slots=True)

@@ -6,10 +6,13 @@ import threading
 from bisect import bisect_left
 from collections.abc import Callable
 from operator import attrgetter
+from typing import Any, NamedTuple
 
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partitions import Partitions
+from odradek.log.partition._leader_appends import Run
 from odradek.log.partition.appends import Append
+from odradek.log.records._append_types import DELTA
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.purgatory import DelayedOperation
@@ -18,6 +21,26 @@ ReplicatedCallback = Callable[[list[Append], ErrorCode], None]
 """Called with each append exactly once, from any thread, for one or more at a time."""
 
 _LAST_OFFSET = attrgetter("last_offset")
+
+
+class _Waiter(NamedTuple):
+    """A written batch of a run. It waits in place of an `Append`."""
+
+    last_offset: int
+    sender: Any
+
+
+def _waiters_of(run: Run) -> list[Any]:
+    """The written batches with acks=all, in log order."""
+    offsets, aside, needs_all_replicas, new = run.offsets, run.aside, run.needs_all_replicas, tuple.__new__
+    waiters = [
+        new(_Waiter, (offsets[sender] + batch[DELTA], sender))
+        for sender, batch in run.batches.items()
+        if needs_all_replicas(sender) and not (aside and run.has_failed(sender))
+    ]
+    if aside:  # a repeated batch has the offsets of its first append
+        waiters.sort(key=_LAST_OFFSET)
+    return waiters
 
 
 class DelayedAppends(DelayedOperation):

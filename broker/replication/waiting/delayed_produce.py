@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Any
 
 from odradek.broker.replication.metrics import ReplicaMetrics
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.results import PartitionAppendResult
-from odradek.broker.replication.waiting.delayed_appends import DelayedAppends
+from odradek.broker.replication.waiting.delayed_appends import DelayedAppends, _Waiter
 from odradek.log.partition.appends import Append
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ErrorCode
@@ -37,10 +38,9 @@ class DelayedProduce(DelayedOperation):
         self._waits = []
         for tp, result in results.items():
             if result.error is ErrorCode.NONE:
-                append = Append(None, True, result)
-                append.last_offset = result.last_offset
+                waiters: list[Any] = [_Waiter(result.last_offset, result)]
                 result.error = ErrorCode.REQUEST_TIMED_OUT
-                self._waits.append(DelayedAppends(timeout_ms, tp, [append], partitions, metrics, _set_error))
+                self._waits.append(DelayedAppends(timeout_ms, tp, waiters, partitions, metrics, _set_error))
 
     def try_complete(self) -> bool:
         self._waits = [wait for wait in self._waits if not wait.release_replicated()]

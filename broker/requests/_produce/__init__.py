@@ -1,5 +1,5 @@
 """The steps of Produce, which the event loop runs for a turn's requests and the handler pool for a single one.
 
-`wire` parses a request, `admission` applies the rules that come before the log, `appending` writes the batches and
-waits for the replicas, and `responses` responds.
+`wire` parses a request, `routes` finds its partitions, `admission` applies the rules that come before the log,
+`appending` writes the batches and waits for the replicas, and `responses` responds.
 """

@@ -2,76 +2,61 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container
+from collections.abc import Mapping
 from struct import Struct
 from typing import Any, Final
 
 from odradek.broker.replication._append_refusals import refusal_of
-from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.results import PartitionAppendResult
+from odradek.broker.requests._produce.routes import Route, Routes
 from odradek.broker.requests._produce.wire import Parsed
 from odradek.broker.requests.context import BrokerContext
-from odradek.broker.requests.produce_topics import is_other_topic
 from odradek.broker.requests.registry import Call
 from odradek.broker.security.authorization import Operation, ResourceType
-from odradek.log.config import LogConfig
-from odradek.log.partition._leader_appends import Append, as_outcome
-from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records._batch_checks import check_batch
+from odradek.log.partition._leader_appends import Run
+from odradek.log.producers.producer_entry import VerificationGuard
+from odradek.log.records._append_types import DATA, DETAIL, MEMORY, TRAITS, Batch, CheckedBatch, refused
+from odradek.log.records._batch_checks import HEADER_FAULTS, apply_rules, check_batch
 from odradek.log.records._budget import Budget, TooCostlyError
-from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_OVERHEAD, TRANSACTIONAL_MASK
+from odradek.log.records._summary import scan
+from odradek.log.records._traits import EVERYTHING, FIRST_CODEC, MISFRAMED, REBUILT, TRANSACTIONAL
+from odradek.log.records.batch import CODEC_MASK, HEADER_SIZE, LOG_OVERHEAD
 from odradek.log.records.validation import AppendOrigin
-from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.server.request import Request
 
 _CLIENT: Final = AppendOrigin.CLIENT
 _TOPIC: Final = ResourceType.TOPIC
+_DENIED: Final = ErrorCode.TOPIC_AUTHORIZATION_FAILED
 _ADMIN_CLIENT: Final = "__admin_client"
+_ONE_BATCH_VERSION: Final = 3
 _ZSTD, _ZSTD_VERSION = 4, 7
+_IS_ZSTD: Final = FIRST_CODEC << _ZSTD
 _LENGTH_AT: Final = 8
-_BATCH_START: Final = Struct(">8xi4xb4xh").unpack_from  # length, magic, attributes
-_NO_BATCH: Final = 0, -1, 0
+_MAGIC_AND_ATTRIBUTES: Final = Struct(">16xb4xh").unpack_from
 _INT: Final = Struct(">i").unpack_from
+_NO_ROUTES: Final[Mapping[int, Route]] = {}
 
-
-class Target:
-    """A partition that requests name. `error` fails their batches; `config` is None if it has no log here."""
-
-    __slots__ = ("config", "error", "index", "log_start_offset", "partition", "tp")
-
-    def __init__(
-        self, tp: TopicPartition, partition: Partition | None, config: LogConfig | None, error: ErrorCode | None
-    ) -> None:
-        self.tp = tp
-        self.index = tp[1]
-        self.partition = partition
-        self.config = config
-        self.error = error
-        self.log_start_offset = -1
-
-
-class Entry(Append):
-    """The batch of one request for one partition. `sender` is its `Produce`."""
-
-    __slots__ = ("target",)
-
-    target: Target
+Topic = tuple[str | bytes, str | None, bytes | None, dict[Route, Batch]]
+"""Its name or id, its name, its first bytes in a response, and the batches that go to their logs."""
 
 
 class Produce:
-    """One request on its way. `call` is None on the event loop, until a response needs the codec.
+    """One request on its way, and the sender of its batches. `call` is None on the event loop, until the codec is needed.
 
-    `topics` are (name or id, first bytes, entries) and have every entry; `admitted` are those that go to their logs.
-    `failures` are the results of the entries that have failed. `waiting` counts those that wait for the replicas.
+    Aside from `topics` are the results of partitions that have failed, the transactional batches as they were sent, and
+    the partitions whose check has exceeded the budget. `runs` has the outcomes once the batches are appended, and
+    `waiting` counts those that wait for the replicas.
     """
 
     __slots__ = (
         "acks",
-        "admitted",
         "call",
+        "costly",
         "failures",
+        "guards",
         "request",
+        "runs",
         "timeout_ms",
         "topics",
         "transactional",
@@ -79,100 +64,100 @@ class Produce:
         "waiting",
     )
 
+    runs: dict[Route, Run]
+
     def __init__(self, request: Request, call: Call[Any] | None, parsed: Parsed) -> None:
         self.request = request
         self.call = call
         self.transactional_id, self.acks, self.timeout_ms, _ = parsed
-        self.topics: list[tuple[str | bytes, bytes | None, list[Entry]]] = []
-        self.admitted: list[Entry] = []
-        self.transactional: list[Entry] = []
-        self.failures: dict[Entry, PartitionAppendResult] = {}
+        self.topics: list[Topic] = []
+        self.failures: dict[Route, PartitionAppendResult] = {}
+        self.transactional: dict[Route, Any] = {}
+        self.costly: dict[Route, Any] = {}
+        self.guards: dict[Route, VerificationGuard] | None = None
         self.waiting = 0
 
+    def fail(self, route: Route, result: PartitionAppendResult) -> None:
+        """Keep a partition's batch from its log."""
+        self.failures[route] = result
+        for _, _, _, batches in self.topics:
+            batches.pop(route, None)
+
     def release(self) -> None:
-        """Drop the entries. They refer back to this object, and would keep the request's buffer until a collection."""
-        self.topics = self.admitted = self.transactional = self.failures = None  # type: ignore[assignment]
+        """Drop the request's buffer. The runs refer to this object, and other requests may still wait on them."""
+        self.request = self.call = self.topics = self.transactional = self.runs = None  # type: ignore[assignment]
 
 
-class Admission:
-    """Admits the requests of one turn, or a single one, against one view of the metadata.
+def admit(
+    broker: BrokerContext,
+    routes: Routes,
+    request: Request,
+    parsed: Parsed,
+    budget: Budget,
+    call: Call[Any] | None = None,
+) -> Produce:
+    """Check the request's batches, and sort them into those that fail at once and those that go to their logs.
 
-    A log for which `is_costly` holds makes `admit` raise TooCostlyError.
+    Raises what `routes` raises.
     """
-
-    __slots__ = ("_broker", "_is_costly", "_snapshot", "_topics")
-
-    def __init__(self, broker: BrokerContext, is_costly: Callable[[PartitionLog], bool] | None = None) -> None:
-        self._broker = broker
-        self._is_costly = is_costly
-        self._snapshot = broker.metadata_cache.snapshot
-        self._topics: dict[str | bytes, tuple[str | None, dict[int, Target]]] = {}
-
-    def admit(self, request: Request, parsed: Parsed, call: Call[Any] | None = None) -> Produce:
-        """Sort the request's batches into those that fail at once and those that go to their logs."""
-        produce = Produce(request, call, parsed)
-        broker, header, admitted = self._broker, request.header, produce.admitted
-        version, acks, is_admin = header.api_version, produce.acks, header.client_id == _ADMIN_CLIENT
-        for key, head, batches in parsed[3]:
-            name, targets = self._topics.get(key) or self._add_topic(key)
-            is_denied = not (
-                broker.authorizer.allows_everything or name is None or may_write(broker, request, _TOPIC, name)
-            )
-            refusal = refusal_of(name, acks, is_admin)
-            entries: list[Entry] = []
-            produce.topics.append((key, head, entries))
-            for index, records in batches.items():
-                entry = Entry(records, acks == -1, produce)
-                target = entry.target = targets.get(index) or self._add_target(key, index)
-                entries.append(entry)
-                size = len(records)
-                length, magic, attributes = _BATCH_START(records) if size >= HEADER_SIZE else _NO_BATCH
-                if attributes & TRANSACTIONAL_MASK and magic == 2:
-                    produce.transactional.append(entry)
-                if is_denied:
-                    produce.failures[entry] = PartitionAppendResult(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-                elif target.error is not None:
-                    produce.failures[entry] = PartitionAppendResult(target.error)
-                elif (
-                    (magic != 2 or length + LOG_OVERHEAD != size or version < _ZSTD_VERSION)
-                    and version >= 3
-                    and (fault := first_batch_fault(records, size, attributes if magic == 2 else None, version))
-                ):
-                    produce.failures[entry] = fault
-                elif refusal is not None:
-                    produce.failures[entry] = broker.replica_manager.appender.refuse(target.tp, refusal, size)
-                else:
-                    admitted.append(entry)
-        return produce
-
-    def _add_topic(self, key: str | bytes) -> tuple[str | None, dict[int, Target]]:
-        """The name, None for an unknown id, and a place for the topic's targets."""
-        topic = self._topics[key] = key if isinstance(key, str) else self._snapshot.topic_names.get(key), {}
-        return topic
-
-    def _add_target(self, key: str | bytes, index: int) -> Target:
-        name, targets = self._topics[key]
-        partition = self._broker.replica_manager.partitions.get((name, index))  # type: ignore[arg-type]  # an equal key
-        log = None if partition is None else partition.log
-        error = None
-        known: Container[int] = self._snapshot.topics.get(name or "", ())
-        if name is None or (isinstance(key, bytes) and is_other_topic(log, key)):
-            error = ErrorCode.UNKNOWN_TOPIC_ID
-        elif index not in known:
-            error = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-        if partition is None or log is None:
-            target = Target(TopicPartition(name or "", index), None, None, error)
+    produce, header, memory = Produce(request, call, parsed), request.header, 0
+    faults = HEADER_FAULTS | _IS_ZSTD if _ONE_BATCH_VERSION <= header.api_version < _ZSTD_VERSION else HEADER_FAULTS
+    for key, head, sent in parsed[3]:
+        name, known = routes.topics.get(key) or (routes.name_of(key), _NO_ROUTES)
+        if broker.authorizer.allows_everything or name is None or may_write(broker, request, _TOPIC, name):
+            refusal = refusal_of(name, produce.acks, header.client_id == _ADMIN_CLIENT)
         else:
-            if self._is_costly is not None and self._is_costly(log):
-                raise TooCostlyError
-            target = Target(partition.topic_partition, partition, log.local.config, error)
-        targets[index] = target
-        return target
+            refusal = _DENIED
+        stop = faults if refusal is None else EVERYTHING
+        watched = stop | TRANSACTIONAL
+        batches: dict[Route, Batch] = {}
+        produce.topics.append((key, name, head, batches))
+        for index, records in sent.items():
+            route = known.get(index) or routes.find(key, index)
+            try:
+                batch = scan(records, route.max_bytes, stop, budget)
+                if batch[TRAITS] & (watched | route.concerns):
+                    if _fails_before_the_log(broker, produce, route, batch, refusal):
+                        continue
+                    batch = _with_rules(produce, route, batch, budget)
+            except Exception as error:
+                batch = _refused(produce, route, records, error, budget)
+            batches[route] = batch
+            memory += batch[MEMORY]
+    if memory:
+        request.conversion = request.conversion[0] if request.conversion else 0, memory
+    return produce
 
 
 def may_write(broker: BrokerContext, request: Request, resource: ResourceType, name: str) -> bool:
     request.connection.api_key = request.header.api_key
     return broker.authorizer.authorize(request.connection, Operation.WRITE, resource, name)
+
+
+def _fails_before_the_log(
+    broker: BrokerContext, produce: Produce, route: Route, batch: Batch, refusal: ErrorCode | None
+) -> bool:
+    """Note what the request has to know of a batch, and its failure. `refusal` is that of its topic."""
+    records, traits, version = batch[DATA], batch[TRAITS], produce.request.header.api_version
+    if traits & TRANSACTIONAL:
+        produce.transactional[route] = records
+    if refusal is _DENIED:
+        failure = PartitionAppendResult(_DENIED)
+    elif route.error is not None:
+        failure = PartitionAppendResult(route.error)
+    elif traits & (MISFRAMED | _IS_ZSTD) and version >= _ONE_BATCH_VERSION and (fault := _fault_of(records, version)):
+        failure = fault
+    elif refusal is not None:
+        failure = broker.replica_manager.appender.refuse(route.tp, refusal, len(records))
+    else:
+        return False
+    produce.failures[route] = failure
+    return True
+
+
+def _fault_of(records: Any, version: int) -> PartitionAppendResult | None:
+    magic, attributes = _MAGIC_AND_ATTRIBUTES(records) if len(records) >= HEADER_SIZE else (-1, 0)
+    return first_batch_fault(records, len(records), attributes if magic == 2 else None, version)
 
 
 def first_batch_fault(records: Any, size: int, attributes: int | None, version: int) -> PartitionAppendResult | None:
@@ -191,30 +176,33 @@ def first_batch_fault(records: Any, size: int, attributes: int | None, version: 
     return None
 
 
-def check_batches(produce: Produce, budget: Budget) -> list[Entry]:
-    """Check the admitted batches that are not checked yet. Returns those that exceed the budget."""
-    costly = []
-    time_ns = memory = 0
-    for entry in produce.admitted:
-        checked = entry.checked
-        if checked is None:
-            if entry.outcome is not None:
-                continue
+def _with_rules(produce: Produce, route: Route, batch: Batch, budget: Budget) -> Batch:
+    """A scanned batch after the rules of its topic. Raises what `check_batch` raises."""
+    if route.config is None:  # the append replaces this with the partition's own error
+        raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    if batch[TRAITS] & route.concerns:
+        batch = apply_rules(batch, _CLIENT, route.config, budget)
+        if batch[TRAITS] & REBUILT:
+            produce.request.converted(batch[DETAIL].conversion)
+    return batch
+
+
+def _refused(produce: Produce, route: Route, records: Any, error: Exception, budget: Budget) -> Batch:
+    if scan(records, 0, EVERYTHING, budget)[TRAITS] & TRANSACTIONAL:
+        produce.transactional[route] = records
+    if isinstance(error, TooCostlyError):
+        produce.costly[route] = records
+    return refused(records, error)
+
+
+def check_costly(produce: Produce, converted: Mapping[Any, Any], budget: Budget) -> None:
+    """Check the batches that have exceeded an earlier budget. `converted` has their records by topic partition."""
+    costly, produce.costly = produce.costly, {}
+    for _, _, _, batches in produce.topics:
+        for route in costly.keys() & batches.keys():
+            assert route.config is not None, "without a log nothing is checked"
             try:
-                config = entry.target.config
-                if config is None:  # the append replaces this with the partition's own error
-                    raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-                checked = entry.checked = check_batch(entry.records, _CLIENT, config, budget)
-            except TooCostlyError:
-                costly.append(entry)
-                continue
+                batches[route] = check_batch(converted[route.tp], _CLIENT, route.config, budget)
+                produce.request.converted(CheckedBatch._make(batches[route]).conversion)
             except Exception as error:
-                entry.outcome = as_outcome(error)
-                continue
-        if checked.memory_bytes:
-            memory += checked.memory_bytes
-            if checked.rebuilt is not None:
-                time_ns += checked.rebuilt[1].time_ns
-    if memory:
-        produce.request.conversion = time_ns, memory
-    return costly
+                batches[route] = refused(costly[route], error)

@@ -8,21 +8,22 @@ from __future__ import annotations
 import threading
 from collections.abc import Sequence
 from functools import partial
-from operator import attrgetter
 from typing import Any, Final
 
-from odradek.broker.requests._produce.admission import Entry, Produce, Target
+from odradek.broker.replication.waiting.delayed_appends import _Waiter, _waiters_of
+from odradek.broker.requests._produce.admission import Produce
 from odradek.broker.requests._produce.responses import fail, respond_to_all
+from odradek.broker.requests._produce.routes import Route
 from odradek.broker.requests._produce.transactions import waits_for_verification
 from odradek.broker.requests.context import BrokerContext
+from odradek.log.partition._leader_appends import Run
 from odradek.log.records.validation import AppendOrigin
 from odradek.network.protocol.errors import ErrorCode
 
 _CLIENT: Final = AppendOrigin.CLIENT
-_LAST_OFFSET: Final = attrgetter("last_offset")
 
-Waits = list[tuple[Target, list[Entry]]]
-"""The written entries with acks=all that the replicas do not have yet, in log order for each partition."""
+Waits = list[tuple[Route, list[_Waiter]]]
+"""The written batches with acks=all that the replicas do not have yet, in log order for each partition."""
 
 
 def is_ready(broker: BrokerContext, produce: Produce) -> bool:
@@ -53,71 +54,74 @@ def finish_alone(broker: BrokerContext, produce: Produce) -> None:
     finish(broker, produces, append(broker, produces))
 
 
+def _needs_all_replicas(produce: Produce) -> bool:
+    return produce.acks == -1
+
+
+def _runs_of(produces: Sequence[Produce]) -> dict[Route, Run]:
+    runs: dict[Route, Run] = {}
+    for produce in produces:
+        produce.runs = runs
+        for _, _, _, batches in produce.topics:
+            for route, batch in batches.items():
+                if route not in runs:
+                    runs[route] = Run(_CLIENT, _needs_all_replicas)
+                runs[route].batches[produce] = batch
+        if produce.guards:
+            for route in produce.guards.keys() & runs.keys():
+                runs[route].guards = {**runs[route].guards, produce: produce.guards[route]}
+    return runs
+
+
 def append(broker: BrokerContext, produces: Sequence[Produce]) -> Waits:
     """Write the admitted batches and note the failures; `finish` must follow."""
     appender = broker.replica_manager.appender
-    groups: dict[Target, list[Entry]] = {}
-    for produce in produces:
-        for entry in produce.admitted:
-            if (target := entry.target) in groups:
-                groups[target].append(entry)
-            else:
-                groups[target] = [entry]
     waits: Waits = []
-    for target, group in groups.items():
-        tp = target.tp
+    for route, run in _runs_of(produces).items():
         # To the partition that the batches were checked for, which a topic of the same name may have replaced since.
-        all_stored, log_start_offset = appender.append(tp, group, _CLIENT, target.partition)
-        if log_start_offset >= 0:
-            target.log_start_offset = log_start_offset
-        if not all_stored:
-            for entry in group:
-                if isinstance(entry.outcome, Exception):
-                    entry.sender.failures[entry] = appender.result(tp, entry, log_start_offset)
-            # A repeated batch has the offsets of its first append.
-            group = sorted((entry for entry in group if entry not in entry.sender.failures), key=_LAST_OFFSET)
-        for entry in group:
-            if entry.needs_all_replicas:
-                if not appender.is_replicated(tp, group[-1].last_offset):
-                    waits.append((target, [entry for entry in group if entry.needs_all_replicas]))
-                break
+        if not appender._append_run(route.tp, run, route.partition) and (waiters := _waiters_of(run)):
+            waits.append((route, waiters))
+        if run.aside:
+            for produce in filter(run.has_failed, run.aside):
+                produce.failures[route] = appender._result_of(run, produce)
+        run.batches.clear()
     return waits
 
 
 def finish(broker: BrokerContext, produces: Sequence[Produce], waits: Waits) -> None:
-    """Respond to each request, now or when its entries in `waits` are replicated, have failed or have timed out."""
+    """Respond to each request, now or when its batches in `waits` are replicated, have failed or have timed out."""
     if not waits:
         respond_to_all(broker, produces)
         return
-    by_timeout: dict[tuple[Target, int], list[Any]] = {}
-    for target, entries in waits:
-        for entry in entries:
-            produce = entry.sender
+    by_timeout: dict[tuple[Route, int], list[Any]] = {}
+    for route, waiters in waits:
+        for waiter in waiters:
+            produce = waiter.sender
             produce.waiting += 1
-            by_timeout.setdefault((target, produce.timeout_ms), []).append(entry)
+            by_timeout.setdefault((route, produce.timeout_ms), []).append(waiter)
     done, now_ns = [], produces[0].request.responder.now_ns()
     for produce in produces:
         if produce.waiting:
             produce.request.local_done_ns = produce.request.local_done_ns or now_ns
         else:
             done.append(produce)
-    on_replicated = partial(_on_replicated, broker, threading.Lock())
-    for (target, timeout_ms), appends in by_timeout.items():
-        broker.replica_manager.appender.await_replication(target.tp, appends, timeout_ms, on_replicated)
+    appender, lock = broker.replica_manager.appender, threading.Lock()
+    for (route, timeout_ms), waiting in by_timeout.items():
+        appender.await_replication(route.tp, waiting, timeout_ms, partial(_on_replicated, broker, lock, route))
     respond_to_all(broker, done)
 
 
-def _on_replicated(broker: BrokerContext, lock: threading.Lock, entries: list[Any], error: ErrorCode) -> None:
-    """`lock` guards the requests of these entries, whose partitions may complete on different threads."""
+def _on_replicated(
+    broker: BrokerContext, lock: threading.Lock, route: Route, waiters: list[Any], error: ErrorCode
+) -> None:
+    """`lock` guards the requests of these waiters, whose partitions may complete on different threads."""
     done = []
     with lock:
-        for entry in entries:
-            produce = entry.sender
+        for _, produce in waiters:
             if error:
-                target = entry.target
-                result = broker.replica_manager.appender.result(target.tp, entry, target.log_start_offset)
+                result = broker.replica_manager.appender._result_of(produce.runs[route], produce)
                 result.error = error
-                produce.failures[entry] = result
+                produce.failures[route] = result
             produce.waiting -= 1
             if not produce.waiting:
                 done.append(produce)

@@ -30,6 +30,8 @@ from odradek.network.server.request import Request
 Results = dict[TopicPartition, PartitionAppendResult]
 
 _NONE: Final = ErrorCode.NONE
+_HEAD: Final = 2
+"""In a topic of a request. It is None if the codec has read the request."""
 
 
 def respond_to_all(broker: BrokerContext, produces: Iterable[Produce]) -> None:
@@ -40,7 +42,7 @@ def respond_to_all(broker: BrokerContext, produces: Iterable[Produce]) -> None:
     for produce in produces:
         request = produce.request
         try:
-            is_plain = produce.call is None and not produce.failures and produce.topics and produce.topics[0][1]
+            is_plain = produce.call is None and not produce.failures and produce.topics and produce.topics[0][_HEAD]
             if is_plain and has_quotas:
                 call = QuotaCall(request, None, broker)
                 if call.charge(has_response=produce.acks != 0):
@@ -48,7 +50,7 @@ def respond_to_all(broker: BrokerContext, produces: Iterable[Produce]) -> None:
             if not is_plain:
                 _respond_by_codec(broker, produce)
             elif produce.acks:
-                frame, count = _success(produce), len(produce.admitted)
+                frame, count = _success(produce)
                 requests, frames = successes.get(count) or successes.setdefault(count, ([], []))
                 requests.append(request)
                 frames.append(frame)
@@ -65,29 +67,32 @@ def respond_to_all(broker: BrokerContext, produces: Iterable[Produce]) -> None:
 
 def fail(broker: BrokerContext, produce: Produce, error: Exception) -> None:
     """Fail the request as a whole."""
+    request, call = produce.request, produce.call
     produce.release()
-    if produce.call is None:
-        fail_request(produce.request, broker, error)
-    else:
-        fail_call(produce.call, error)
+    if call is not None:
+        fail_call(call, error)
+    elif request is not None:  # unless it has its response
+        fail_request(request, broker, error)
 
 
-def _success(produce: Produce) -> bytes:
-    header = produce.request.header
+def _success(produce: Produce) -> tuple[bytes, int]:
+    """The frame, and the number of its partitions."""
+    header, runs, count = produce.request.header, produce.runs, 0
     layout = SUCCESS_LAYOUTS[header.api_version]
     partition, partition_end = layout.partition, layout.partition_end
     parts: list[Any] = []
-    for _, head, entries in produce.topics:
+    for _, _, head, batches in produce.topics:
         parts.append(head)
-        for entry in entries:
-            target, details = entry.target, entry.outcome
-            append_time = -1 if details is None else details.log_append_time  # type: ignore[union-attr]  # no error
-            parts += partition(target.index, entry.first_offset, append_time, target.log_start_offset), partition_end
+        for route in batches:
+            run = runs[route]
+            append_time = run.info(produce).log_append_time if produce in run.aside else -1
+            parts += partition(route.index, run.offsets[produce], append_time, run.log_start_offset), partition_end
         parts.append(layout.topic_end)
+        count += len(batches)
     parts.append(layout.end)
     body = b"".join(parts)
     topic_count = len(produce.topics) + layout.count_bias
-    return layout.start(layout.start_size + len(body), header.correlation_id, topic_count) + body
+    return layout.start(layout.start_size + len(body), header.correlation_id, topic_count) + body, count
 
 
 def _respond_by_codec(broker: BrokerContext, produce: Produce) -> None:
@@ -95,12 +100,12 @@ def _respond_by_codec(broker: BrokerContext, produce: Produce) -> None:
     appender = broker.replica_manager.appender
     results: Results = {}
     names = {}
-    for key, _, entries in produce.topics:
-        for entry in entries:
-            target = entry.target
-            result = produce.failures.get(entry) or appender.result(target.tp, entry, target.log_start_offset)
-            result.conversion = None  # `check_batches` has counted it
-            results[target.tp], names[key] = result, target.tp.topic
+    for key, name, _, batches in produce.topics:
+        names[key] = name or ""
+        results |= {route.tp: appender._result_of(produce.runs[route], produce) for route in batches}
+    results |= {route.tp: result for route, result in produce.failures.items()}
+    for result in results.values():
+        result.conversion = None  # the admission has counted it
     if call.header.api_version >= TOPIC_IDS_VERSION:
         for topic in call.request.topic_data:  # the metadata may no longer have the id
             topic.name = names.get(topic.topic_id, "")

@@ -11,7 +11,6 @@ from odradek.broker.requests._produce.admission import Produce, may_write
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.security.authorization import ResourceType
 from odradek.broker.transactions.verifier import producer_error
-from odradek.log.records.validation import UpConverted
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 _KNOWS_ABORTABLE_VERSION: Final = 11
@@ -29,22 +28,20 @@ def waits_for_verification(broker: BrokerContext, produce: Produce, resume: Call
     ):
         raise ApiError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
     adds_partitions = version >= _ADDS_PARTITIONS_VERSION
-    entries = {entry.target.tp: entry for entry in produce.transactional if entry not in produce.failures}
+    routes = {route.tp: route for route in produce.transactional if route not in produce.failures}
 
     def proceed(guards: Guards, errors: Errors) -> None:
         if not guards:
             return  # nobody was asked
-        for tp, entry in entries.items():
-            entry.guard = guards.get(tp)
-            if (error := errors.get(tp)) is not None:
-                shown = producer_error(error, version >= _KNOWS_ABORTABLE_VERSION, adds_partitions)
-                text = None if shown is error else f"Unable to verify the partition has been added: {error.name}"
-                produce.failures[entry] = PartitionAppendResult(shown, error_message=text)
-        produce.admitted = [entry for entry in produce.admitted if entry not in produce.failures]
+        produce.guards = {routes[tp]: guard for tp, guard in guards.items()}
+        for tp, error in errors.items():
+            shown = producer_error(error, version >= _KNOWS_ABORTABLE_VERSION, adds_partitions)
+            text = None if shown is error else f"Unable to verify the partition has been added: {error.name}"
+            produce.fail(routes[tp], PartitionAppendResult(shown, error_message=text))
         resume(produce)
 
     questions: list[Question] = []
-    batches = {tp: e.records.sent if type(e.records) is UpConverted else e.records for tp, e in entries.items()}
+    batches = {tp: produce.transactional[route] for tp, route in routes.items()}
     get_log = broker.replica_manager.partitions.get_log
     verify_batches(questions.append, get_log, transactional_id, batches, proceed, adds_partitions)
     for question in questions:

@@ -14,7 +14,7 @@ from odradek.broker.coordinator.internal_topic import read_batches
 from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.broker.replication import partition_reads
 from odradek.broker.replication.results import PartitionAppendResult
-from odradek.log.partition.appends import Append
+from odradek.log.partition._leader_appends import Run
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
@@ -52,14 +52,11 @@ class ReplicatedStateLog:
         self._tp = TopicPartition(SHARE_TOPIC, partition)
 
     def append(self, batch: bytes | bytearray) -> int:
-        append = Append(batch, needs_all_replicas=True)
-        is_stored, log_start_offset = self._appender.append(self._tp, [append], AppendOrigin.COORDINATOR)
-        if is_stored:
-            return append.first_offset
-        result = self._appender.result(self._tp, append, log_start_offset)
-        if result.error is not ErrorCode.NONE:
-            raise ApiError(result.error)
-        return result.base_offset
+        run = Run(AppendOrigin.COORDINATOR, lambda _: True)
+        self._appender._append_records(self._tp, run, ((self, batch),))
+        if run.has_failed(self):
+            raise ApiError(self._appender._result_of(run, self).error)
+        return run.offsets[self]
 
     def await_replication(self, offset: int, timeout_ms: int, on_done: Callable[[ErrorCode], None]) -> None:
         tp, log = self._tp, self._leader_log()

@@ -148,7 +148,7 @@ def test_a_costly_batch_goes_to_the_pool_and_its_neighbour_does_not(broker, pool
 def test_a_request_for_very_many_partitions_is_not_read_on_the_loop(broker, pooled, monkeypatch):
     request = produce_request(new_topic(broker), batch([b"v"]))
     request.topic_data[0].partition_data += [PartitionProduceData(index=index, records=b"") for index in range(1, 300)]
-    with held(monkeypatch, admission.Admission, "admit") as arrived:
+    with held(monkeypatch, admission, "refusal_of") as arrived:
         (client,) = send(broker, request)
         assert len(pooled) == 1
         assert arrived.wait(30)
@@ -220,7 +220,7 @@ def test_a_flush_holds_no_lock_and_hides_its_records_until_it_is_done(broker, mo
 
 def test_a_batch_checked_for_a_deleted_topic_does_not_reach_its_successor(broker, monkeypatch):
     topic = new_topic(broker)
-    with held(monkeypatch, admission, "check_batch") as arrived:
+    with held(monkeypatch, admission, "scan") as arrived:
         (slow,) = send(broker, produce_request(topic, batch([bytes(3 << 20)], codec=Codec.ZSTD)))
         assert arrived.wait(30)
         assert not broker.call(DeleteTopicsRequest(topic_names=[topic], timeout_ms=30_000), 5).responses[0].error_code
@@ -239,9 +239,7 @@ def test_a_response_names_a_bounded_number_of_records(broker):
     assert [error.batch_index for error in result.record_errors] == list(range(MAX_RECORD_ERRORS))
 
 
-@pytest.mark.parametrize(
-    ("owner", "name"), [(admission, "refusal_of"), (admission, "check_batch"), (responses, "_success")]
-)
+@pytest.mark.parametrize(("owner", "name"), [(admission, "refusal_of"), (admission, "scan"), (responses, "_success")])
 def test_an_exception_fails_its_own_request_only(broker, monkeypatch, owner, name):
     topic, function, calls = new_topic(broker), getattr(owner, name), []
 

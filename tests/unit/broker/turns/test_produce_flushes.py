@@ -34,9 +34,9 @@ def topic(broker):
 
 
 def write(log):
-    append = _leader_appends.Append(batch([b"v"]), False)
-    _leader_appends.check_appends(log, [append], AppendOrigin.CLIENT)
-    assert _leader_appends.write_appends(log, [append], log.latest_epoch, AppendOrigin.CLIENT) > 0
+    run = _leader_appends.Run.of([_leader_appends.Append(batch([b"v"]), False)], AppendOrigin.CLIENT, log)
+    _leader_appends.write_run(log, run, run.batches, log.latest_epoch)
+    assert run.settle() > 0
 
 
 def test_a_flush_does_not_return_before_the_sync_that_covers_its_records(broker, topic, monkeypatch):

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.log.records import _python_walk, _summary
+from odradek.log.records import _python_scan, _python_walk, _summary
 from odradek.log.records.batch import HEADER_SIZE, RecordBatch
 from odradek.log.records.record import BatchBuilder, encode_record, iter_records
 from tests.support.native_walk import compiled
@@ -138,13 +138,13 @@ def test_the_python_walk_is_chosen_with_a_reason(monkeypatch, switch, error, cau
     def load(name):
         if error:
             raise error
-        return SimpleNamespace(summarize=len)
+        return SimpleNamespace(summarize=len, scan=abs)
 
     monkeypatch.setenv("ODRADEK_NO_EXTENSIONS", switch)
     monkeypatch.setattr(_summary, "import_module", load)
-    chosen, notice = _summary._select()
+    chosen, scan, notice = _summary._select()
     if cause is None:
-        assert (chosen, notice) == (len, None)
+        assert (chosen, scan, notice) == (len, abs, None)
     else:
-        assert chosen is _python_walk.summarize
+        assert (chosen, scan) == (_python_walk.summarize, _python_scan.scan)
         assert cause in notice
