@@ -109,9 +109,8 @@ class InternalTopic:
             for _, on_done in writes:
                 on_done(ErrorCode.INVALID_REQUIRED_ACKS, -1)
             return
-        run = Run(
-            _COORDINATOR, _always if required_acks == ALL_REPLICAS else _never
-        )  # a sender is its place in `writes`
+        # The sender of a batch is its place in `writes`.
+        run = Run(_COORDINATOR, _always if required_acks == ALL_REPLICAS else _never)
         is_replicated = appender._append_records(tp, run, enumerate(map(_BATCH, writes)))
         written: Iterable[int] = run.batches
         if run.aside:

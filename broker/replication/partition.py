@@ -435,7 +435,7 @@ class Partition:
         log = self.log
         if log is None or self.leader_id != self.environment.broker_id:
             return True, ErrorCode.NOT_LEADER_OR_FOLLOWER
-        if log._high_watermark.message_offset < required_offset:
+        if log.high_watermark < required_offset:
             return _NOT_YET
         if log.local.config.min_insync_replicas <= len(self.isr_state.maximal):
             return _ENOUGH

@@ -30,7 +30,7 @@ _TIME_FAULTS: Final = _traits.SENT_WITH_APPEND_TIME | _traits.WRONG_MAX_TIMESTAM
 
 
 def concerns_of(config: LogConfig) -> int:
-    """The traits to which a topic's rules apply: `apply_rules` returns a client's batch without any of them as it is."""
+    """The traits to which a topic's rules apply: `apply_rules` leaves a client's batch without them as it is."""
     if not config.any_timestamp or config.message_timestamp_type == "LogAppendTime":
         return _traits.EVERYTHING
     concerns = HEADER_FAULTS | _TIME_FAULTS | _traits.ODD_TIMESTAMP | _traits.UNORDERED

@@ -1,7 +1,7 @@
-"""A libFuzzer target for the C record walk; test_record_walk_sanitized.py builds the module and runs this.
+"""A libFuzzer target for the C module; test_record_walk_sanitized.py builds the module and runs this.
 
 Arguments: the instrumented module, the shared library with libFuzzer, then libFuzzer's own.
-An input is one byte for the record count, then the records.
+An input is read twice: as one byte for the record count and then the records, and as a batch.
 """
 
 import ctypes
@@ -10,8 +10,8 @@ import sys
 import traceback
 from importlib.util import module_from_spec, spec_from_file_location
 
-from odradek.log.records import _python_walk
-from tests.support.record_bytes import verdict
+from odradek.log.records import _python_scan, _python_walk
+from tests.support.record_bytes import scanned, verdict
 
 
 def main(module_path, fuzzer_path, *options):
@@ -30,6 +30,8 @@ def main(module_path, fuzzer_path, *options):
                 exact = (ctypes.c_char * size).from_address(address)
                 found = verdict(native.summarize, exact, data[0], 1, size)
                 expected = verdict(_python_walk.summarize, data, data[0], 1, size)
+                assert found == expected, f"C: {found}, Python: {expected}"
+                found, expected = scanned(native.scan, exact, size, 0), scanned(_python_scan.scan, data, size, 0)
                 assert found == expected, f"C: {found}, Python: {expected}"
         except BaseException:
             traceback.print_exc()

@@ -1,4 +1,4 @@
-"""Coverage-guided fuzzing of the C record walk under sanitizers, compared with the Python walk."""
+"""Coverage-guided fuzzing of the C module under sanitizers, compared with its twin in Python."""
 
 import os
 import platform
@@ -13,7 +13,7 @@ import pytest
 from tests.support.native_walk import INCLUDE, SOURCE, require_compiler
 from tests.support.paths import ROOT
 from tests.support.prerequisites import require, unavailable
-from tests.support.record_bytes import valid_records
+from tests.support.record_bytes import drawn_batch, valid_records
 
 pytestmark = pytest.mark.long
 
@@ -43,6 +43,7 @@ def fuzz(source, directory):
     for number in range(100):
         records = valid_records(rng)
         (corpus / str(number)).write_bytes(bytes([len(records)]) + b"".join(records))
+        (corpus / f"batch-{number}").write_bytes(drawn_batch(rng, 0))
     environment = {
         **os.environ,
         # libFuzzer comes first, so that its coverage hooks replace the sanitizer's empty ones.
@@ -68,6 +69,7 @@ def test_the_module_is_memory_safe_and_agrees_with_python(tmp_path):
     [
         ("cursor->at < cursor->end", "cursor->at <= cursor->end", "AddressSanitizer: heap-buffer-overflow"),
         ("return NO_HEADER_KEY", "(void)0", "Python: None"),
+        ("data->len < HEADER_SIZE", "data->len < HEADER_SIZE - 8", "AddressSanitizer: heap-buffer-overflow"),
     ],
 )
 def test_the_fuzzer_finds_a_mutant(right, wrong, report, tmp_path):

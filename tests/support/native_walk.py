@@ -22,7 +22,7 @@ def require_compiler():
 
 
 def compiled(directory):
-    """The module's `summarize`. A compiler warning is an error here."""
+    """The module. A compiler warning is an error here."""
     target = directory / "_walk.abi3.so"
     require_compiler()
     with mock.patch.dict(os.environ, CC="cc", CFLAGS="-Wall -Wextra -Werror"):
@@ -31,4 +31,4 @@ def compiled(directory):
     spec = spec_from_file_location("_walk", target)
     module = module_from_spec(spec)
     spec.loader.exec_module(module)
-    return module.summarize
+    return module

@@ -1,6 +1,10 @@
 """Seeded record bytes for the record walks: valid ones in every legal encoding, and damaged ones."""
 
-from odradek.log.errors import InvalidRecordError
+from odradek.log.errors import InvalidRecordError, LogError
+from odradek.log.records._budget import Budget
+from odradek.log.records.batch import ATTRIBUTES_OFFSET, HEADER
+from odradek.log.records.checksum import crc32c
+from odradek.log.records.compression import compress
 
 _EDGES = [0, 1, -1, 63, 64, -65, 8191, 8192, 2**31 - 1, -(2**31)]
 _LONG_EDGES = [*_EDGES, 2**31, 2**34, 2**63 - 1, -(2**63)]
@@ -69,3 +73,35 @@ def verdict(summarize, *arguments):
         return summarize(*arguments)
     except InvalidRecordError:
         return None
+
+
+def drawn_batch(rng, now_ms):
+    """A batch that is mostly valid, and whose every field is sometimes unusual or wrong."""
+
+    def mostly(usual, *others):
+        return rng.choice(others) if rng.random() < 0.07 else usual
+
+    records = valid_records(rng)[:30]
+    data, count = damaged(rng, records) if rng.random() < 0.1 else (b"".join(records), len(records))
+    count, codec = min(count, 2**31 - 1), mostly(rng.choice((0, 0, 1, 2, 3, 4)), 5, 6, 7)
+    payload = bytes(compress(codec, data)) if 0 < codec < 5 else data
+    payload = mostly(payload, payload[:-1], payload, payload)
+    attributes = codec | mostly(0, 0x08) | mostly(0, 0x10) | mostly(0, 0x20) | mostly(0, 0x40, -0x8000)
+    earliest = mostly(now_ms, *_LONG_EDGES)
+    latest = mostly(min(earliest + max(count - 1, 0) // 3, 2**63 - 1), *_LONG_EDGES)
+    producer = rng.choice(((-1, -1, -1), (7, 0, mostly(5, -1))))
+    fields = attributes, mostly(count - 1, -1, 0), earliest, latest, *producer, count
+    checked = HEADER.pack(0, 0, 0, 0, 0, *fields)[ATTRIBUTES_OFFSET:] + payload
+    start = mostly(0, 5), len(checked) + mostly(9, 8, 10, -100), -1, mostly(2, 1, 3), crc32c(checked) ^ mostly(0, 1)
+    batch = HEADER.pack(*start, *fields) + payload
+    return mostly(batch, batch[: rng.randrange(len(batch))], batch, batch)
+
+
+def scanned(scan, records, max_size, stop):
+    """What a scan has found, or the type of its error."""
+    try:
+        data, *found = scan(records, max_size, stop, Budget(0, batch_bytes=1 << 20, decompression_limit=1 << 20))
+    except LogError as error:
+        return type(error)
+    assert data is records
+    return found

@@ -42,7 +42,7 @@ Topic = tuple[str | bytes, str | None, bytes | None, dict[Route, Batch]]
 
 
 class Produce:
-    """One request on its way, and the sender of its batches. `call` is None on the event loop, until the codec is needed.
+    """One request, and the sender of its batches. `call` is None on the event loop, until the codec is needed.
 
     Aside from `topics` are the results of partitions that have failed, the transactional batches as they were sent, and
     the partitions whose check has exceeded the budget. `runs` has the outcomes once the batches are appended, and

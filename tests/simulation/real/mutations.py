@@ -31,6 +31,7 @@ from odradek.log.cleaner.survivors import RetentionRules
 from odradek.log.files import checkpoint
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.index_file import IndexFile
+from odradek.log.files.segment import LogSegment
 from odradek.log.management import moves
 from odradek.log.partition import _leader_appends, _producer_replay, durability, local_log, recovery
 from odradek.log.partition.local_log import LocalLog
@@ -65,6 +66,18 @@ def mutation(invariant: Invariant, plan: Plan = THREE_BROKERS) -> Callable[[Plan
 @mutation(Invariant.DURABILITY, ONE_BROKER)
 def a_flush_syncs_nothing(patch: Patch) -> None:
     patch.setattr(FileRecords, "flush", lambda self: True)
+
+
+@mutation(Invariant.KEPT_DECISIONS, ONE_BROKER)
+def a_window_outlasts_its_segment(patch: Patch) -> None:
+    open_window = LogSegment._open_window
+
+    def wider(segment: Any, leader_epoch: int) -> None:
+        open_window(segment, leader_epoch)
+        epoch, size, *others = segment._window
+        segment._window = epoch, 2 * size, *others
+
+    patch.setattr(LogSegment, "_open_window", wider)
 
 
 @mutation(Invariant.IDEMPOTENCE, ONE_BROKER)

@@ -27,6 +27,7 @@ from tests.simulation.real.consumer_members import NAME as CONSUMERS
 from tests.simulation.real.consumer_members import ConsumerMember
 from tests.simulation.real.control_history import ControlHistory
 from tests.simulation.real.crowd import CrowdMember
+from tests.simulation.real.decisions import KeptDecisions
 from tests.simulation.real.faults import Faults
 from tests.simulation.real.group_history import GroupHistory
 from tests.simulation.real.history import History
@@ -144,6 +145,7 @@ class Run:
         self.znodes = Znodes(cluster.zookeeper, self.history, control, self.groups.now)
         cluster.runtime.watchers.append(self.znodes.check)
         cluster.runtime.watchers.append(Absences(cluster, self.znodes, self.history).check)
+        cluster.runtime.watchers.append(KeptDecisions(cluster, self.history).check)
         cluster.net.taps.append(KnownTopics(cluster, self.znodes, self.history))
         self.replays = Replays(cluster, self.history, CHURN_REPLAY_MS if self.plan.has_churn else REPLAY_MS)
         cluster.config = {name: rng.choice(values) for name, values in VARIED.items()} | self.plan.config

@@ -2,6 +2,7 @@
 
 import errno
 import os
+from functools import partial
 from random import Random
 
 import pytest
@@ -12,6 +13,7 @@ from odradek.log.files import file_records
 from odradek.log.partition import appends
 from odradek.log.partition.appends import MAX_BATCHES_PER_WRITE, Append, append_group
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
+from odradek.log.partition.truncation import truncate_to
 from odradek.log.records.batch import MAX_INT32, RecordBatch
 from odradek.log.records.compression import Codec
 from odradek.log.records.validation import AppendOrigin
@@ -108,6 +110,30 @@ def test_a_group_has_the_outcomes_and_the_bytes_of_its_batches_one_by_one(tmp_pa
         assert contents(grouped, offset)[:1] == contents(alone, offset)[:1]
     for timestamp in range(T0, producers.now + 2, 3):
         assert fetch_offset_by_timestamp(grouped, timestamp) == fetch_offset_by_timestamp(alone, timestamp)
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_the_window_changes_nothing_whatever_happens_between_appends(tmp_path, seed):
+    producers, random = Producers(seed), Random(seed)
+    logs = closed, kept = [Harness(tmp_path / name, CONFIGS[0]).open() for name in ("closed", "kept")]
+    events = [
+        lambda log, drawn: log.update_config(CONFIGS[drawn % len(CONFIGS)]),
+        lambda log, drawn: log.update_config(LogConfig(index_interval_bytes=drawn % 3)),
+        lambda log, drawn: truncate_to(log, max(0, log.log_end_offset - drawn % 5)),
+        lambda log, drawn: log.leader_epoch_cache.truncate_from_end(0),
+        lambda log, drawn: log.roll(),
+    ]
+    for turn in range(300):
+        if random.random() < 0.1:
+            event, drawn = random.choice(events), random.randrange(1000)
+            for log in logs:
+                event(log, drawn)
+        data, epoch = producers.batch(), turn // 100
+        closed.active_segment._close_window()
+        first, second = (outcome_of(partial(appends.append_as_leader, log, data, epoch)) for log in logs)
+        assert first == second
+        assert kept.leader_epoch_cache.entries == closed.leader_epoch_cache.entries
+    assert stored(kept) == stored(closed)
 
 
 def test_a_hundred_producers_share_one_write(tmp_path, writes):

@@ -1,0 +1,65 @@
+"""The scan of a batch in C beside that in Python, and the traits to which a topic's rules apply."""
+
+import random
+from collections import Counter
+
+import pytest
+
+from odradek.log.config import LogConfig
+from odradek.log.errors import LogError
+from odradek.log.records import _python_scan, _traits
+from odradek.log.records._append_types import TRAITS, AppendOrigin
+from odradek.log.records._batch_checks import HEADER_FAULTS, apply_rules, concerns_of
+from odradek.log.records._budget import Budget
+from tests.support.native_walk import compiled
+from tests.support.record_bytes import drawn_batch, scanned
+
+NOW = 1_700_000_000_000
+FOUND_BY_A_SCAN = [1 << bit for bit in (3, 4, 5, *range(8, 25))]
+CONFIGS = [
+    LogConfig(),
+    LogConfig(cleanup_policy=("compact",)),
+    LogConfig(compression_type="lz4"),
+    LogConfig(compression_type="uncompressed", max_message_bytes=500),
+    LogConfig(message_timestamp_type="LogAppendTime"),
+    LogConfig(message_timestamp_before_max_ms=1000),
+]
+
+
+@pytest.fixture(scope="module")
+def native(tmp_path_factory):
+    return compiled(tmp_path_factory.mktemp("scan")).scan
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_both_scans_give_the_same_results(native, seed):
+    rng, seen = random.Random(seed), Counter()
+    for _ in range(700):
+        data = drawn_batch(rng, NOW)
+        arguments = rng.choice((300, 1 << 20, 1 << 20)), rng.choice((0, 0, HEADER_FAULTS, _traits.EVERYTHING))
+        expected = scanned(_python_scan.scan, data, *arguments)
+        for buffer in (data, bytearray(data), memoryview(data)):
+            assert scanned(native, buffer, *arguments) == expected, (data.hex(), arguments)
+        seen.update(["error"] if isinstance(expected, type) else [bit for bit in FOUND_BY_A_SCAN if expected[0] & bit])
+    assert set(seen) == {"error", *FOUND_BY_A_SCAN}
+
+
+def test_the_records_of_a_batch_with_a_trait_to_stop_at_are_not_expanded(native):
+    rng = random.Random(0)
+    for _ in range(100):
+        for scan in (native, _python_scan.scan):
+            assert scan(drawn_batch(rng, NOW), 1 << 20, _traits.EVERYTHING, None)[TRAITS]
+
+
+@pytest.mark.parametrize("config", CONFIGS, ids=range(len(CONFIGS)))
+def test_no_rule_changes_or_refuses_a_batch_that_does_not_concern_its_topic(native, config):
+    rng, concerns, unconcerned = random.Random(1), concerns_of(config), 0
+    for _ in range(700):
+        try:
+            batch = native(drawn_batch(rng, NOW), config.max_message_bytes, HEADER_FAULTS, Budget(NOW))
+        except LogError:
+            continue
+        if not batch[TRAITS] & concerns:
+            unconcerned += 1
+            assert apply_rules(batch, AppendOrigin.CLIENT, config, Budget(NOW)) is batch
+    assert (unconcerned > 0) == (config in CONFIGS[:4])
