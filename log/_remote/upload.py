@@ -29,13 +29,16 @@ CHUNK_BYTES = 1 << 20
 class Upload:
     """Call `add` for each part, then `finish`. Both raise `StoreError`, and can then be repeated with the same data."""
 
-    def __init__(self, store: Store, place: Place, base_offset: int, leader_epoch: int, chance: Chance) -> None:
+    def __init__(
+        self, store: Store, place: Place, base_offset: int, leader_epoch: int, chance: Chance, name: str = ""
+    ) -> None:
+        """With `name`, the objects of that segment are written again. They must get the same bytes."""
         self._store = store
         self._place = place
         self._base_offset = self._next_offset = base_offset
         self._chunks: list[Chunk] = []
         self._last_checksum = 0
-        self._name = new_name(base_offset, leader_epoch, chance)
+        self._name = name or new_name(base_offset, leader_epoch, chance)
 
     @property
     def name(self) -> str:

@@ -190,10 +190,36 @@ def test_empty_partitions_keep_their_offsets(new, store, place, restore):
     history = History().grow(0, 10)
     history.upload(store, place, partition_count=2)
     expire(store, place, history.end)
+    refused = restore(place.topic)
+    assert (refused.code, "1.json does not exist" in refused.err, exists(new, place.topic)) == (1, True, False)
     for _ in range(2):
-        done = restore(place.topic)
+        done = restore(place.topic, "--allow-gaps")
+        assert [each["gaps"] for each in done.json] == [[], [{"first_offset": 0, "last_offset": None}]]
         assert [each["not_uploaded"] for each in done.json] == [0, None], done.err
     assert offsets(new, place.topic, 2, EARLIEST) == offsets(new, place.topic, 2, LATEST) == [history.end, 0]
+
+
+def test_the_rest_of_a_damaged_store_is_restored_only_on_request(new, store, folder, place, restore):
+    history = History().grow(5, 40)
+    for producer in list(history.open_from):
+        history.end_transaction(producer, commit=True)
+    segments = history.upload(store, place, configs=KEEP).segments
+    for lost in (segments[3], segments[-1]):
+        store.delete(list(store.keys(place.key(lost.name))))
+    part = folder / place.key(segments[1].name, "00000.log")
+    part.write_bytes(part.read_bytes()[:30] + b"damage" + part.read_bytes()[36:])
+    assert "--allow-gaps" in restore(place.topic).err
+    planned = restore(place.topic, "--allow-gaps", "--dry-run")
+    assert not exists(new, place.topic)
+    done, again = (restore(place.topic, "--allow-gaps") for _ in range(2))
+    assert (done.code, done.out, again.code, again.out) == (0, planned.out, 0, planned.out), done.err + again.err
+    gaps = [range(each["first_offset"], each["last_offset"] + 1) for each in done.json[0]["gaps"]]
+    assert gaps == [range(*history.batches[7][:2]), *(range(*each[1:3]) for each in (segments[3], segments[-1]))]
+    left = [row for row in history.rows(0, history.end) if not any(row[0] in gap for gap in gaps)]
+    assert rows(new, place.topic) == left
+    assert set() < set(rows(new, place.topic, True)) <= set(history.rows(0, history.end, True))
+    assert restore(place.topic).code == 1
+    assert eventually(lambda: not (found := produce(new, place.topic))[0] and found) == (0, history.end)
 
 
 def test_displaced_records_become_a_topic_of_their_own(new, store, place, restore):

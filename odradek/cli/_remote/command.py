@@ -3,33 +3,35 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import click
 from rich.filesize import decimal
 
 from odradek.cli._remote import verification
 from odradek.cli._remote.copying import Copier
-from odradek.cli._remote.sources import Source, find_topic, read_source
+from odradek.cli._remote.sources import GAPS_ADVICE, Source, SourcePartition, find_topic, read_source
 from odradek.cli._remote.stores import opened, store_settings, target_settings
 from odradek.cli._remote.target import TIERED, Target, check_retention
 from odradek.cli._remote.verification import DAMAGED, MISSING, UNLISTED, Report
 from odradek.cli.client import F, bootstrap_option, cluster
 from odradek.cli.config_texts import config_value, key_value
 from odradek.cli.option_types import Seconds
-from odradek.cli.output import item, note, output_option, rows, warn
+from odradek.cli.output import is_for_people, item, note, output_option, rows, warn
 from odradek.cli.progress import ByteProgress
 from odradek.client._topics import BROKER_DEFAULT
 from odradek.client.errors import CommandError
 from odradek.log._remote.layout import id_text
 from odradek.log._remote.opening import SETTING, location_of
 from odradek.log._remote.reader import Reader
-from odradek.log._remote.store import Store
 from odradek.timer.chance import SystemChance
 from odradek.timer.plurals import counted
 
+_T = TypeVar("_T")
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
 
@@ -132,6 +134,9 @@ def _show(report: Report) -> None:
     help="Like --displaced, for the election that began this leader epoch.",
 )
 @click.option(
+    "--allow-gaps", is_flag=True, help="Restore what is left of missing or damaged objects, and list the lost offsets."
+)
+@click.option(
     "--timeout",
     type=Seconds(1),
     default=300,
@@ -145,6 +150,8 @@ def restore(topic: str, bootstrap_server: str, **options: Any) -> None:
 
     The source is not changed. Transactions that are open at the end of the uploads are aborted. The result states for
     each partition what was not uploaded. Run an interrupted restore again to continue it.
+
+    Without --allow-gaps, the exit code is 0 only if every uploaded record has been restored.
     """
     given = {key: config_value(key, text) for key, text in map(key_value, options["configs"])}
     if TIERED in given:
@@ -159,26 +166,36 @@ def restore(topic: str, bootstrap_server: str, **options: Any) -> None:
         is_displaced = options["displaced"] or options["displaced_by"] is not None
         source = read_source(reader, found, is_displaced, options["displaced_by"])
         count, factor = len(source.partitions), options["replication_factor"] or BROKER_DEFAULT
+        if not (allows_gaps := options["allow_gaps"]) and (faulty := [it for it in source.partitions if it.faults]):
+            raise CommandError(f"{faulty[0].place}: {faulty[0].faults[0]}; {GAPS_ADVICE}")
         is_copied = target_id is not None and target.is_tiered()
-        if is_copied:
+        if is_copied and not allows_gaps:
             target.check_restored(source, to_store)
-        elif target_id is not None:
+        elif target_id is not None and not is_copied:
             target.check_empty(count)
         configs, effective = target.plan(source, given, factor, target_id is not None)
         _check_store(target.store_url(), to_settings[SETTING], has_own_store)
         if not is_copied:
             check_retention(source, effective, given, client.clock.wall_ms())
+        copier = Copier(reader, to_store, count, client.clock, SystemChance(), lambda _: None, allows_gaps)
         if options["dry_run"]:
+            if allows_gaps:
+                source = _each_partition("Reading", source, copier, Copier.rehearse, [None] * count)
             _report(source, [each.manifest.log_start_offset for each in source.partitions], is_displaced)
             note("Nothing was changed.")
             return
         if target_id is None:
             target.create(count, factor)
-        if not is_copied:
-            _copy(source, reader, to_store, target)
+        if is_copied:
+            source = _each_partition("Checking", source, copier, Copier.rehearse, target.places())
+            target.check_restored(source, to_store)
+        else:
+            target.close_to_producers()
+            source = _each_partition("Copying", source, copier, Copier.copy, target.places())
+            target.check_empty(count)
         target.start(source, configs)
         _report(source, target.first_offsets(count), is_displaced)
-    note(f"Restored topic {target.name}.")
+    note(f"Restored topic {target.name}{' with gaps' if any(each.gaps for each in source.partitions) else ''}.")
 
 
 def _check_store(of_brokers: str, url: str, is_explicit: bool) -> None:
@@ -194,20 +211,24 @@ def _check_store(of_brokers: str, url: str, is_explicit: bool) -> None:
         warn(f"the target cluster uses the store {of_brokers}; the restore fails unless {url} is the same folder")
 
 
-def _copy(source: Source, reader: Reader, to_store: Store, target: Target) -> None:
-    count, done = len(source.partitions), 0
-    target.close_to_producers()
-    with ByteProgress("Copying", sum(each.manifest.size for each in source.partitions)) as bar:
+def _each_partition(
+    label: str,
+    source: Source,
+    copier: Copier,
+    work: Callable[[Copier, SourcePartition, _T], SourcePartition],
+    places: Sequence[_T],
+) -> Source:
+    done = 0
+    with ByteProgress(label, sum(each.manifest.size for each in source.partitions)) as bar:
 
         def progress(size: int) -> None:
             nonlocal done
             done += size
             bar.show(done)
 
-        copier = Copier(reader, to_store, count, target.client.clock, SystemChance(), progress)
-        for each, place in zip(source.partitions, target.places(), strict=True):
-            copier.copy(each, place)
-    target.check_empty(count)
+        copier = replace(copier, progress=progress)
+        pairs = zip(source.partitions, places, strict=True)
+        return replace(source, partitions=[work(copier, each, place) for each, place in pairs])
 
 
 def _report(source: Source, first_offsets: list[int], is_displaced: bool) -> None:
@@ -219,6 +240,10 @@ def _report(source: Source, first_offsets: list[int], is_displaced: bool) -> Non
             as_of = datetime.fromtimestamp(manifest.written_ms // 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
             lost = [max(manifest.high_watermark - manifest.end_offset, 0), as_of]
         aborted = len(each.open_transactions)
-        found.append([each.place.partition, first, manifest.end_offset, aborted, each.restored_end, *lost])
-    rows(["PARTITION", "FIRST-OFFSET", "UPLOADED-END", "ABORTED", "END-OFFSET", "NOT-UPLOADED", "AS-OF"], found)
+        for fault in each.faults:
+            warn(f"{each.place}: {fault}")
+        gaps = each.merged_gaps
+        listed = (",".join(map(str, gaps)) or None) if is_for_people() else [gap._asdict() for gap in gaps]
+        found.append([each.place.partition, first, manifest.end_offset, aborted, each.restored_end, *lost, listed])
+    rows(["PARTITION", "FIRST-OFFSET", "UPLOADED-END", "ABORTED", "END-OFFSET", "NOT-UPLOADED", "AS-OF", "GAPS"], found)
     note("Offsets from UPLOADED-END on are not in the store. NOT-UPLOADED counts those that existed at AS-OF.")

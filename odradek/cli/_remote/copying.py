@@ -1,14 +1,18 @@
 """Copies one partition's remote segments to a new topic, so that no epoch or producer of the old cluster matters.
 
 Every batch gets leader epoch 0, the producer snapshots are empty, and open transactions are aborted. The copy's
-manifest is committed after each segment, so a second run continues where the first one stopped.
+manifest is committed after each segment, so a second run continues where the first one stopped. It verifies what
+is there, so of the source and the copy, the one that is intact counts.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
+from typing import cast
 
+from odradek.cli._remote.salvage import Salvage
 from odradek.cli._remote.sources import SourcePartition
 from odradek.client.errors import CommandError
 from odradek.log._remote.batches import NO_PRODUCERS, batches_in
@@ -16,7 +20,7 @@ from odradek.log._remote.layout import Place
 from odradek.log._remote.manifest import UNCLAIMED, Manifest, Segment
 from odradek.log._remote.manifest_format import load, save
 from odradek.log._remote.reader import Reader
-from odradek.log._remote.store import NotFound, Store
+from odradek.log._remote.store import Damaged, NotFound, Store
 from odradek.log._remote.upload import Upload
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.partition.leader_epoch import EpochEntry
@@ -27,6 +31,8 @@ from odradek.timer.clock import Clock
 
 _EPOCH = 0
 _EPOCHS = (EpochEntry(_EPOCH, 0),)
+_Start = Callable[[int], Upload]
+"""Begins an upload at a base offset."""
 
 
 def is_copy(copy: Segment, original: Segment) -> bool:
@@ -35,9 +41,22 @@ def is_copy(copy: Segment, original: Segment) -> bool:
     return {**copy._asdict(), **differing} == {**original._asdict(), **differing}
 
 
+class _Nowhere:
+    """In place of a store, to see what would be written."""
+
+    def put(self, key: str, data: object) -> None:
+        pass
+
+
+_NOWHERE = cast(Store, _Nowhere())
+
+
 @dataclass(frozen=True)
 class Copier:
-    """`progress` is called with the bytes of each part that is copied, and of each segment that already was."""
+    """`progress` is called with the bytes of each part that is copied, and of each segment that already was.
+
+    The methods return the source with the gaps that they have found, and raise CommandError and StoreError.
+    """
 
     reader: Reader
     to_store: Store
@@ -45,9 +64,10 @@ class Copier:
     clock: Clock
     chance: Chance
     progress: Callable[[int], None]
+    allows_gaps: bool = False
 
-    def copy(self, source: SourcePartition, to: Place) -> None:
-        """Raises CommandError and StoreError."""
+    def copy(self, source: SourcePartition, to: Place) -> SourcePartition:
+        """To a topic that is not tiered yet."""
         manifest, version = load(self.to_store, to) or (Manifest(), None)
         if manifest.leader_epoch != UNCLAIMED:
             raise CommandError(f"{to} has been tiered before; delete the topic, or name another with --as")
@@ -63,41 +83,82 @@ class Copier:
             )
             manifest, version = save(self.to_store, to, changed, version, self.chance)
 
-        commit(_reusable(manifest, source.manifest))
-        self.progress(manifest.size)
-        for segment in source.manifest.segments[len(manifest.segments) :]:
-            commit(manifest.with_segment(self._segment(source.place, segment, to), _EPOCHS))
+        commit(earlier := _reusable(manifest, source.manifest))
+        salvage = Salvage(self.reader, source, self.allows_gaps)
+        for segment in source.manifest.segments:
+            copy = self._reused(salvage, segment, to, earlier) or self._segment(segment, salvage, self._upload(to))
+            if manifest.segment_at(copy.end_offset - 1) != copy:
+                commit(manifest.ending_by(copy.base_offset).with_segment(copy, _EPOCHS))
+        source = salvage.result()
         if source.open_transactions:
-            commit(manifest.with_segment(self._markers(source, to), _EPOCHS))
+            commit(manifest.with_segment(self._markers(source, self._upload(to)), _EPOCHS))
+        return source
 
-    def _upload(self, to: Place, base_offset: int) -> Upload:
-        return Upload(self.to_store, to, base_offset, _EPOCH, self.chance)
+    def rehearse(self, source: SourcePartition, to: Place | None = None) -> SourcePartition:
+        """Read as `copy` does; the result has the segments that it would write.
 
-    def _segment(self, place: Place, segment: Segment, to: Place) -> Segment:
-        upload = self._upload(to, segment.base_offset)
+        With `to`, a finished copy that leaders have adopted: its damaged segments are written again in place.
+        """
+        loaded = None if to is None else load(self.to_store, to)
+        finished, to = Manifest() if loaded is None else loaded.manifest, to or source.place
+        salvage, earlier = Salvage(self.reader, source, self.allows_gaps), _reusable(finished, source.manifest)
+        nowhere, silent = replace(self, to_store=_NOWHERE)._upload(to), replace(self, progress=lambda _: None)
+        copies = []
+
+        def mend(planned: Segment, write: Callable[[_Start], Segment]) -> None:
+            copy = finished.segment_at(planned.end_offset - 1)
+            if copy is not None and copy.index_checksum == planned.index_checksum and not self._is_intact(to, copy):
+                write(self._upload(to, copy.name))
+
+        for segment in source.manifest.segments:
+            copy = self._reused(salvage, segment, to, earlier)
+            if copy is None:
+                again = partial(silent._segment, segment, salvage.fork())
+                mend(copy := self._segment(segment, salvage, nowhere), again)
+            copies.append(copy)
+        source = salvage.result()
+        if source.open_transactions:
+            mend(self._markers(source, nowhere), partial(self._markers, source))
+        return replace(source, manifest=replace(source.manifest, segments=tuple(copies)))
+
+    def _upload(self, to: Place, name: str = "") -> _Start:
+        return lambda base_offset: Upload(self.to_store, to, base_offset, _EPOCH, self.chance, name)
+
+    def _reused(self, salvage: Salvage, segment: Segment, to: Place, earlier: Manifest) -> Segment | None:
+        """The copy that an earlier run has made, if it is intact. The source need no longer be."""
+        copy = earlier.segment_at(segment.end_offset - 1)
+        if copy is None or not salvage.is_faithful or not self._is_intact(to, copy):
+            return None
+        salvage.follow(segment, Reader(self.to_store).parts(to, copy))
+        self.progress(copy.size)
+        return copy
+
+    def _is_intact(self, to: Place, copy: Segment) -> bool:
+        reader = Reader(self.to_store)
         try:
-            for part in self.reader.parts(place, segment):
-                data = bytearray(part)
-                for _, batch in batches_in(data):
-                    if isinstance(batch, RecordBatch):
-                        batch.set_partition_leader_epoch(_EPOCH)
-                self.progress(upload.add(data))
-            aborted = self.reader.index(place, segment).aborted
-        except NotFound as error:
-            raise CommandError(
-                f"{error}; if retention has removed it, run the command again, and otherwise `odradek remote verify`"
-            ) from None
-        copy = upload.finish(segment.end_offset, aborted, NO_PRODUCERS, self.clock.wall_ms())
-        return copy._replace(stable_offset=segment.stable_offset)  # an empty snapshot shows no open transaction
+            reader.snapshot(to, copy)
+            return sum(map(len, reader.parts(to, copy))) == copy.size
+        except (NotFound, Damaged):
+            return False
 
-    def _markers(self, source: SourcePartition, to: Place) -> Segment:
+    def _segment(self, segment: Segment, salvage: Salvage, start: _Start) -> Segment:
+        upload = start(segment.base_offset)
+        for data in salvage.parts(segment):
+            for _, batch in batches_in(data):
+                if isinstance(batch, RecordBatch):
+                    batch.set_partition_leader_epoch(_EPOCH)
+            self.progress(upload.add(data))
+        copy = upload.finish(segment.end_offset, salvage.aborted, NO_PRODUCERS, self.clock.wall_ms())
+        return copy._replace(stable_offset=salvage.stable_offset(segment))  # an empty snapshot shows none as open
+
+    def _markers(self, source: SourcePartition, start: _Start) -> Segment:
         base, end, now_ms = source.manifest.end_offset, source.restored_end, self.clock.wall_ms()
         # The markers expire with the last records, and no search by time finds them first.
         last = source.manifest.segments[-1].max_timestamp
-        still_open = [*(first for first, _ in source.open_transactions[1:]), end]
+        still_open = [*(each.first_offset for each in source.open_transactions[1:]), end]
         data, aborted = bytearray(), []
-        for offset, (first, producer) in enumerate(source.open_transactions, base):
-            marker = EndTxnMarker(ControlType.ABORT, max(producer.coordinator_epoch, 0))
+        for offset, producer in enumerate(source.open_transactions, base):
+            marker = EndTxnMarker(ControlType.ABORT, producer.coordinator_epoch)
             data += build_end_txn_marker(
                 producer.producer_id,
                 producer.producer_epoch,
@@ -106,8 +167,8 @@ class Copier:
                 base_offset=offset,
                 partition_leader_epoch=_EPOCH,
             )
-            aborted.append(AbortedTxn(producer.producer_id, first, offset, still_open[offset - base]))
-        upload = self._upload(to, base)
+            aborted.append(AbortedTxn(producer.producer_id, producer.first_offset, offset, still_open[offset - base]))
+        upload = start(base)
         upload.add(data)
         return upload.finish(end, aborted, NO_PRODUCERS, now_ms)
 

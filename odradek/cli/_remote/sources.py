@@ -3,28 +3,63 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from operator import attrgetter
+from typing import NamedTuple
 
 from odradek.client.errors import CommandError
-from odradek.log._remote.layout import Place, clusters, id_text, places, writer_epoch
+from odradek.log._remote.layout import SNAPSHOT_FILE, Place, clusters, data_prefix, id_text, places, writer_epoch
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.manifest_format import load, load_displaced
 from odradek.log._remote.reader import Reader
-from odradek.log._remote.store import Store, is_name
-from odradek.log.producers.producer_entry import ProducerStateEntry
+from odradek.log._remote.store import Damaged, NotFound, Store, is_name
 from odradek.log.producers.producer_snapshot import decode_snapshot
+
+GAPS_ADVICE = (
+    "`odradek remote verify` lists all such objects; repair the store, or add --allow-gaps to restore the rest"
+)
+
+
+class Gap(NamedTuple):
+    """Offsets whose records the store should have and lacks. `last_offset` is None if it is not known."""
+
+    first_offset: int
+    last_offset: int | None
+
+    def __str__(self) -> str:
+        return f"{self.first_offset}-{'' if self.last_offset is None else self.last_offset}"
+
+
+class OpenTransaction(NamedTuple):
+    first_offset: int
+    producer_id: int
+    producer_epoch: int
+    coordinator_epoch: int = 0
 
 
 @dataclass(frozen=True)
 class SourcePartition:
-    """`is_known` is false for a partition without a manifest, which is restored as an empty one."""
+    """`is_known` is false for a partition without a readable manifest, which is restored as an empty one."""
 
     place: Place
     manifest: Manifest
     is_known: bool
-    open_transactions: list[tuple[int, ProducerStateEntry]]
+    open_transactions: list[OpenTransaction]
     """Those without a marker in the store, by first offset."""
+    has_snapshot: bool = True
+    """Otherwise only the records can tell the open transactions."""
+    gaps: list[Gap] = field(default_factory=list)
+    faults: list[str] = field(default_factory=list)
+    """What is missing or damaged, as far as it has been read."""
+
+    @property
+    def merged_gaps(self) -> list[Gap]:
+        merged: list[Gap] = []
+        for gap in sorted(self.gaps, key=attrgetter("first_offset")):
+            if merged and (last := merged[-1].last_offset) is not None and gap.first_offset <= last + 1:
+                gap = Gap(merged.pop().first_offset, None if gap.last_offset is None else max(last, gap.last_offset))
+            merged.append(gap)
+        return merged
 
     @property
     def restored_end(self) -> int:
@@ -63,19 +98,56 @@ def find_topic(
 
 def read_source(reader: Reader, found: list[Place], displaced: bool, by_epoch: int | None) -> Source:
     """With `displaced`, the partitions hold what an unclean election has cut. Raises CommandError and StoreError."""
-    store = reader.store
-    current = {place.partition: loaded.manifest for place in found if (loaded := load(store, place))}
+    store, first = reader.store, found[0]
+    numbers = map(int, filter(str.isdecimal, store.folders(data_prefix(first.cluster_id, first.topic_id))))
+    # Before the manifests, so that an upload which is committed meanwhile is in them.
+    uploads = {each: _uploads(store, each) for each in (first._replace(partition=number) for number in numbers)}
+    current, damage = {}, {}
+    for place in found:
+        try:
+            if loaded := load(store, place):
+                current[place.partition] = loaded.manifest
+        except Damaged as error:
+            damage[place.partition] = str(error)
     if not current:
-        raise CommandError(f"topic {found[0].topic} was deleted from the store")
-    count = max(max(number + 1, manifest.partition_count) for number, manifest in current.items())
+        raise CommandError(next(iter(damage.values()), f"topic {first.topic} was deleted from the store"))
+    counts = (manifest.partition_count for manifest in current.values())
+    count = max(*counts, *(each.partition + 1 for each in (*found, *uploads)))
     chosen = current
     if displaced:
         chosen = {each.partition: cut for each in found if (cut := _displaced(store, each, by_epoch)) is not None}
         if not chosen:
             by = "" if by_epoch is None else f" by leader epoch {by_epoch}"
             raise CommandError(f"the store has no records of topic {found[0].topic} that were displaced{by}")
-    partitions = [_partition(reader, found[0]._replace(partition=n), chosen.get(n)) for n in range(count)]
+    partitions = [_partition(reader, first._replace(partition=n), chosen.get(n)) for n in range(count)]
+    for number, each in enumerate(partitions):
+        if number not in current and number not in chosen:
+            each.faults.append(damage.get(number, f"{each.place.manifest_key} does not exist"))
+            each.gaps.append(Gap(0, None))
+        elif not displaced and (name := _unlisted_upload(store, each, uploads.get(each.place, []))):
+            each.faults.append(f"the manifest is older than the segment {each.place.key(name)}")
+            each.gaps.append(Gap(each.manifest.end_offset, None))
     return Source(partitions, dict(_newest(current.values()).configs))
+
+
+def _uploads(store: Store, place: Place) -> list[str]:
+    """The names of the segments, listed or not."""
+    return [name for name in store.folders(place.data_prefix) if name[0].isdigit() and writer_epoch(name) is not None]
+
+
+def _unlisted_upload(store: Store, source: SourcePartition, names: list[str]) -> str | None:
+    """A finished upload behind the manifest's end. Those of earlier leaders are of another history."""
+    manifest = source.manifest
+    for name in names:
+        if int(name.partition("-")[0]) >= manifest.end_offset and (writer_epoch(name) or 0) >= manifest.leader_epoch:
+            key = source.place.key(name, SNAPSHOT_FILE)  # it is written last
+            if key in store.keys(source.place.key(name)) and not _is_displaced(store, source.place, name):
+                return name
+    return None
+
+
+def _is_displaced(store: Store, place: Place, name: str) -> bool:
+    return any(each.name == name for manifest in load_displaced(store, place).values() for each in manifest.segments)
 
 
 def _newest(manifests: Iterable[Manifest]) -> Manifest:
@@ -97,6 +169,16 @@ def _displaced(store: Store, place: Place, by_epoch: int | None) -> Manifest | N
 def _partition(reader: Reader, place: Place, manifest: Manifest | None) -> SourcePartition:
     if manifest is None:
         return SourcePartition(place, Manifest(), False, [])
-    entries = decode_snapshot(reader.snapshot(place, manifest.segments[-1])) if manifest.segments else []
-    opened = [(first, each) for each in entries if (first := each.current_txn_first_offset) is not None]
-    return SourcePartition(place, manifest, True, sorted(opened, key=lambda each: each[0]))
+    start = manifest.log_start_offset
+    gaps = [Gap(max(each.base_offset, start), each.end_offset - 1) for each in manifest.segments if not each.size]
+    faults = [f"the store has no records at offsets {gap}" for gap in gaps]
+    try:
+        entries = decode_snapshot(reader.snapshot(place, manifest.segments[-1])) if manifest.segments else []
+    except (NotFound, Damaged) as error:
+        return SourcePartition(place, manifest, True, [], False, gaps, [*faults, str(error)])
+    opened = [
+        OpenTransaction(first, each.producer_id, each.producer_epoch, max(each.coordinator_epoch, 0))
+        for each in entries
+        if (first := each.current_txn_first_offset) is not None
+    ]
+    return SourcePartition(place, manifest, True, sorted(opened), True, gaps, faults)

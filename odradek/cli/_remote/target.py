@@ -115,6 +115,14 @@ class Target:
             loaded = load(store, place)
             copies, originals = loaded.manifest.segments if loaded else (), each.manifest.segments
             if originals:
+                pairs = ((loaded and loaded.manifest.segment_at(it.end_offset - 1), it) for it in originals)
+                differing = next((it for copy, it in pairs if copy and not is_copy(copy, it)), None)
+                if differing is not None and end in (0, each.restored_end):
+                    raise CommandError(
+                        f"{place} differs from the source in offsets {differing.base_offset} to "
+                        f"{differing.end_offset - 1}; it may have been restored with --allow-gaps. To restore the "
+                        "source as it is now, name another topic with --as"
+                    )
                 is_copied = any(is_copy(copy, originals[-1]) for copy in copies[-2:])
             else:
                 is_copied = (loaded.manifest.end_offset if loaded else 0) == each.restored_end

@@ -14,7 +14,7 @@ from odradek.log._remote.layout import Place, id_text
 from odradek.log._remote.manifest import UNCLAIMED
 from odradek.log._remote.manifest_format import load, save_displaced
 from odradek.log._remote.reader import Reader
-from odradek.log._remote.store import Damaged, StoreError
+from odradek.log._remote.store import StoreError
 from odradek.log.records.record import iter_records
 from odradek.timer.chance import SystemChance
 from odradek.timer.clock import ManualClock
@@ -104,7 +104,7 @@ def test_a_damaged_or_missing_object_stops_the_copy():
     store = MemoryStore()
     key = PLACE.key(History().grow(0, 20).upload(store).segments[1].name, "00001.log")
     store.damage(key)
-    with pytest.raises(Damaged):
+    with pytest.raises(CommandError, match=r"wrong checksum.*--allow-gaps"):
         copy(store, MemoryStore())
     store.delete([key])
     with pytest.raises(CommandError, match="run the command again"):
