@@ -19,6 +19,8 @@ class RemoteLog:
     def __init__(self, store: Store, place: Place) -> None:
         self.store = store
         self.place = place
+        self.read_back: dict[str, int] = {}
+        """By segment: the offset up to which an unfinished check has found its records intact. Lock-free: one step."""
         self.manifest: Manifest | None = None
         """None if it has not been read, or does not exist. Lock-free for readers: it is replaced in one step."""
         self._lock = threading.Lock()

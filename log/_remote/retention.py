@@ -4,10 +4,10 @@ deletes local segments that the store has."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from itertools import pairwise
+from itertools import groupby, pairwise
+from operator import attrgetter
 from typing import NamedTuple
 
-from odradek.log._remote.layout import SNAPSHOT_FILE, part_file
 from odradek.log._remote.lineage import verified_end
 from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.reader import Reader
@@ -42,6 +42,7 @@ def apply_local_retention(log: PartitionLog, remote: RemoteLog, is_in_use: Calla
         return 0
     truncations = log.local.truncations
     end, loss = (0, None) if manifest is None else _stored_end(log, remote, manifest)
+    remote.read_back.clear()
     if not is_in_use():
         return 0
     deleted = delete_uploaded_segments(log, lambda: end if log.local.truncations == truncations else 0)
@@ -70,13 +71,17 @@ def _stored_end(log: PartitionLog, remote: RemoteLog, manifest: Manifest) -> tup
 
 
 def _check_objects(remote: RemoteLog, segment: Segment) -> None:
-    """Raises `NotFound` if an object of the segment is missing, and `Damaged` for its index."""
-    store, place = remote.store, remote.place
-    index = Reader(store).index(place, segment)  # not from a cache
-    files = {SNAPSHOT_FILE, *(part_file(chunk.part) for chunk in index.chunks)}
-    missing = {place.key(segment.name, file) for file in files}.difference(store.keys(place.key(segment.name)))
-    if missing:
-        raise NotFound(f"{min(missing)} does not exist in the store")
+    """Raises `NotFound` if an object of the segment is missing, and `Damaged`.
+
+    It downloads them all, since nothing else reads them while a disk has the records.
+    """
+    place, reader = remote.place, Reader(remote.store)  # not from a cache
+    index = reader.index(place, segment)
+    reader.snapshot(place, segment)
+    left = index.chunks[index.position_of(remote.read_back.get(segment.name, 0)) :]
+    for chunks in (list(each) for _, each in groupby(left, attrgetter("part"))):
+        reader.read(place, segment, chunks)
+        remote.read_back[segment.name] = chunks[-1].last_offset + 1
 
 
 def apply_total_retention(leadership: Leadership, manifest: Manifest | None) -> bool:

@@ -11,12 +11,13 @@ DAY_MS = 86_400_000
 
 
 @pytest.mark.parametrize("file", [INDEX_FILE, SNAPSHOT_FILE, part_file(0)])
-def test_records_stay_on_every_disk_while_an_object_is_missing(replica, file):
+@pytest.mark.parametrize("is_missing", [True, False])
+def test_records_stay_on_every_disk_while_an_object_is_missing_or_damaged(replica, file, is_missing):
     leader = replica().lead(0).write(3, 3, 3).upload()
     follower = replica().follow(leader, 2, 4, 9)
     key = leader.place.key(leader.stored.segments[1].name, file)
     data = leader.store.get(key).data
-    leader.store.delete([key])
+    leader.store.delete([key]) if is_missing else leader.store.damage(key)
     for replica, kept_from in ((leader, 3), (follower, 2)):
         with pytest.raises(StoreError, match=f"keeping the local records from offset 3 on, since .*{file}"):
             replica.trim()
@@ -64,3 +65,20 @@ def test_a_replica_without_an_expired_segment_makes_no_request(replica):
         assert (each.trim(), leader.store.requests) == (0, [])
     follower.harness.clock.advance(DAY_MS + 1)
     assert follower.trim() == 6
+
+
+def test_a_check_that_the_store_interrupts_continues(replica):
+    leader = replica().lead(0).write(20, 20).upload()
+    store, reads = leader.store, []
+
+    def fail_every_third(operation, key):
+        if operation == "get_range":
+            reads.append(key)
+            if len(reads) % 3 == 0:
+                store.fail(operation)
+
+    store.before = fail_every_third
+    for _ in range(4):
+        with pytest.raises(StoreError, match="timed out"):
+            leader.trim()
+    assert (leader.trim(), len(set(reads)), len(reads)) == (40, 10, 14)
