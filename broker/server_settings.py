@@ -39,6 +39,7 @@ def log_manager_settings(config: KafkaConfig) -> LogManagerSettings:
         file_delete_delay_ms=config.get_int("log.segment.delete.delay.ms"),
         producer_expiration_check_ms=config.get_int("producer.id.expiration.check.interval.ms"),
         cleaner_enabled=config.get_bool("log.cleaner.enable"),
+        scrub_bytes_per_second=config.get_int("odradek.log.scrub.bytes.per.second"),
     )
 
 

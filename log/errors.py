@@ -171,6 +171,10 @@ class NoDescriptorError(StorageError):
     """A file could not be opened for want of a descriptor. Nothing has changed, and the directory stays in use."""
 
 
+class _LostFileError(NoDescriptorError):
+    """A file of a segment is gone, which the scrub will deal with. Callers treat it as the want of a descriptor."""
+
+
 class CorruptCheckpointError(StorageError):
     """A checkpoint file does not parse. The message names the file, the line and what was expected."""
 

@@ -34,6 +34,7 @@ BY_PATH = {
     "cluster/test_injected_faults.py": DEFAULT,
     "cluster/test_kafka_container.py": DEFAULT,
     "cluster/test_readme.py": DEFAULT,
+    "cluster/test_scrub.py": DEFAULT,
     "console/": SYSTEM,
     "differential/test_live.py": SYSTEM,
     "docker/": SYSTEM,

@@ -1,5 +1,7 @@
 """DescribeLogDirs (key 35, versions 0-5): what each log directory of this broker holds.
 
+Odradek's tagged fields also report damage, and start a scrub of the named partitions.
+
 Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible; 3 a top-level error: not to be authorized is no
 longer an empty answer; 4 total and usable bytes of each directory (KIP-827); 5 whether a directory is cordoned,
 which none is here (KIP-1066).
@@ -14,12 +16,15 @@ from odradek.broker.replication._compaction import held_back
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.log.management.manager import LogManager
+from odradek.log.partition._damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import HeldBack, is_tagged, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import (
+    DamagedRange,
     DescribeLogDirsPartition,
     DescribeLogDirsRequest,
     DescribeLogDirsResponse,
@@ -35,6 +40,11 @@ if TYPE_CHECKING:
 def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     broker = call.broker
     if not broker.authorizer.authorize(call.connection, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME):
+        return DescribeLogDirsResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
+    starts_scrub = call.request.start_scrub
+    if starts_scrub and not broker.authorizer.authorize(
+        call.connection, Operation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME
+    ):
         return DescribeLogDirsResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     asked = call.request.topics
     wanted: set[TopicPartition] | None = None
@@ -70,7 +80,29 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     if is_tagged(call.request) and manager._peers is not None:
         held = held_back(manager.log_manager, manager.partitions, manager._peers)
         response.unknown_tags = tags_of(HeldBack(partitions=list(held)))
+    if starts_scrub:
+        logs = manager.log_manager.all_logs()
+        manager.log_manager.scrubber.request({log.topic_partition for log in logs} if wanted is None else wanted)
+    if call.request.include_damage:
+        _add_damage(response, manager.log_manager)
     return response
+
+
+def _add_damage(response: DescribeLogDirsResponse, logs: LogManager) -> None:
+    """Of all logs. First what is pending, so that 0 comes with all that the checks have found."""
+    response.scrub_pending, response.scrub_age_ms = logs.scrubber.pending, logs.scrubber.age_ms
+    for log in logs.all_logs():
+        topic, partition = log.topic_partition
+        response.damage += [
+            DamagedRange(
+                topic=topic,
+                partition=partition,
+                first_offset=d.first_offset,
+                last_offset=d.last_offset,
+                reason=d.reason,
+            )
+            for d in damage_of(log)
+        ]
 
 
 def _topics(

@@ -66,6 +66,7 @@ class Reconfiguration:
             "num.network.threads": self._network_threads,
             "num.recovery.threads.per.data.dir": self._recovery_threads,
             "num.replica.fetchers": self._replica_fetchers,
+            "odradek.log.scrub.bytes.per.second": self._scrub_rate,
             **dict.fromkeys(
                 (
                     "log.cleaner.backoff.ms",
@@ -193,6 +194,9 @@ class Reconfiguration:
         cleaner = self._parts.log_manager.cleaner
         if cleaner is not None:
             cleaner.reconfigure(cleaner_config(self._parts.config))
+
+    def _scrub_rate(self) -> None:
+        self._parts.log_manager.scrubber.set_rate(self._parts.config.get_int("odradek.log.scrub.bytes.per.second"))
 
     def _connection_limits(self) -> None:
         config, quotas = self._parts.config, self._parts.socket_server.quotas

@@ -264,6 +264,8 @@ _KEYS = (
     ConfigKey("odradek.log.message.downconversion.process", BOOLEAN, "true", LOW, internal=True),
     ConfigKey("odradek.metrics.format", STRING, "odradek", LOW, rule=one_of("odradek", "jmx-exporter"), internal=True),
     ConfigKey("odradek.metrics.group.lag.limit", INT, "10000", LOW, rule=at_least(0), internal=True),
+    ConfigKey("odradek.log.scrub.bytes.per.second", LONG, "8388608", LOW, CLUSTER_WIDE, rule=at_least(0),
+              internal=True),
     ConfigKey("odradek.metrics.partitions", BOOLEAN, "true", LOW, internal=True),
     ConfigKey("odradek.remote.delete.delay.ms", LONG, "60000", LOW, rule=at_least(0), internal=True),
     ConfigKey("odradek.remote.fetch.cache.bytes", LONG, str(32 << 20), LOW, rule=at_least(1 << 20), internal=True),

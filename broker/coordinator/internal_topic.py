@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Final
 from odradek.broker.coordinator.batch_verification import Ask, Errors, Question
 from odradek.broker.coordinator.coordinator_log import ALL_REPLICAS, Batch, VerifiedAppend, Write
 from odradek.broker.replication.waiting.delayed_appends import _waiters_of
+from odradek.log.errors import CorruptRecordError
+from odradek.log.partition._damage import damage_of, suspect
 from odradek.log.partition._leader_appends import Run
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records._stored_checks import verified
@@ -174,6 +176,8 @@ def read_batches(log: PartitionLog, chunk_bytes: int) -> Iterator[Batch]:
     Raises CorruptRecordError, and EOFError when the log gives nothing before its end: the load is not complete then.
     """
     position, end = log.log_start_offset, log.log_end_offset
+    if damage := damage_of(log):
+        raise CorruptRecordError(f"{log.topic_partition} is damaged at {damage[0]}")
     while position < end:
         found = log.read(position, chunk_bytes, min_one_message=True)
         try:
@@ -182,7 +186,12 @@ def read_batches(log: PartitionLog, chunk_bytes: int) -> Iterator[Batch]:
             found.records.release()
         base = found.fetch_offset_metadata.segment_base_offset
         later = log.local.segments.higher(base)
-        batches = list(verified(iter_entries(data), range(base, later.base_offset if later else log.log_end_offset)))
+        offsets = range(base, later.base_offset if later else log.log_end_offset)
+        try:
+            batches = list(verified(iter_entries(data), offsets))
+        except CorruptRecordError:
+            suspect(log, base)
+            raise
         following = position
         # The last of several is read again, so that the batch behind it can show whether its offset is right.
         for batch in batches[:-1] or batches:

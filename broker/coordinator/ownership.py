@@ -4,7 +4,7 @@
 |---|---|---|
 | `begin_load` | requests see COORDINATOR_LOAD_IN_PROGRESS | a later epoch was seen; it is loaded and stays so |
 | `finish_load` | the partition is owned | the load was overtaken by a later one, or by an unload |
-| `abandon_load` | it is not owned | as above |
+| `abandon_load` | it is not owned, and `has_failed_at` its epoch | as above |
 | `unload` | requests see NOT_COORDINATOR | a later epoch was seen |
 
 The caller says when loading begins: Kafka marks a partition of transactions at its election, one of groups on the
@@ -21,6 +21,11 @@ from odradek.network.protocol.errors import ErrorCode
 
 T = TypeVar("T")
 S = TypeVar("S")
+
+
+def _retry_delay_ms(last_ms: int) -> int:
+    """The wait before a failed load is tried again; the log may have been repaired meanwhile."""
+    return min(max(2 * last_ms, 500), 15_000)
 
 
 class Owned(NamedTuple, Generic[S]):
@@ -42,6 +47,7 @@ class Ownership(Generic[T]):
         self._reloads = reloads
         self._owned: dict[int, Owned[T]] = {}
         self._loading: dict[int, int] = {}
+        self._failed: dict[int, int] = {}
         # The latest epoch that was seen of each partition.
         self._epochs: dict[int, int] = {}
 
@@ -78,13 +84,19 @@ class Ownership(Generic[T]):
         """The load failed."""
         with self.lock:
             if self._loading.get(partition) == epoch:
-                del self._loading[partition]
+                self._failed[partition] = self._loading.pop(partition)
+
+    def has_failed_at(self, partition: int, epoch: int) -> bool:
+        """Whether the load at this epoch failed, and nothing has happened since: it is to be tried again."""
+        with self.lock:
+            return self._failed.get(partition) == epoch
 
     def unload(self, partition: int, epoch: int | None) -> T | None:
         """Drop the partition and return what was loaded of it; None as epoch: the replica was deleted."""
         with self.lock:
             if epoch is None:
                 self._epochs.pop(partition, None)
+                self._failed.pop(partition, None)
             elif not self._take_epoch(partition, epoch):
                 return None
             self._loading.pop(partition, None)
@@ -95,6 +107,7 @@ class Ownership(Generic[T]):
         if epoch < self._epochs.get(partition, -1):
             return False
         self._epochs[partition] = epoch
+        self._failed.pop(partition, None)
         return True
 
     # --- look-up ---

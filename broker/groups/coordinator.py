@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from odradek.broker.coordinator.coordinator_log import CoordinatorLog
+from odradek.broker.coordinator.ownership import _retry_delay_ms
 from odradek.broker.groups.admin import GroupAdmin
 from odradek.broker.groups.base import GroupBase, GroupKeeper, GroupType, OffsetsGroupKeeper
 from odradek.broker.groups.classic.coordinator import ClassicGroupCoordinator
@@ -221,10 +222,17 @@ class GroupCoordinator:
         if self._share is not None:
             self._share.on_topics_deleted()
 
-    def _load(self, partition: int, leader_epoch: int) -> None:
+    def _load(self, partition: int, leader_epoch: int, waited_ms: int = 0) -> None:
+        if waited_ms and not self.owned.has_failed_at(partition, leader_epoch):
+            return
         groups = self.owned.load(
             partition, leader_epoch, lambda loaded: self._topic_ids.review(loaded, partition, leader_epoch)
         )
+        if self.owned.has_failed_at(partition, leader_epoch):
+            delay_ms = _retry_delay_ms(waited_ms)
+            self._scheduler.schedule_once(
+                "retry-group-load", lambda: self._load(partition, leader_epoch, delay_ms), delay_ms
+            )
         self._commits.on_loaded(group for group in groups if isinstance(group, GroupBase))
         for group in groups:
             if group.type in self._keepers:

@@ -182,6 +182,10 @@ class GroupMetadataManager:
 
     # --- loading and unloading ---
 
+    def has_failed_at(self, partition: int, epoch: int) -> bool:
+        """Whether the load at this epoch failed, and is still wanted."""
+        return self._ownership.has_failed_at(partition, epoch)
+
     def load(
         self, partition: int, epoch: int, review: Callable[[Iterable[Group]], None] = lambda _: None
     ) -> Iterable[Group]:

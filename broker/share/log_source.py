@@ -1,4 +1,4 @@
-"""The log of a partition that this broker leads, as a share partition reads it: by batch headers alone."""
+"""The log of a partition that this broker leads, as a share partition reads it: by batch headers and checksums."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.files.handles import pread_fully
 from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.partition._damage import suspect
+from odradek.log.partition._read_checks import check_checksums
 from odradek.log.partition.fetch_data import FetchIsolation
 from odradek.log.partition.offset_lookup import EARLIEST_TIMESTAMP, LATEST_TIMESTAMP
 from odradek.log.records.batch import (
@@ -102,7 +104,14 @@ class LogSource:
                 raise ApiError(found.failure.code, found.failure.message)
             return None
         try:
-            return span_of(found.records, first, last, found.aborted_transactions or ()) if found.size else None
+            span = span_of(found.records, first, last, found.aborted_transactions or ()) if found.size else None
+            if span is not None and isinstance(found.records, LogFileRange):
+                _verify(found.records, first, span)
+            return span
+        except CorruptRecordError:
+            if (log := self._partition.log) is not None and found.fetch_offset_metadata is not None:
+                suspect(log, found.fetch_offset_metadata.segment_base_offset)
+            raise
         finally:
             found.release()
 
@@ -165,6 +174,15 @@ def span_of(records: LogFileRange | MemoryRange, first: int, last: int, aborted:
     if following == first:
         return None
     return _new(Span, (records.slice(size) if size else None, following - 1, skipped))
+
+
+def _verify(records: LogFileRange, first: int, span: Span) -> None:
+    """A record that is skipped, or that its consumer rejects as corrupt, is never delivered again."""
+    if span.records is not None and not span.skipped:
+        size = span.records.size
+    else:
+        size = next(each.end_position for each in _headers(records, first) if each.last_offset >= span.last_offset)
+    check_checksums(records, size)
 
 
 def _skip(skipped: list[tuple[int, int]], first: int, last: int) -> None:

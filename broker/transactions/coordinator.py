@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Protocol
 
+from odradek.broker.coordinator.ownership import _retry_delay_ms
 from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
 from odradek.broker.transactions.admin import TransactionAdmin
 from odradek.broker.transactions.config import TransactionConfig
@@ -129,12 +130,13 @@ class TransactionCoordinator:
         a partition is in a transaction would write records there which nobody decides, and markers that were sent for
         it could not be taken back. (Apache Kafka 3.9 loads up to the log end offset.)
         """
-        if not self.store.is_loading_at(partition, epoch):
+        if not (self.store.is_loading_at(partition, epoch) or self.store.resume_load(partition, epoch)):
             return
         try:
             prepared = self.store.load(partition, epoch) if self.store.is_committed(partition) else None
         except Exception:
             logger.exception("loading %s-%d failed", TRANSACTION_TOPIC, partition)
+            self._load_later(partition, epoch, _retry_delay_ms(waited_ms))
             return
         if prepared is None:
             if waited_ms == MAX_COMMIT_CHECK_MS // 2:

@@ -80,6 +80,11 @@ class TransactionStateManager:
         """Whether a load that began at this epoch is still wanted."""
         return self._ownership.is_loading_at(partition, epoch)
 
+    def resume_load(self, partition: int, epoch: int) -> bool:
+        """As `begin_load`, for one that failed at this epoch; False if it is no longer wanted."""
+        with self._ownership.lock:
+            return self._ownership.has_failed_at(partition, epoch) and self._ownership.begin_load(partition, epoch)
+
     def load(self, partition: int, epoch: int) -> list[TransactionMetadata] | None:
         """Read the partition and own it. Returns the ids whose markers must be sent again.
 

@@ -12,6 +12,24 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has given up committed records"
           description: They are in .salvaged files, which the broker's log names. See "Storage recovery" in the manual.
+      - alert: OdradekDamageFound
+        expr: >-
+          kafka_log_logscrubber_damagedrangesfound_total > 0
+          and (increase(kafka_log_logscrubber_damagedrangesfound_total[1h]) > 0
+          or time() - process_start_time_seconds < 3600)
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has found damaged records"
+          description: Its log names the partition. Check its disk, even if the other replicas have repaired them.
+      - alert: OdradekDamageUnrepaired
+        expr: kafka_log_logscrubber_damagedranges > 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has damaged records that no copy has repaired"
+          description: '`odradek cluster health` names the offsets. See "Storage recovery" in the manual.'
   - name: odradek-registry
     rules:
       - alert: SchemaRegistryDown

@@ -9,10 +9,11 @@ from dataclasses import dataclass
 from odradek.log._remote import upload
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.writer import Leadership
-from odradek.log.errors import CorruptRecordError, LogError
+from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.files.handles import pread_fully
 from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.partition._damage import readable_until
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import MIN_SIZE_FOR_MAGIC, peek
 
@@ -46,6 +47,8 @@ def closed_segment(leadership: Leadership, offset: int) -> ClosedSegment | None:
             segment, following = log.local.segments.floor(offset), log.local.segments.higher(offset)
             if segment is None or following is None or following.base_offset > log.last_stable_offset:
                 return None
+            if readable_until(log, offset, is_committed=True) < following.base_offset:
+                raise CorruptRecordError(f"the segment before offset {following.base_offset} awaits its repair")
             while_names_stay.enter_context(log.files_lock)
             position = 0 if offset == segment.base_offset else segment.position_of(offset)
             position = segment.size if position is None else position
@@ -88,7 +91,7 @@ def _reading(leadership: Leadership) -> Iterator[None]:
     """A log that was truncated or deleted after the leadership ended must not take its directory offline."""
     try:
         yield
-    except (EOFError, CorruptRecordError) as error:
+    except (EOFError, CorruptRecordError, CorruptIndexError) as error:
         leadership.check()
         raise CorruptRecordError(str(error)) from error
     except OSError as error:

@@ -13,7 +13,8 @@ from odradek.log.cleaner.cleaning_pass import Cleaner, Run, run_here
 from odradek.log.cleaner.manager import CleanerManager
 from odradek.log.cleaner.process import MIN_BYTES, CleaningProcess, CleaningProcessDiedError
 from odradek.log.cleaner.survivors import CleanerStats
-from odradek.log.errors import LogCleaningAbortedError, LogError, StorageError
+from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogCleaningAbortedError, LogError, StorageError
+from odradek.log.partition._damage import suspect
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.partition.retention import delete_old_segments
 from odradek.log.topic_partition import TopicPartition
@@ -232,7 +233,13 @@ class LogCleaner:
             logger.info("%s", error)
             return False
         except OSError as error:
-            log.local.io_error(f"cleaning {log.topic_partition}", error)
+            if not log._suspects_lost_file(error):
+                log.local.io_error(f"cleaning {log.topic_partition}", error)
+            return False
+        except (CorruptRecordError, CorruptIndexError) as error:
+            logger.error("%s: the log is uncleanable until it is repaired: %s", log.topic_partition, error)
+            self.manager.mark_uncleanable(log)
+            suspect(log)
             return False
         except StorageError as error:
             logger.error("%s: cleaning aborted because the log directory failed: %s", log.topic_partition, error)

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from odradek.log.cleaner.cleanable import LogToClean, cleanable_offsets, is_candidate, log_to_clean
 from odradek.log.errors import LogCleaningAbortedError, LogError, StorageError
 from odradek.log.files.checkpoint import CLEANER_CHECKPOINT, OffsetCheckpoint
+from odradek.log.partition._damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from odradek.timer.clock import Clock
@@ -74,7 +75,7 @@ class CleanerManager:
         Only a log's own directory counts: a crash in a move leaves an old position in the other.
         """
         try:
-            return self.checkpoint_of(log_dir).read()
+            return self.checkpoint_of(log_dir).read_intact()
         except StorageError as error:
             self._on_io_error(log_dir, str(error))
             return {}
@@ -84,7 +85,7 @@ class CleanerManager:
         with self._changed:
             try:
                 checkpoint = self.checkpoint_of(log_dir)
-                stored = checkpoint.read()
+                stored = checkpoint.read_intact()
                 with_position = (log for log in self._logs() if log.topic_partition in stored)
                 known = {log.topic_partition for log in with_position if log.parent_dir == log_dir}
                 positions = {other: o for other, o in stored.items() if other in known and other != tp}
@@ -241,8 +242,8 @@ class CleanerManager:
                 tp = log.topic_partition
                 if tp in self._states or self.is_uncleanable(log) or (tp.topic, log.topic_id) in skipped:
                     continue
-                if log.gap_offset is not None:
-                    continue  # merging segments would hide the gap from the next recovery
+                if log.gap_offset is not None or damage_of(log):
+                    continue  # merging segments would hide the gap from the next recovery, or the loss from a repair
                 try:
                     offsets = cleanable_offsets(log, positions[log.parent_dir].get(tp), now)
                     if offsets.reset_checkpoint:

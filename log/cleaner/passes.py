@@ -5,6 +5,8 @@ Runs in the broker or in a process of its own; whoever runs it puts the finished
 
 from __future__ import annotations
 
+import os
+import zlib
 from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 
@@ -14,11 +16,12 @@ from odradek.log.cleaner.plan import CleaningPlan, DirtySegment, SourceSegment, 
 from odradek.log.cleaner.survivors import CleanerStats, RetentionRules
 from odradek.log.cleaner.transactions import CleanedTransactions
 from odradek.log.errors import CorruptRecordError
+from odradek.log.files._seals import UNKNOWN, read_seal
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.names import CLEANED_SUFFIX
 from odradek.log.files.segment import LogSegment, delete_segment_files
 from odradek.log.records._stored_checks import verified
-from odradek.log.records.batch import RecordBatch
+from odradek.log.records.batch import ATTRIBUTES_OFFSET, RecordBatch
 from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch, iter_entries
 from odradek.log.records.record import iter_keys
@@ -36,13 +39,16 @@ def _read_segment(
     """The verified batches that fill `positions`. Raises CorruptRecordError, since what is not read is not kept."""
 
     def stored() -> Iterator[RecordBatch | LegacyBatch]:
-        end = positions.start
+        end, headers = positions.start, 0
         for position, data in records.batches(positions.start, positions.stop, read_bytes=read_bytes):
             progress(len(data))
             yield from iter_entries(data)
-            end = position + len(data)
+            end, headers = position + len(data), zlib.crc32(data[:ATTRIBUTES_OFFSET], headers)
         if end != positions.stop:
             raise CorruptRecordError(f"no whole batch begins at position {end}")
+        seal = read_seal(os.path.dirname(records.path), offsets.start)
+        if seal and (seal.size != records.size or (not positions.start and seal.headers not in (UNKNOWN, headers))):
+            raise CorruptRecordError("it has changed since it was closed")
 
     try:
         yield from verified(stored(), offsets)

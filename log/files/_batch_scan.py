@@ -6,11 +6,14 @@ damage the scan looks for the next intact batch, so that one bad length hides no
 
 from __future__ import annotations
 
+import os
 import zlib
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError
+from odradek.log.files.file_records import FileRecords
 from odradek.log.records.batch import (
     ATTRIBUTES_OFFSET,
     HEADER_SIZE,
@@ -21,6 +24,7 @@ from odradek.log.records.batch import (
     RecordBatch,
 )
 from odradek.log.records.old_formats import LegacyBatch
+from odradek.timer._disk import watched
 
 READ_BYTES = 1 << 18
 _LARGE_BYTES = 1 << 23
@@ -179,6 +183,13 @@ class BatchScan:
             wanted = min(max(size, READ_BYTES), self._size - position)
             self._chunk, self._chunk_start, at = memoryview(self._read(wanted, position)), position, 0
         return self._chunk[at : at + size]
+
+
+def intact_in(records: FileRecords, base_offset: int) -> Iterator[Intact]:
+    """The intact batches of a segment's file. Raises `OSError`."""
+    file = records.open()
+    scan = BatchScan(lambda size, at: watched(os.pread, file.fd, size, at), records.size, range(base_offset, MAX_INT64))
+    return (found for found in scan if isinstance(found, Intact))
 
 
 def _size_of(head: memoryview) -> int:

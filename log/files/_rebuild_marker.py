@@ -1,7 +1,7 @@
-"""An empty file that exists while the indexes of a flushed segment are rebuilt.
+"""An empty file that exists while a missing index of a flushed segment is rebuilt.
 
-Recovery does not read such a segment, and a transaction index that lacks entries passes every check. Without the
-marker, a crash during the rebuild could therefore make aborted records visible. All functions raise `OSError`.
+Recovery does not read such a segment. Without a seal, an empty offset index and a lost transaction index pass every
+check, so a crash during the rebuild could make aborted records visible. All functions raise `OSError`.
 """
 
 from __future__ import annotations

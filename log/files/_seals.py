@@ -7,12 +7,12 @@ flushed. It is not synced: without it, a segment is only checked less strictly. 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from odradek.log.files.checkpoint import _checked_text, _read_checked, fsync_directory
 from odradek.log.files.handles import unlink_if_exists, write_fully
-from odradek.log.files.names import DELETED_SUFFIX, is_of_segment, offset_file
+from odradek.log.files.names import DELETED_SUFFIX, is_of_segment, offset_file, offset_of
 from odradek.log.files.spare_descriptors import open_with_spare
 from odradek.timer._disk import watched_close
 
@@ -28,6 +28,8 @@ class Seal(NamedTuple):
     """The next segment's base offset."""
     aborts: int
     """The CRC-32 of the transaction index."""
+    max_timestamp: int
+    """Retention goes by it."""
     headers: int = UNKNOWN
     """The CRC-32 of the batches' header fields that their own checksums do not cover. The first check adds it."""
 
@@ -40,6 +42,22 @@ def read_seal(directory: str, base_offset: int) -> Seal | None:
     """None if it is missing or damaged."""
     lines = _read_checked(offset_file(directory, base_offset, SEAL_SUFFIX))
     return None if lines is None else Seal(*map(int, lines[: len(Seal._fields)]))
+
+
+def read_seals(directory: str, names: Iterable[str]) -> dict[int, Seal]:
+    bases = (offset_of(name) for name in names if is_seal(name))
+    return {base: seal for base in bases if (seal := read_seal(directory, base)) is not None}
+
+
+def lost_bases(bases: Collection[int], seals: Mapping[int, Seal], start_offset: int, *, is_tiered: bool) -> list[int]:
+    """The base offsets of the segments that seals prove lost, in a log that starts at `start_offset`.
+
+    A log without its last segments is just shorter. The local part of a tiered log starts at whichever is first.
+    """
+    first, last = min(bases, default=0), max(bases, default=0)
+    kept = [base for base, seal in seals.items() if seal.end_offset > start_offset and (base >= first or not is_tiered)]
+    named = {each for base in kept for each in (base, seals[base].end_offset) if each < last}
+    return sorted(named.difference(bases))
 
 
 def write_seal(directory: str, base_offset: int, seal: Seal) -> None:

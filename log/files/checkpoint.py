@@ -187,6 +187,20 @@ class OffsetCheckpoint:
         """All entries. Raises CorruptCheckpointError or StorageError."""
         return dict(self._file.read())
 
+    def read_intact(self) -> dict[TopicPartition, int]:
+        """As `read`, but a damaged file has no entries: each reader is safe without them. Raises StorageError."""
+        return dict(_intact_entries(self._file))
+
+
+def _intact_entries(file: CheckpointFile[T]) -> list[T]:
+    """A damaged file is emptied, since Kafka would not start with it."""
+    try:
+        return file.read()
+    except CorruptCheckpointError as error:
+        logger.warning("discarding a damaged file, whose content will be rebuilt: %s", error)
+        file.write([])
+        return []
+
 
 def _format_offset(entry: tuple[TopicPartition, int]) -> str:
     (topic, partition), offset = entry
@@ -210,7 +224,7 @@ def parse_integer(text: str, bits: int) -> int:
 
 def _read_start(directory: str) -> int | None:
     """The offset in the file of a partition directory; None without one. Raises `StorageError`."""
-    return min(_start_file(directory).read(), default=None)
+    return min(_intact_entries(_start_file(directory)), default=None)
 
 
 def _write_start(directory: str, offset: int) -> None:

@@ -6,9 +6,10 @@ size at 8, magic at 16; and, from magic 2 on, the last offset delta at 23.
 
 from __future__ import annotations
 
+import builtins
 import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from struct import Struct
 from threading import Lock
 from typing import NamedTuple
@@ -26,10 +27,13 @@ HEADER_TO_MAGIC = 17
 MIN_RECORD_SIZE = 14
 MAX_FILE_SIZE = 0x7FFFFFFF
 _SCAN_BYTES = 8192
+_ORDER_BYTES = 1 << 15
 _READ_BYTES = 1 << 20
 
 _OFFSET_AND_SIZE = Struct(">qi")
 _INT = Struct(">i")
+_UNCHECKED_FIELDS = Struct(">qiiB6xi")
+"""Base offset, length, leader epoch and magic, which no checksum covers; and the last offset delta."""
 
 
 class BatchPosition(NamedTuple):
@@ -208,6 +212,46 @@ class FileRecords(MovableFile):
                 last = offset + _INT.unpack_from(chunk, at + 23)[0]
             yield BatchPosition(offset, last, position, size)
             position += size
+
+    def check_order(
+        self,
+        start: int,
+        until: int,
+        end: int,
+        offsets: builtins.range,
+        stop: int,
+        epoch_at: Callable[[int], int | None] | None = None,
+    ) -> tuple[int, bool]:
+        """Check the headers from position `start` to the first at or behind `until`, or to `end`, where a batch ends.
+
+        The batches must be in order, end within `offsets`, and have the leader epochs that `epoch_at` says. The walk
+        ends early at a batch that reaches the offset `stop`. Returns where it ended, and whether offsets were missing
+        after the first batch. Raises `CorruptRecordError`.
+        """
+        file = self.open()
+        position, chunk_start, chunk, size = start, start, b"", 0
+        following, current, has_gap, fields = -1, -1, False, _UNCHECKED_FIELDS.unpack_from
+        while position < end and following < stop:
+            at = position - chunk_start
+            if at + _UNCHECKED_FIELDS.size > len(chunk):
+                wanted = _UNCHECKED_FIELDS.size if size > _SCAN_BYTES or not size else _ORDER_BYTES
+                chunk, chunk_start, at = watched(os.pread, file.fd, wanted, position), position, 0
+                chunk = chunk.ljust(_UNCHECKED_FIELDS.size, b"\0")  # the smallest message is shorter
+            offset, length, epoch, magic, delta = fields(chunk, at)
+            size, last = length + LOG_OVERHEAD, offset + delta if magic == 2 else offset
+            is_in_order = following <= offset <= last and offsets.start <= last < offsets.stop
+            if length < MIN_RECORD_SIZE or position + size > end or magic > 2 or not is_in_order:
+                raise CorruptRecordError(f"{self.path} is damaged at position {position}")
+            if magic == 2 and epoch != current and epoch_at is not None:
+                if epoch_at(offset) not in (None, epoch) and epoch != -1:
+                    raise CorruptRecordError(f"{self.path} has the wrong leader epoch at position {position}")
+                current = epoch
+            if offset != following and position != start:
+                has_gap = True
+            if position >= until or last >= stop:
+                return position, has_gap
+            position, following = position + size, last + 1
+        return position, has_gap or following < min(stop, offsets.stop)
 
     def batches(
         self, start: int = 0, end: int | None = None, *, read_bytes: int = _READ_BYTES

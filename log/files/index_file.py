@@ -90,7 +90,11 @@ class IndexFile(MovableFile):
                     watched(os.ftruncate, self._fd, size)
                 else:
                     # Most logs that a start opens are not written to soon: no descriptor is kept for them.
-                    watched(os.truncate, self.path, size)
+                    try:
+                        watched(os.truncate, self.path, size)
+                    except FileNotFoundError:  # its entries are zeros until the scrub rebuilds them
+                        watched_close(self._open(os.O_RDWR | os.O_CREAT))
+                        watched(os.truncate, self.path, size)
                 self._length = size
 
     def grow_to_maximum(self) -> None:
@@ -177,7 +181,7 @@ class IndexFile(MovableFile):
     def _peek(self, slot: int) -> bytes:
         """The bytes of one entry, without a mapping: start-up looks at one entry of very many files."""
         if self._map is not None:
-            return self._map[slot * self.ENTRY_SIZE : (slot + 1) * self.ENTRY_SIZE]
+            return self._view()[slot * self.ENTRY_SIZE : (slot + 1) * self.ENTRY_SIZE]
         fd = self._fd if self._fd >= 0 else self._open(os.O_RDONLY)
         try:
             return pread_fully(fd, self.ENTRY_SIZE, slot * self.ENTRY_SIZE)
@@ -190,7 +194,10 @@ class IndexFile(MovableFile):
     def _view(self) -> mmap.mmap:
         """The mapping. Only called when there are entries, so the file is not empty."""
         mapping = self._map
-        return mapping if mapping is not None else self._open_mapping()
+        if mapping is not None and mapping.size() >= self._length:  # a page beyond the file's end would be SIGBUS
+            return mapping
+        self._unmap()
+        return self._open_mapping()
 
     def _open_mapping(self) -> mmap.mmap:
         fd = self._fd

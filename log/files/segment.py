@@ -7,12 +7,13 @@ reads may come from any thread at any time.
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from threading import RLock
 
-from odradek.log.config import LogConfig
+from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
 from odradek.log.files.checkpoint import replace_file
 from odradek.log.files.file_range import LogFileRange
@@ -76,9 +77,11 @@ class LogSegment:
         "_suffix",
         "_window",
         "base_offset",
+        "broken",
         "bytes_since_last_index_entry",
         "config",
         "created_ms",
+        "has_odd_epochs",
         "is_being_replaced",
         "jitter_ms",
         "offset_index",
@@ -105,6 +108,10 @@ class LogSegment:
         self.jitter_ms = jitter_ms
         self.is_being_replaced = False
         """Set under the log's `files_lock`; the segment must not be sealed again."""
+        self.broken: Sequence[range] = ()
+        """The positions of the damage that the last check found."""
+        self.has_odd_epochs = False
+        """Whether its batches are intact, and their leader epochs fit no order."""
         self._suffix = suffix
         self._directory = directory
         index_bytes = config.segment_index_bytes
@@ -183,9 +190,10 @@ class LogSegment:
     def load_first_batch_timestamp(self) -> int:
         """`first_batch_timestamp`, read from the file if this object has not seen an append."""
         if self._rolling_timestamp is None and self.records.size:
-            for _, data in self.records.batches(read_bytes=4096):
-                self._rolling_timestamp = _max_timestamp_of(data)
-                break
+            with suppress(CorruptRecordError):
+                for _, data in self.records.batches(read_bytes=4096):
+                    self._rolling_timestamp = _max_timestamp_of(data)
+                    break
         return self.first_batch_timestamp
 
     def _written_since_ms(self, now_ms: int) -> int | None:
@@ -311,23 +319,28 @@ class LogSegment:
         recent = self._recent
         if recent is not None and (position := recent.get(offset)) is not None:
             return position
-        found = self.translate_offset(offset)
+        size, found = self.size, self.translate_offset(offset)
         if found is None or found.offset > offset:
-            self._check_hole(offset, found)
+            self.check_around(offset, size if found is None else found.position)
         return None if found is None else found.position
 
-    def _check_hole(self, offset: int, found: BatchPosition | None) -> None:
-        """The batches around a hole are in order, up to the one behind `found` or the end of the file."""
-        position = self.offset_index.lookup(offset).position
-        size, following = self.records.size, self.base_offset
-        for batch in self.records.walk(position, size):
-            if batch.offset < following or batch.last_offset < batch.offset:
-                break
-            if found is not None and batch.position > found.position:
-                return
-            position, following = position + batch.size, batch.last_offset + 1
-        if position != size:
-            raise CorruptRecordError(f"{self.path} is damaged at position {position}, near offset {offset}")
+    def check_around(self, offset: int, position: int) -> None:
+        """A search for `offset` has ended at `position`: the batches before it and the one after must be in order.
+
+        The walk starts one index entry earlier than the search, whose own entry may be wrong. Raises
+        `CorruptRecordError`.
+        """
+        intact = self.intact_around(max(position - 1, 0) if position == self.size else position)
+        start = max(self.offset_index.back_from(offset, 1)[0].position, intact.start)
+        walk = partial(self.records.check_order, start, position + 1, intact.stop, range(self.base_offset, MAX_INT64))
+        walk(MAX_INT64)
+        if walk(offset)[0] != position:
+            raise CorruptRecordError(f"{self.path} is damaged, or its index is wrong, near offset {offset}")
+
+    def intact_around(self, position: int) -> range:
+        """The positions between the known damage before and after `position`."""
+        start = max((each.stop for each in self.broken if each.stop <= position), default=0)
+        return range(start, min([self.size, *(each.start for each in self.broken if each.stop > position)]))
 
     def translate_offset(self, offset: int) -> BatchPosition | None:
         """The first batch whose last offset is >= `offset`: an index search and a short scan."""
@@ -386,6 +399,7 @@ class LogSegment:
         self.time_index.grow_to_maximum()
         self._recent, self._window = None, _CLOSED
         cut = 0 if found is None else self.records.truncate(found.position)
+        self.broken = [each for each in self.broken if each.start < self.size]
         if self.records.size == 0:
             self._rolling_timestamp = self._first_write_ms = None
         self.bytes_since_last_index_entry = 0
@@ -448,9 +462,12 @@ class LogSegment:
         self._recent = None
 
     def replace_indexes(self, contents: Mapping[str, bytes]) -> None:
-        """Give indexes of a closed segment, named by their suffixes, a new content. Each is replaced atomically."""
+        """Give indexes of a closed segment, named by their suffixes, a new content. Each is replaced atomically.
+
+        The transaction index comes first: if a crash leaves another unfinished, the next start notices that.
+        """
         indexes: list[OffsetIndex | TimeIndex | TransactionIndex] = [self.offset_index, self.time_index, self.txn_index]
-        for suffix, index in zip(INDEX_SUFFIXES, indexes, strict=True):
+        for suffix, index in zip(INDEX_SUFFIXES[::-1], indexes[::-1], strict=True):
             if suffix in contents:
                 replace_file(index.path, contents[suffix])
                 index.reopen()
@@ -490,7 +507,8 @@ class LogSegment:
             self.add_closing_time_entry()
         self.offset_index.close()
         self.time_index.close()
-        self.records.trim()
+        if not self.broken:  # or the file may be longer for another reason than preallocation
+            self.records.trim()
         if not self.is_blank:
             self.records.flush()
         self.records.close()

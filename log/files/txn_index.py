@@ -2,12 +2,16 @@
 
 An entry has 34 bytes: version (2), producer id (8), first offset (8), last offset, which is the marker's (8), and the
 last stable offset when the marker was written (8). Last offsets rise strictly. The file appears with the first entry.
+
+The format has no checksum. The file's checksums are therefore kept in memory, and a read of changed bytes raises
+`CorruptIndexError`.
 """
 
 from __future__ import annotations
 
 import os
 import struct
+import zlib
 from bisect import bisect_left
 from collections.abc import Iterator
 from threading import RLock
@@ -22,7 +26,7 @@ from odradek.timer._disk import full_sync, watched
 ENTRY = struct.Struct(">hqqqq")
 ENTRY_SIZE = ENTRY.size
 VERSION = 0
-_READ_BYTES = 1024 * ENTRY_SIZE
+_BLOCK_BYTES = 128 * ENTRY_SIZE
 
 
 class AbortedTxn(NamedTuple):
@@ -38,7 +42,7 @@ class TransactionIndex(MovableFile):
     """The index of one segment, open only during a call. Appends and truncation happen under the log's lock; reads from
     any thread. Raises OSError from file operations."""
 
-    __slots__ = ("_bound", "_dirty", "_is_ordered", "_last_offset", "_loaded", "_seen", "base_offset")
+    __slots__ = ("_bound", "_dirty", "_is_ordered", "_last_offset", "_size", "_sums", "base_offset")
 
     def __init__(
         self,
@@ -53,32 +57,47 @@ class TransactionIndex(MovableFile):
         self._bound = bound
         self._lock = lock or RLock()
         self._dirty: object = False  # as in `IndexFile`
-        self._seen = False  # whether the file is known to exist
+        self._size = 0
+        self._sums: list[int] | None = None  # the CRC-32 of the file up to the end of each block; see `_load`
         self._last_offset: int | None = None
-        self._loaded = False
-        self._is_ordered: bool | None = None  # see `_can_search`
+        self._is_ordered = True  # a search in a damaged file could miss an abort
 
     def append(self, txn: AbortedTxn) -> None:
         """Adds an entry. Raises ValueError when its last offset does not increase."""
         with self._lock:
-            last = self._read_last()
+            sums, last = self._load(), self._last_offset
             if last is not None and txn.last_offset <= last:
                 raise ValueError(
                     f"{self.path}: last offset {txn.last_offset} does not follow {last}, the last offset of the "
                     "previous aborted transaction"
                 )
             file = self._open(os.O_RDWR | os.O_CREAT)
-            self._seen = self._dirty = True
+            self._dirty = True
             # A partial entry, left by a crash, is overwritten.
-            end = watched(os.fstat, file.fd).st_size // ENTRY_SIZE * ENTRY_SIZE
+            end = self._size
             data = ENTRY.pack(VERSION, *txn)
             written = watched(os.pwrite, file.fd, data, end)
             if written < ENTRY_SIZE:
                 watched(os.ftruncate, file.fd, end)
                 raise OSError(f"{self.path}: only {written} of {ENTRY_SIZE} bytes could be written")
             self._last_offset = txn.last_offset
-            if last is None:
-                self._is_ordered = True
+            self._size += ENTRY_SIZE
+            sums.append(zlib.crc32(data, sums.pop() if end % _BLOCK_BYTES else _last(sums)))
+
+    @property
+    def checksum(self) -> int:
+        """The CRC-32 of the entries, as they were first read or written."""
+        with self._lock:
+            return _last(self._load())
+
+    @property
+    def is_unchanged(self) -> bool:
+        """Whether the file still has these entries."""
+        with self._lock:
+            try:
+                return all(True for _ in self._blocks(0))
+            except (CorruptIndexError, FileNotFoundError):
+                return False
 
     def entries(self) -> list[AbortedTxn]:
         """All entries; a trailing partial one is ignored. Raises CorruptIndexError on a version of the future."""
@@ -105,17 +124,14 @@ class TransactionIndex(MovableFile):
             for position, txn in self._iterate(offset):
                 if txn.last_offset >= offset:
                     self._cut(position)
-                    self._last_offset = None
-                    self._loaded = False
                     return
 
     def reset(self) -> None:
         """Drops all entries; the file stays if it is there."""
         with self._lock:
-            if self._exists():
+            if watched(os.path.exists, self.path):
                 self._cut(0)
-            self._last_offset = None
-            self._loaded = True
+            self._sums = None
 
     def check(self) -> None:
         """Raises CorruptIndexError when an entry lies before the segment (the segment is then recovered) and
@@ -129,7 +145,6 @@ class TransactionIndex(MovableFile):
                         )
             except _FutureVersion as error:
                 raise InconsistentMetadataError(str(error)) from None
-            self._can_search()  # now, so that the first fetch does not read the whole file
 
     def flush(self) -> None:
         """Makes the entries durable. The fsync runs without the lock that readers and appends need."""
@@ -146,41 +161,54 @@ class TransactionIndex(MovableFile):
     def reopen(self) -> None:
         """The file has been replaced."""
         with self._lock:
-            self._seen = self._loaded = False
-            self._last_offset = self._is_ordered = None
+            self._sums = None
 
     def delete(self) -> None:
         """Removes the file, if there is one."""
         with self._lock:
-            self._seen = self._dirty = False
-            self._last_offset = None
+            self._sums, self._dirty = None, False
             unlink_if_exists(self.path)
 
     def _iterate(self, offset: int | None = None) -> Iterator[tuple[int, AbortedTxn]]:
         """Positions and entries, read as they are used. Those that end before `offset` may be skipped."""
-        if not self._exists():
-            return
-        file = self._open(os.O_RDONLY)
-        positions = _positions(file)
+        self._load()
         first = 0
-        if offset is not None and self._can_search():
-            first = bisect_left(positions, offset, key=lambda at: self._entry_at(file, at).last_offset) * ENTRY_SIZE
-        for start in range(first, positions.stop, _READ_BYTES):
-            data = watched(os.pread, file.fd, _READ_BYTES, start)
-            for at in range(0, len(data) - ENTRY_SIZE + 1, ENTRY_SIZE):
+        if offset is not None and self._is_ordered and self._size > _BLOCK_BYTES:
+            file, positions = self._open(os.O_RDONLY), range(0, self._size, ENTRY_SIZE)
+            # From the entry before: if a changed one has misled the search, it is that.
+            first = max(0, bisect_left(positions, offset, key=lambda at: _last_offset_at(file, at)) - 1) * ENTRY_SIZE
+        for start, data in self._blocks(first // _BLOCK_BYTES):
+            for at in range(max(0, first - start), len(data), ENTRY_SIZE):
                 yield start + at, self._parse(data, at, start + at)
 
-    def _can_search(self) -> bool:
-        """Whether the entries are in order, which is checked once. A search in a damaged file could miss an abort."""
-        if self._is_ordered is None:
-            try:
-                self._is_ordered = _are_ordered(txn for _, txn in self._iterate())
-            except _FutureVersion:
-                self._is_ordered = False
-        return self._is_ordered
+    def _blocks(self, first: int) -> Iterator[tuple[int, bytes]]:
+        sums = self._load()
+        if not sums:
+            return
+        file = self._open(os.O_RDONLY)
+        for number in range(first, len(sums)):
+            start = number * _BLOCK_BYTES
+            data = watched(os.pread, file.fd, min(_BLOCK_BYTES, self._size - start), start)
+            if zlib.crc32(data, sums[number - 1] if number else 0) != sums[number]:
+                raise CorruptIndexError(f"{self.path} has changed at or after byte {start}")
+            yield start, data
 
-    def _entry_at(self, file: OpenFile, position: int) -> AbortedTxn:
-        return self._parse(watched(os.pread, file.fd, ENTRY_SIZE, position), 0, position)
+    def _load(self) -> list[int]:
+        """Read the file once. From then on, a reader that finds none fails, and does not hear that nothing aborted."""
+        if self._sums is None:
+            sums: list[int] = []
+            size, last, is_ordered = 0, None, True
+            if watched(os.path.exists, self.path):
+                file = self._open(os.O_RDONLY)
+                size = watched(os.fstat, file.fd).st_size // ENTRY_SIZE * ENTRY_SIZE
+                for start in range(0, size, _BLOCK_BYTES):
+                    data = watched(os.pread, file.fd, min(_BLOCK_BYTES, size - start), start)
+                    sums.append(zlib.crc32(data, _last(sums)))
+                    for version, _, _, offset, _ in ENTRY.iter_unpack(data):
+                        is_ordered &= version >> 8 == VERSION and (last is None or last < offset)
+                        last = offset
+            self._sums, self._size, self._last_offset, self._is_ordered = sums, size, last, is_ordered
+        return self._sums
 
     def _parse(self, data: bytes, at: int, position: int) -> AbortedTxn:
         # Kafka's reader looks at the first byte of the version only.
@@ -188,26 +216,13 @@ class TransactionIndex(MovableFile):
             raise _FutureVersion(f"{self.path}: entry at byte {position} has unsupported version {data[at]}")
         return AbortedTxn(*ENTRY.unpack_from(data, at)[1:])
 
-    def _read_last(self) -> int | None:
-        if not self._loaded:
-            if self._exists():
-                file = self._open(os.O_RDONLY)
-                if positions := _positions(file):
-                    self._last_offset = self._entry_at(file, positions[-1]).last_offset
-            self._loaded = True
-        return self._last_offset
-
-    def _exists(self) -> bool:
-        # Remembered: while its directory is being renamed a reader must fail, not hear that nothing was aborted.
-        self._seen = self._seen or watched(os.path.exists, self.path)
-        return self._seen
-
     def _open(self, flags: int) -> OpenFile:
         return OpenFile(open_within(self._bound, self, self.path, flags))
 
     def _cut(self, size: int) -> None:
         self._dirty = True
         watched(os.truncate, self.path, size)
+        self._sums = None
 
 
 def _ends_search(txn: AbortedTxn, end: int) -> bool:
@@ -219,18 +234,13 @@ def _ends_search(txn: AbortedTxn, end: int) -> bool:
     return txn.last_stable_offset >= end and txn.last_offset + 1 >= end
 
 
-def _are_ordered(entries: Iterator[AbortedTxn]) -> bool:
-    previous = -1
-    for txn in entries:
-        if txn.last_offset <= previous:
-            return False
-        previous = txn.last_offset
-    return True
+def _last(sums: list[int]) -> int:
+    return sums[-1] if sums else 0
 
 
-def _positions(file: OpenFile) -> range:
-    """The positions of the whole entries."""
-    return range(0, watched(os.fstat, file.fd).st_size // ENTRY_SIZE * ENTRY_SIZE, ENTRY_SIZE)
+def _last_offset_at(file: OpenFile, position: int) -> int:
+    offset: int = ENTRY.unpack(os.pread(file.fd, ENTRY_SIZE, position).ljust(ENTRY_SIZE, b"\0"))[3]
+    return offset
 
 
 class _FutureVersion(CorruptIndexError):

@@ -11,30 +11,41 @@ from itertools import zip_longest
 from typing import TypeVar
 
 from odradek.log.config import LogConfig
-from odradek.log.errors import CorruptIndexError, CorruptRecordError, OffsetsOutOfOrderError
-from odradek.log.files._damage_file import read_damage
+from odradek.log.errors import (
+    CorruptCheckpointError,
+    CorruptRecordError,
+    InconsistentMetadataError,
+    OffsetsOutOfOrderError,
+)
 from odradek.log.files._rebuild_marker import begin_rebuild, discard_rebuild, end_rebuild, is_rebuild_marker
-from odradek.log.files.checkpoint import START_CHECKPOINT, _read_recorded_start, _read_start, _remove_start
+from odradek.log.files._seals import is_seal, unseal
+from odradek.log.files.checkpoint import (
+    START_CHECKPOINT,
+    _intact_entries,
+    _read_recorded_start,
+    _read_start,
+    _remove_start,
+)
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.handles import file_names, unlink_if_exists
 from odradek.log.files.names import (
     CLEANED_SUFFIX,
     DELETED_SUFFIX,
-    INDEX_SUFFIX,
     INDEX_SUFFIXES,
     LOG_SUFFIX,
     SWAP_SUFFIX,
-    TIME_INDEX_SUFFIX,
     DirectoryKind,
     is_of_segment,
     offset_file,
     offset_of,
     parse_dir_name,
+    segment_bases,
 )
 from odradek.log.files.partition_metadata import PartitionMetadataFile
 from odradek.log.files.segment import LogSegment, SegmentOffsetOverflowError
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.split import split_overflowed_segment
+from odradek.log.management._load_checks import LoadChecks, lacks_index
 from odradek.log.partition._cuts import LoadingCuts
 from odradek.log.partition._producer_replay import rebuild_producer_state
 from odradek.log.partition.leader_epoch import LeaderEpochCache, leader_epoch_checkpoint
@@ -92,14 +103,18 @@ def open_log(
         config = config.keeping_remote_records()
     checkpoint = leader_epoch_checkpoint(directory, parent)
     checkpoint.create_if_absent()
-    epochs = LeaderEpochCache(checkpoint)
+    try:
+        epochs = LeaderEpochCache(checkpoint)
+    except CorruptCheckpointError:
+        _intact_entries(checkpoint)  # empties it; the loader takes the epochs from the batches
+        epochs = LeaderEpochCache(checkpoint)
     producers = _new_producer_state(tp, directory, env, producer_config)
     segments = LogSegments()
     loader = _Loader(directory, tp, config, env, options, segments, epochs, producers, producer_config)
     loader.deleting = kind is DirectoryKind.DELETE
     log_start, recovery_point, end = loader.load()
     local = LocalLog(directory, tp, config, segments, recovery_point, end, env)
-    stored_id = shared(PartitionMetadataFile(directory, parent).read())
+    stored_id = shared(_stored_topic_id(directory, parent))
     log = PartitionLog(local, log_start, epochs, checkpoint, producers, stored_id)
     # One that a process left behind, which was killed before it flushed anything, may never have been synced. The
     # checkpoints of a clean stop have synced the names of all.
@@ -109,7 +124,7 @@ def open_log(
     log.gap_offset, log.is_shortened = loader.gap_offset, loader.is_shortened and not is_new
     log.recorded_start = log_start if loader.was_tiered else min(loader.recorded_start, log_start)
     log._stored_start = loader.stored_start
-    log.damage = read_damage(directory)
+    loader.checks.record(log)
     if log.recorded_start < loader.stored_start:
         log._store_start()  # or it would delete the records that take these offsets
     if config is not given:
@@ -117,6 +132,14 @@ def open_log(
     if topic_id is not None:
         log.assign_topic_id(topic_id)
     return log
+
+
+def _stored_topic_id(directory: str, parent: str) -> bytes | None:
+    try:
+        return PartitionMetadataFile(directory, parent).read()
+    except InconsistentMetadataError as error:
+        logger.warning("ignoring a damaged file, which the controller's topic id will replace: %s", error)
+        return None
 
 
 def _new_producer_state(
@@ -150,6 +173,7 @@ class _Loader:
         self.producers = producers
         self.producer_config = producer_config
         self.cuts = LoadingCuts(directory, config, env, segments, epochs, producers, options.recovery_point)
+        self.checks = LoadChecks(directory, config, env, segments, epochs)
         self.deleting = False
         self.rebuilt_segment = False
         self.was_tiered = False
@@ -194,7 +218,9 @@ class _Loader:
             self.epochs.truncate_from_start(log_start)
         self.producers.remove_stray_snapshots(self.segments.base_offsets())
         # Rebuilding a segment drops the snapshots after it; then "no snapshot" no longer means "no producers".
-        clean = self.options.clean and not self.rebuilt_segment
+        # Nor does it for a log with records, whose clean stop wrote one.
+        has_lost_snapshots = self.producers.latest_snapshot_offset is None and end > local_start
+        clean = self.options.clean and not (self.rebuilt_segment or has_lost_snapshots)
         rebuild_producer_state(self.producers, self.segments, log_start, end, self.env.clock.wall_ms(), clean=clean)
         return log_start, max(recovery_point, local_start), LogOffsetMetadata(end, active.base_offset, active.size)
 
@@ -217,6 +243,8 @@ class _Loader:
         for name in file_names(self.directory):
             if is_rebuild_marker(name):
                 discard_rebuild(self.directory, name)
+            elif is_seal(name):
+                continue
             elif name.endswith(DELETED_SUFFIX) and not name.endswith(".checkpoint.deleted"):
                 unlink_if_exists(self._in_dir(name))
             elif name.endswith(CLEANED_SUFFIX):
@@ -265,40 +293,27 @@ class _Loader:
     # ---- segments
 
     def _load_segments(self) -> None:
-        names = sorted(name for name in file_names(self.directory) if is_of_segment(name))
-        bases = [offset_of(name) for name in names if name.endswith(LOG_SUFFIX)]
-        for name in names:
+        names = {name for name in file_names(self.directory) if is_of_segment(name)}
+        options = self.options
+        start = max(options.log_start_offset, self.stored_start)
+        bases = segment_bases(names) if self.deleting else self.checks.replace_lost_segments(names, start)
+        for name in sorted(names):
             if name.endswith(INDEX_SUFFIXES) and offset_of(name) not in bases:
                 logger.warning("%s: removing %s, which has no log file", self.tp, name)
                 unlink_if_exists(self._in_dir(name))
         for base, following in zip_longest(bases, bases[1:]):
-            segment = self._load_segment(base, following, set(names))
+            is_flushed = options.clean or (following is not None and following <= options.recovery_point)
+            is_checked = is_flushed and not self.deleting  # the others will be recovered or removed
+            if is_marked := is_checked and lacks_index(base, names):
+                begin_rebuild(self.directory, base)  # opening creates the missing files
+            segment = self._open_segment(base)
             self.segments.add(segment)
-
-    def _load_segment(self, base_offset: int, end_offset: int | None, names: set[str]) -> LogSegment:
-        """Open a segment; rebuild its indexes if they are missing or can't be right."""
-        missing = [suffix for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX) if f"{base_offset:020d}{suffix}" not in names]
-        if self.deleting:
-            return self._open_segment(base_offset)
-        is_unflushed = not self.options.clean and (end_offset is None or end_offset > self.options.recovery_point)
-        if missing and not is_unflushed:
-            begin_rebuild(self.directory, base_offset)  # opening creates the missing files
-        segment = self._open_segment(base_offset)
-        try:
-            if missing:
-                raise CorruptIndexError(f"{', '.join(missing)} missing")
-            segment.check_indexes(end_offset)
-            segment.txn_index.check()
-        except CorruptIndexError as error:
-            if is_unflushed:
-                return segment  # It will be recovered anyway.
-            logger.warning("%s: rebuilding the indexes of segment %d: %s", self.tp, base_offset, error)
-            if not missing:
-                begin_rebuild(self.directory, base_offset)
-            self._recover_segment(segment, end_offset, is_in_tail=False)
-            segment.flush()  # no later flush covers it
-            end_rebuild(self.directory, base_offset)
-        return segment
+            if is_checked and following is not None:
+                self.checks.check_closed(segment, following, names)
+            elif is_checked:
+                self.is_shortened |= self.checks.check_last(segment, options.recovery_point, names)
+            if is_marked:
+                end_rebuild(self.directory, base)
 
     def _open_segment(self, base_offset: int) -> LogSegment:
         return open_segment(self.directory, base_offset, self.config, self.env)
@@ -317,6 +332,7 @@ class _Loader:
                 logger.warning("%s: splitting segment %d: %s", self.tp, base, overflow)
                 if segment is not None:
                     segment.close_handles()
+                unseal(self.directory, [base])
                 if len(split_overflowed_segment(self.directory, base)) < 2:
                     raise
                 for loaded in self.segments:
@@ -360,7 +376,7 @@ class _Loader:
                 self.options.on_progress(len(pending) - number, done)
             done += segment.size
             try:
-                if not self._recover_segment(segment, None, is_in_tail=True):
+                if not self._recover_segment(segment):
                     break
             except OffsetsOutOfOrderError as error:
                 logger.warning("%s: emptying segment %d: %s", self.tp, segment.base_offset, error)
@@ -377,9 +393,10 @@ class _Loader:
             self.gap_offset = end
             logger.warning("%s: offsets %d to %d are missing", self.tp, end, following.base_offset - 1)
 
-    def _recover_segment(self, segment: LogSegment, next_base_offset: int | None, *, is_in_tail: bool) -> bool:
+    def _recover_segment(self, segment: LogSegment) -> bool:
         """Rebuild the segment's indexes; False if it was damaged, and has been cut."""
         self.rebuilt_segment = True
+        unseal(self.directory, [segment.base_offset])
         producers = _new_producer_state(self.tp, self.directory, self.env, self.producer_config)
         rebuild_producer_state(
             producers,
@@ -388,15 +405,12 @@ class _Loader:
             segment.base_offset,
             self.env.clock.wall_ms(),
         )
-        intact = _scan_segment(segment, producers, self.epochs, is_in_tail=is_in_tail)
+        intact = _scan_segment(segment, producers, self.epochs, is_in_tail=True)
         is_whole = intact.size == segment.size
         if is_whole:
             segment.finish_recovery(intact.size, intact.largest)
-        elif is_in_tail:
-            self.cuts.cut_tail(segment, intact)
         else:
-            self.is_shortened = True
-            self.cuts.drop_inside(segment, intact, next_base_offset)
+            self.cuts.cut_tail(segment, intact)
         # Not synced: if it is lost or torn at another crash, this is done again.
         producers.take_snapshot(sync=False)
         return is_whole

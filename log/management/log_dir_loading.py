@@ -14,6 +14,7 @@ from odradek.log.errors import LogError
 from odradek.log.files.names import LOG_SUFFIX, DirectoryKind, parse_dir_name
 from odradek.log.management.loader import LoadOptions
 from odradek.log.management.log_dir import LogDir
+from odradek.log.partition._damage import seal_segment
 from odradek.log.partition.partition_log import PartitionLog
 
 if TYPE_CHECKING:
@@ -81,8 +82,8 @@ def load_log_dir(log_dir: LogDir, threads: int, open_one: Open, progress: LoadPr
     Raises `OSError` and `StorageError` if the disk fails, `LogError` for a directory that is no partition.
     """
     clean = log_dir.take_clean_shutdown_marker()
-    recovery_points = log_dir.recovery_points.read()
-    log_starts = log_dir.log_start_offsets.read()
+    recovery_points = log_dir.recovery_points.read_intact()
+    log_starts = log_dir.log_start_offsets.read_intact()
     directories = []
     for directory in log_dir.partition_directories():
         tp, kind = parse_dir_name(os.path.basename(directory))
@@ -141,6 +142,7 @@ def _close_log(log: PartitionLog) -> bool:
         log.flush(force_active=True)
         log.take_producer_snapshot()
         log.close()
+        seal_segment(log, log.active_segment, is_last=True)
     except (LogError, OSError):
         logger.exception("%s: could not be closed cleanly", log.topic_partition)
         return False

@@ -29,6 +29,7 @@ from odradek.log.files.meta_properties import (
 )
 from odradek.log.files.names import DirectoryKind, current_dir_name, parse_dir_name, renamed_dir_name
 from odradek.log.files.open_file_bound import OpenFileBound, open_files_for
+from odradek.log.management._scrubber import Scrubber
 from odradek.log.management.deletion import DeletionQueue
 from odradek.log.management.dir_identity import LogDirLayoutError, check_distinct
 from odradek.log.management.loader import LoadOptions, open_log
@@ -85,8 +86,7 @@ class LogManager:
         workers: Workers | None = None,
     ) -> None:
         self.settings = settings
-        self.broker_id = broker_id
-        self.cluster_id = cluster_id
+        self.broker_id, self.cluster_id = broker_id, cluster_id
         self.env = LogEnvironment(
             clock,
             scheduler,
@@ -95,7 +95,7 @@ class LogManager:
             on_io_error=lambda directory, message, error: self.report_failure(directory, f"{message}: {error}"),
             metrics=metrics,
         )
-        self.env._records_starts = True
+        self.env._records_starts = self.env.seals_segments = True
         self._configs = TopicConfigs(topic_configs, default_config)
         self._producer_config = producer_config if producer_config is not None else ProducerStateConfig()
         self._metrics = LogMetrics(metrics)
@@ -135,7 +135,13 @@ class LogManager:
             None if self.cleaner is None else self.cleaner.manager,
             chance,
         )
+        self.scrubber = Scrubber(self._table, lambda: self.live_log_dirs, self.env, self._clean_again, metrics, workers)
         self._started = False
+
+    def _clean_again(self, tp: TopicPartition) -> None:
+        """What made it uncleanable may have been repaired."""
+        if self.cleaner is not None and (log := self.get_log(tp)) is not None:
+            self.cleaner.manager.forget(log)
 
     # ---- start and stop
 
@@ -170,6 +176,8 @@ class LogManager:
             self.moves.pause_cleaning(tp)
         if self.cleaner is not None:
             self.cleaner.startup()
+        if self.settings.scrub_bytes_per_second is not None:
+            self.scrubber.startup(self.settings.scrub_bytes_per_second, self.settings.initial_task_delay_ms)
 
     def _require_live_dir(self) -> None:
         if not self.live_log_dirs:
@@ -234,6 +242,7 @@ class LogManager:
 
         High watermark checkpoints are written by the replica manager before this.
         """
+        self.scrubber.shutdown()
         if self.cleaner is not None:
             self.cleaner.shutdown()
         self._deletions.stop()

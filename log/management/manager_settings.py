@@ -20,6 +20,8 @@ class LogManagerSettings:
     file_delete_delay_ms: int = 60_000
     producer_expiration_check_ms: int = 600_000
     cleaner_enabled: bool = True
+    scrub_bytes_per_second: int | None = None
+    """None starts no thread for the scrub."""
 
 
 DEFAULT_SETTINGS = LogManagerSettings()

@@ -4,7 +4,6 @@
 |---|---|---|
 | Cut the tail | `cut_tail` | `LoadingCuts.cut_tail` |
 | Start over | `start_over` | `LoadingCuts.start_over` |
-| Drop a range inside | | `LoadingCuts.drop_inside` |
 
 Each returns the offsets that it gave up. It also syncs before it returns: old records and snapshots that came back
 after a loss of power would pass for the new ones, which have the same offsets.
@@ -298,19 +297,6 @@ class LoadingCuts:
         self.producers.truncate_fully_and_start_at(offset)
         return given_up
 
-    def drop_inside(self, segment: LogSegment, intact: IntactPart, next_base_offset: int | None) -> range:
-        """Drop the rest of a flushed segment. The later segments stay, since they were flushed too.
-
-        1. Salvage the rest of the segment.
-        2. Truncate the segment, and sync it.
-
-        The caller's rebuild marker makes the next start repeat this after a crash.
-        """
-        end = self._readable_end(segment) if next_base_offset is None else next_base_offset
-        cut_segment(segment, intact, is_in_tail=False)
-        segment.flush()
-        return range(intact.end_offset, max(intact.end_offset, end))
-
     def _readable_end(self, last: LogSegment) -> int:
         end = last.base_offset
         with suppress(CorruptRecordError):
@@ -324,6 +310,7 @@ class LoadingCuts:
         self._remove(self.segments.from_floor(damaged.base_offset)[1:])
 
     def _remove(self, doomed: Sequence[LogSegment]) -> None:
+        unseal(self.directory, (segment.base_offset for segment in doomed))
         for segment in doomed:
             self.segments.remove(segment.base_offset)
             self.producers.delete_snapshot(segment.base_offset)

@@ -13,9 +13,9 @@ Both checks return a `_segment_check.SegmentCheck`, with the damage and the inta
 damage: files that are derived from them are rebuilt on the spot. A check closes a damaged active segment, and a lost
 segment is replaced by an empty one, so damage lies in a closed segment that is in the log.
 
-To repair a segment, swap it with `cleaner.swap.replace_segments`, which seals the new one as it is, and call
-`scrub_segment`. That builds its indexes and clears the record. Offsets that the new segment lacks are given up. Cuts
-of the log drop the damage that they remove. Until then, reads of the offsets raise `CorruptRecordError`.
+To repair a segment, swap it with `cleaner.swap.replace_segments` and call `scrub_segment`. That builds its indexes,
+seals it and clears the record, so offsets that the new segment lacks are given up.
+Cuts of the log drop the damage that they remove. Until then, reads of the offsets raise `CorruptRecordError`.
 """
 
 from __future__ import annotations
@@ -23,8 +23,12 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable
 
+from odradek.log.config import MAX_INT64
+from odradek.log.errors import CorruptRecordError
 from odradek.log.files._damage_file import Damage as Damage
 from odradek.log.files._damage_file import write_damage
+from odradek.log.files._seals import Seal, read_seal, write_seal
+from odradek.log.files.segment import LogSegment
 from odradek.log.partition.base import LogBase
 
 logger = logging.getLogger("log.partition_log")
@@ -38,6 +42,36 @@ def damage_of(log: LogBase) -> list[Damage]:
 def suspect(log: LogBase, offset: int | None = None) -> None:
     """Ask for a check of the segment that holds `offset`, or of all. May be called under any lock."""
     log.env.on_suspicion(log.topic_partition, offset)
+
+
+def readable_until(log: LogBase, offset: int, *, is_committed: bool) -> int:
+    """Where damage ends a read from `offset`. Raises `CorruptRecordError` if that is at once."""
+    stop = MAX_INT64
+    for each in log.damage:
+        if offset <= each.last_offset:
+            hides_aborts = is_committed and each.undecided_from >= 0
+            stop = min(stop, each.undecided_from if hides_aborts else each.first_offset)
+            if stop <= offset:
+                raise CorruptRecordError(f"{log.topic_partition} is damaged at {each}")
+    return stop
+
+
+def seal_segment(log: LogBase, segment: LogSegment, *, is_last: bool = False) -> None:
+    """After a segment was closed and flushed. Raises `OSError`.
+
+    With `is_last`, at a clean stop, the active one is sealed if it has aborts. The recovery point tells the rest.
+    """
+    with log.files_lock:
+        base, segments = segment.base_offset, log.local.segments
+        is_settled = segments.get(base) is segment and not (segment.records.dirty or segment.is_being_replaced)
+        if not log.env.seals_segments or log.offline or not is_settled:
+            return
+        following, aborts = segments.higher(base), segment.txn_index.checksum
+        if (following is not None or (is_last and aborts)) and read_seal(log.directory, base) is None:
+            end = log.log_end_offset if following is None else following.base_offset
+            write_seal(log.directory, base, Seal(segment.size, end, aborts, segment.max_timestamp.timestamp))
+            if following is not None and log.config.compact:  # in its gaps, a changed offset is not out of order
+                log.env.on_unchecked(log.topic_partition, base)
 
 
 def report_damage(log: LogBase, damage: Damage) -> None:
@@ -59,7 +93,7 @@ def drop_damage_from(log: LogBase, offset: int) -> None:
         )
 
 
-def change_damage(log: LogBase, change: Callable[[list[Damage]], Iterable[Damage]]) -> None:
+def change_damage(log: LogBase, change: Callable[[list[Damage]], Iterable[Damage]], *, announces: bool = True) -> None:
     """Replace the record by what `change` makes of it. The listeners are called later, without locks."""
     with log.io("recording damage"), log.files_lock:
         before, known = log.damage, damage_of(log)
@@ -81,7 +115,8 @@ def change_damage(log: LogBase, change: Callable[[list[Damage]], Iterable[Damage
         for listener in log.env.damage_listeners:
             listener(log.topic_partition)
 
-    log.env.scheduler.schedule_once("announce-damage", announce)
+    if announces:
+        log.env.scheduler.schedule_once("announce-damage", announce)
 
 
 def _overlaps(damage: Damage, others: Iterable[Damage]) -> bool:

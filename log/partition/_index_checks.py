@@ -19,6 +19,8 @@ from odradek.log.files.txn_index import ENTRY, VERSION, AbortedTxn
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import ControlType, control_type_of, iter_records
 
+MISSING = "is missing"
+
 
 class _IndexCheck:
     def __init__(self, layout: Struct, stored: bytes | None, offsets: range, is_growing: bool) -> None:
@@ -26,7 +28,7 @@ class _IndexCheck:
         self._built = bytearray()
         self._malformed = self._fault = ""
         if stored is None:
-            self._malformed, stored = "is missing", b""
+            self._malformed, stored = MISSING, b""
         elif len(stored) % layout.size and not is_growing:
             self._malformed = f"its size {len(stored)} is not a multiple of {layout.size}"
         entries = layout.iter_unpack(memoryview(stored)[: len(stored) // layout.size * layout.size])
@@ -74,13 +76,13 @@ class OffsetIndexCheck(_IndexCheck):
 class TimeIndexCheck(_IndexCheck):
     def __init__(self, stored: bytes | None, offsets: range, is_growing: bool) -> None:
         super().__init__(TimeIndex._ENTRY, stored, offsets, is_growing)
-        self._largest, self._offset_of_largest = -1, offsets.start
+        self.largest, self._offset_of_largest = -1, offsets.start
         self._built_up_to = self._previous = -1
 
     def add(self, found: Intact, is_due: bool) -> None:
-        batch, before = found.batch, self._largest
+        batch, before = found.batch, self.largest
         if batch.max_timestamp > before:
-            self._largest, self._offset_of_largest = batch.max_timestamp, batch.last_offset
+            self.largest, self._offset_of_largest = batch.max_timestamp, batch.last_offset
         if is_due:
             self._build()
         while self._entry is not None and (offset := self._base + self._entry[1]) <= batch.last_offset:
@@ -89,23 +91,23 @@ class TimeIndexCheck(_IndexCheck):
                 self._fail(f"timestamp {timestamp} follows {self._previous}")
             elif timestamp < before or offset < self._base:
                 self._fail(f"entry {timestamp} at offset {offset}: an earlier record has timestamp {before}")
-            elif timestamp > self._largest:
-                self._fail(f"entry {timestamp} at offset {offset}: no record up to there has that timestamp")
+            elif timestamp > self.largest:
+                self._fail(f"entry at offset {offset}: no record up to there has timestamp {timestamp}")
             else:
                 self._previous, self._entry = timestamp, next(self._entries, None)
 
     def _build(self) -> None:
-        if self._largest > self._built_up_to and self._offset_of_largest - self._base <= MAX_INT32:
-            self._built += TimeIndex._ENTRY.pack(self._largest, self._offset_of_largest - self._base)
-            self._built_up_to = self._largest
+        if self.largest > self._built_up_to and self._offset_of_largest - self._base <= MAX_INT32:
+            self._built += TimeIndex._ENTRY.pack(self.largest, self._offset_of_largest - self._base)
+            self._built_up_to = self.largest
 
     def finish(self, *, is_complete: bool) -> tuple[bytes, str]:
         self._build()
         if not self._is_growing:
             if self._entry is not None:
                 self._fail(f"entry {self._entry[0]}: no batch has offset {self._base + self._entry[1]}")
-            elif self._previous != self._largest:
-                self._fail(f"ends at timestamp {self._previous}, but the largest is {self._largest}")
+            elif self._previous != self.largest:
+                self._fail(f"ends at timestamp {self._previous}, but the largest is {self.largest}")
         return self._result(is_complete)
 
 
@@ -141,7 +143,7 @@ class AbortCheck(_IndexCheck):
         stored = None if self._entry is None else AbortedTxn(*self._entry[1:])
         if self._entry is None or stored is None or stored.last_offset > offset:
             if first is not None:
-                self._fail(f"lacks the transaction that was aborted at offset {offset}")
+                self._fail(f"lacks the entry for the ABORT marker at {offset}")
         elif stored.last_offset == offset:
             begins_right = earlier < stored.first_offset <= (offset if first is None else first)
             ends_searches_early = min(stored.last_stable_offset, offset + 1) > stable

@@ -7,9 +7,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import chain
 
-from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptSnapshotError, OffsetMovedError
-from odradek.log.files._batch_scan import BatchScan, Intact
+from odradek.log.files._batch_scan import intact_in
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.segment import LogSegment
 from odradek.log.files.segments import LogSegments
@@ -20,7 +19,6 @@ from odradek.log.records.batch import RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
-from odradek.timer._disk import watched
 from odradek.timer.clock import ManualClock
 
 
@@ -54,7 +52,7 @@ def rebuild_producer_state(
             producers.map_end_offset = start
             if segment.base_offset in snapshot_at:
                 producers.take_snapshot()
-            load_producers(producers, _stored_batches(segment, start, end_offset))
+            load_producers(producers, _intact_batches(segment, start, end_offset))
     producers.map_end_offset = end_offset
     producers.take_snapshot()
 
@@ -89,6 +87,7 @@ def _stored_batches(segment: LogSegment, start: int, end: int) -> Iterator[Recor
         return
     for _, data in segment.records.batches(first.position):
         batch = parse_batch(data)
+        batch.ensure_valid()
         if batch.base_offset >= end:
             return
         if isinstance(batch, RecordBatch):
@@ -131,10 +130,8 @@ def open_transactions_at(directory: str, segments: LogSegments, offset: int) -> 
 
 def _intact_batches(segment: LogSegment, start: int, end: int) -> Iterator[RecordBatch]:
     """As `_stored_batches`, but it passes over damage, and needs no index."""
-    file = segment.records.open()
-    offsets = range(segment.base_offset, MAX_INT64)
-    for found in BatchScan(lambda size, at: watched(os.pread, file.fd, size, at), segment.size, offsets):
-        if isinstance(found, Intact) and isinstance(found.batch, RecordBatch):
+    for found in intact_in(segment.records, segment.base_offset):
+        if isinstance(found.batch, RecordBatch):
             if found.first_offset >= end:
                 return
             if found.batch.last_offset >= start:

@@ -12,8 +12,10 @@ from collections.abc import Generator
 from typing import NamedTuple
 
 from odradek.log.files._batch_scan import Broken, Intact
-from odradek.log.files._seals import read_seal, write_seal
+from odradek.log.files._seals import UNKNOWN, Seal, read_seal, write_seal
+from odradek.log.files.names import TXN_INDEX_SUFFIX
 from odradek.log.files.segment import LogSegment
+from odradek.log.files.time_index import TimestampOffset
 from odradek.log.partition._damage import change_damage
 from odradek.log.partition._producer_replay import open_transactions_at
 from odradek.log.partition._segment_check import Expected, ReadAt, SegmentCheck
@@ -51,7 +53,7 @@ def scrub_in_steps(log: PartitionLog, base_offset: int, read_at: ReadAt | None =
         if state.segment is None and log.damage:
             change_damage(log, lambda known: [each for each in known if each.segment != base_offset])
         return None
-    needs_roll = check.expected.is_growing and bool(check.damage or check.rebuilt)
+    needs_roll = check.expected.is_growing and bool(check.damage or check.rebuilt or check.expected.has_changed_aborts)
     with log.io(f"checking {log.topic_partition}"):
         with log.lock:
             if _state(log, base_offset) != state:
@@ -93,6 +95,7 @@ def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None) -> Ste
             None if following is None else read_seal(state.directory, base_offset),
             following is None,
             open_transactions_at(state.directory, log.local.segments, base_offset),
+            not state.segment.txn_index.is_unchanged,
             log.leader_epoch_cache.epoch_at,
             log.config.index_interval_bytes,
         )
@@ -108,25 +111,46 @@ def _inspect(log: PartitionLog, base_offset: int, read_at: ReadAt | None) -> Ste
 def _apply(log: PartitionLog, state: _State, check: SegmentCheck) -> bool:
     segment, base = state.segment, check.base_offset
     assert segment is not None
+
+    def record() -> None:
+        change_damage(log, lambda known: [*(each for each in known if each.segment != base), *check.damage])
+
     with log.lock:
         if _state(log, base) != state:
             return False
-        # First the record: it keeps readers from an index that is rebuilt without the markers in the damage.
-        if check.damage:
-            change_damage(log, lambda known: [*(each for each in known if each.segment != base), *check.damage])
+        if check.damage:  # first: it keeps readers from an index that is rebuilt without the markers in the damage
+            record()
         with log.files_lock:
-            if check.damage or check.rebuilt:
-                segment.reopen_files()
-                store_indexes(segment, check, log.env)
-            is_flushed = not (check.expected.is_growing or segment.records.dirty or segment.is_being_replaced)
-            if not check.damage and is_flushed and check.seal != check.expected.seal:
-                write_seal(log.directory, base, check.seal)
-        if not check.damage and log.damage:
-            change_damage(log, lambda known: [each for each in known if each.segment != base])
-        if check.has_wrong_epochs and not check.damage and _merge_epochs(log, check):
+            if not check.expected.is_growing:
+                _mend_files(log, segment, check)
+        if log.damage:
+            record()
+        is_corrected = check.has_wrong_epochs and not check.damage and _merge_epochs(log, check)
+        segment.has_odd_epochs = check.has_wrong_epochs and not is_corrected
+        if is_corrected:
             logger.warning("%s: corrected the leader epochs of segment %d", log.topic_partition, base)
             log.env.files_rebuilt.mark()
+            log.active_segment._close_window()
     return True
+
+
+def _mend_files(log: PartitionLog, segment: LogSegment, check: SegmentCheck) -> None:
+    expected = check.expected
+    seal = expected.seal
+    if check.damage and seal is None:  # or a restart would take a shortened file for whole
+        aborts = UNKNOWN if TXN_INDEX_SUFFIX in check.faults else check.seal.aborts
+        seal = Seal(segment.size, expected.offsets.stop, aborts, segment.max_timestamp.timestamp)
+    elif not check.damage and not segment.records.dirty:
+        seal = check.seal
+    if check.damage or check.rebuilt or segment.broken:
+        segment.reopen_files()
+    if not check.damage:  # a good copy may have taken the place of a damaged file
+        segment.records.size = check.seal.size
+    if expected.has_changed_aborts:
+        segment.txn_index.reopen()
+    apply_check(segment, check, log.env)
+    if seal is not None and seal != expected.seal and not segment.is_being_replaced:
+        write_seal(log.directory, segment.base_offset, seal)
 
 
 def _merge_epochs(log: PartitionLog, check: SegmentCheck) -> bool:
@@ -144,9 +168,12 @@ def _merge_epochs(log: PartitionLog, check: SegmentCheck) -> bool:
     return log.leader_epoch_cache.entries != known
 
 
-def store_indexes(segment: LogSegment, check: SegmentCheck, env: LogEnvironment) -> None:
-    """Replace the indexes that the check has built anew. Raises `OSError`."""
+def apply_check(segment: LogSegment, check: SegmentCheck, env: LogEnvironment) -> None:
+    """Replace the indexes that the check has built anew, and tell the segment where its damage is. Raises `OSError`."""
     for suffix, fault in check.faults.items():
         logger.warning("%s: rebuilding its %s file, which is wrong: %s", segment.path, suffix, fault)
         env.files_rebuilt.mark()
     segment.replace_indexes(check.rebuilt)
+    segment.broken, seal = check.broken or (), check.expected.seal
+    if check.damage and seal is not None and seal.max_timestamp > segment.max_timestamp.timestamp:
+        segment.max_timestamp = TimestampOffset(seal.max_timestamp, check.expected.offsets.stop - 1)

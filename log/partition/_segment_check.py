@@ -14,6 +14,7 @@ from odradek.log.files._batch_scan import BatchScan, Broken, EpochAt, Intact
 from odradek.log.files._damage_file import Damage
 from odradek.log.files._seals import UNKNOWN, Seal
 from odradek.log.files.file_range import OpenFile
+from odradek.log.files.file_records import MAX_FILE_SIZE
 from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, offset_file
 from odradek.log.files.spare_descriptors import open_with_spare, with_spare
 from odradek.log.partition._index_checks import AbortCheck, OffsetIndexCheck, TimeIndexCheck
@@ -37,6 +38,8 @@ class Expected:
     """It is the active segment: its files may hold more than `offsets`, and zeros after that."""
     open_transactions: Mapping[int, int] = field(default_factory=dict)
     """The first offset of each producer's transaction that is open at the base offset."""
+    has_changed_aborts: bool = False
+    """An open log has found that the transaction index is not as it wrote it."""
     epoch_at: EpochAt = lambda offset: None
     index_interval_bytes: int = 4096
 
@@ -50,6 +53,8 @@ class SegmentCheck:
         self.damage: list[Damage] = []
         self.intact: list[tuple[range, range]] = []
         """The positions and offsets of each run of intact batches."""
+        self.broken: list[range] = []
+        """The positions of the damage."""
         self.faults: dict[str, str] = {}
         """What is wrong with an index, by its suffix."""
         self.rebuilt: dict[str, bytes] = {}
@@ -60,7 +65,7 @@ class SegmentCheck:
         """Whether intact batches contradict `expected.epoch_at`."""
         self.open_transactions: dict[int, int] = {}
         """At the end of the segment."""
-        self.seal = Seal(0, expected.offsets.stop, 0)
+        self.seal = Seal(0, expected.offsets.stop, 0, -1)
         """Of the files as they are once `rebuilt` is stored."""
         self._directory = directory
         self._read_at = read_at or os.pread
@@ -83,6 +88,8 @@ class SegmentCheck:
         for found in scan:
             if isinstance(found, Broken):
                 self._note_damage(found.offsets, found.reason)
+                is_last = found.positions.stop == size  # an open log may think the file longer
+                self.broken.append(range(found.positions.start, MAX_FILE_SIZE) if is_last else found.positions)
                 undecided.append(aborts.first_open)
                 indexed = -expected.index_interval_bytes - 1
             else:
@@ -102,8 +109,9 @@ class SegmentCheck:
         is_vouched = seal is not None and seal.aborts == aborts_sum
         for suffix, index in ((INDEX_SUFFIX, offsets), (TIME_INDEX_SUFFIX, times), (TXN_INDEX_SUFFIX, aborts)):
             content, fault = index.finish(is_complete=not self.damage)
-            if index is aborts and seal is not None:
-                fault = "" if is_vouched else fault or "differs from what it was when the segment was closed"
+            if index is aborts and (seal is not None or expected.has_changed_aborts):
+                is_right = is_vouched or content == (stored[suffix] or b"")
+                fault = "" if is_right else fault or "has changed since it was written"
             if fault:
                 self.faults[suffix] = fault
             if fault or (self.damage and index is offsets):
@@ -112,7 +120,7 @@ class SegmentCheck:
             self.damage = [d._replace(undecided_from=at) for d, at in zip(self.damage, undecided, strict=True)]
         if TXN_INDEX_SUFFIX in self.rebuilt:
             aborts_sum = zlib.crc32(self.rebuilt[TXN_INDEX_SUFFIX])
-        self.seal = Seal(size, expected.offsets.stop, aborts_sum, scan.headers)
+        self.seal = Seal(size, expected.offsets.stop, aborts_sum, times.largest, scan.headers)
 
     def _content(self, suffix: str) -> bytes | None:
         try:
@@ -155,10 +163,11 @@ class SegmentCheck:
             reason = f"the file has {size} bytes, but had {written}" if size else "the file is missing or empty"
             if size < written and following < offsets.stop:
                 self._note_damage(range(following, offsets.stop), reason)
+                self.broken.append(range(size, MAX_FILE_SIZE))
                 return
         elif seal is not None and seal.headers not in (UNKNOWN, headers):
             reason = "an offset or leader epoch has changed since the segment was closed"
         else:
             return
         self._note_damage(offsets, reason)
-        self.intact, self.has_wrong_epochs = [], False
+        self.intact, self.broken, self.has_wrong_epochs = [], [range(MAX_FILE_SIZE)], False

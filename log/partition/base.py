@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from threading import RLock
@@ -12,10 +13,11 @@ from odradek.log.config import LogConfig
 from odradek.log.errors import (
     NoDescriptorError,
     StorageError,
+    _LostFileError,
 )
 from odradek.log.files._damage_file import Damage
 from odradek.log.files.checkpoint import CheckpointFile
-from odradek.log.files.names import DirectoryKind, parse_dir_name
+from odradek.log.files.names import INDEX_SUFFIXES, LOG_SUFFIX, DirectoryKind, is_of_segment, offset_of, parse_dir_name
 from odradek.log.files.open_file_bound import NO_DESCRIPTOR
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.local_log import LocalLog
@@ -24,6 +26,7 @@ from odradek.log.producers.producer_state import (
     ProducerStateManager,
 )
 from odradek.log.topic_partition import TopicPartition
+from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     from odradek.log.files.segment import LogSegment
@@ -244,11 +247,24 @@ class LogBase:
     def access_error(self, what: str, error: OSError) -> StorageError:
         """As `storage_error`, for work that leaves nothing half done: where the broker has no descriptor left, the
         disk is well and stays in use."""
+        if self._suspects_lost_file(error):
+            return _LostFileError(f"I/O error while {what}: {error}", self.parent_dir)
         if error.errno in NO_DESCRIPTOR:
             if self.env.faults.is_new("descriptors"):
                 logger.error("%s: out of file descriptors while %s: %s", self.parent_dir, what, error)
             return NoDescriptorError(f"I/O error while {what}: {error}", self.parent_dir)
         return self.storage_error(what, error)
+
+    def _suspects_lost_file(self, error: OSError) -> bool:
+        """Whether one file of a segment is gone from a directory that is there. Then the scrub is told."""
+        if not isinstance(error, FileNotFoundError) or not isinstance(error.filename, str):
+            return False
+        directory, name = os.path.split(error.filename)
+        is_lost = is_of_segment(name) and name.endswith((LOG_SUFFIX, *INDEX_SUFFIXES))
+        if is_lost and directory == self.directory and watched(os.path.isdir, directory):
+            self.env.on_suspicion(self.topic_partition, offset_of(name))
+            return True
+        return False
 
     def offline_error(self) -> StorageError:
         return StorageError(f"{self.topic_partition}: the log directory {self.parent_dir} is offline", self.parent_dir)

@@ -16,9 +16,11 @@ from typing import TYPE_CHECKING
 from odradek.log._stalls import DiskWatch
 from odradek.log.background import BackgroundWrites
 from odradek.log.config import MAX_INT64, LogConfig
-from odradek.log.errors import LogError, OffsetOutOfRangeError
+from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError, OffsetOutOfRangeError
+from odradek.log.files._batch_scan import EpochAt
 from odradek.log.files._seals import unseal
 from odradek.log.files.checkpoint import fsync_directory
+from odradek.log.files.file_range import LogFileRange
 from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.offset_index import OffsetPosition
 from odradek.log.files.open_file_bound import DEFAULT_OPEN_FILES, OpenFileBound
@@ -26,6 +28,7 @@ from odradek.log.files.segment import LogSegment, delete_segment_files
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.spare_descriptors import with_spare
 from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.partition._read_checks import RecentReads, check_checksums, checked_size
 from odradek.log.partition.fetch_data import EMPTY_RANGE, FetchDataInfo
 from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
@@ -78,6 +81,10 @@ class LogEnvironment:
         """Called on the scheduler after the record of a log's damage has changed."""
         self.on_suspicion: Callable[[TopicPartition, int | None], None] = lambda *_: None
         """Gets an offset whose segment should be checked at once, or None for all. It must not block."""
+        self.on_unchecked: Callable[[TopicPartition, int], None] = lambda *_: None
+        """The same for a new segment, whose check is not urgent."""
+        self.seals_segments = False
+        """True for a broker. A seal tells its next start what a closed segment has lost."""
         self.chance = chance
         self.faults = News(clock)
         """What goes wrong again and again without taking a directory offline: for the log."""
@@ -114,6 +121,7 @@ class LocalLog:
 
     __slots__ = (
         "_flush_lock",
+        "_reads",
         "config",
         "directory",
         "end",
@@ -145,6 +153,7 @@ class LocalLog:
         self.last_flushed_ms = env.clock.wall_ms()
         # A file counts as clean from the start of its sync, so a second flush has to wait for the first.
         self._flush_lock = RLock()
+        self._reads: RecentReads | None = None
         self.truncations = 0
         """Tells a flush, which holds no lock, that offsets may have other records than when it began."""
 
@@ -236,8 +245,13 @@ class LocalLog:
         *,
         min_one_message: bool,
         include_aborted: bool,
+        stop: int = MAX_INT64,
+        epoch_at: EpochAt | None = None,
     ) -> FetchDataInfo:
-        """Read below `limit` from `start_offset` on, within one segment. Raises `OffsetOutOfRangeError`."""
+        """Read below `limit` from `start_offset` on, within one segment, and not into the damage at offset `stop`.
+
+        Raises `OffsetOutOfRangeError`, and `CorruptRecordError` for a failure of the checks in `_read_checks.py`.
+        """
         end = self.end
         segments = self.segments
         segment = segments.floor(start_offset)
@@ -260,7 +274,14 @@ class LocalLog:
                 max_position = limit.relative_position
             else:
                 break
-            found = segment.read(start_offset, max_length, max_position, min_one_message=min_one_message)
+            try:
+                found = segment.read(start_offset, max_length, max_position, min_one_message=min_one_message)
+                if found is not None and found.records.size:
+                    self._check_read(segment, found.records, start_offset, stop, end, epoch_at)
+            except (CorruptRecordError, CorruptIndexError) as error:
+                raise self._suspect(segment, error) from error
+            if stop != MAX_INT64 and (base >= stop or (found is None and segment.broken)):
+                raise CorruptRecordError(f"{self.topic_partition} is damaged at offset {stop}")
             if found is not None:
                 place = tuple.__new__(LogOffsetMetadata, (start_offset, base, found.position))
                 info = FetchDataInfo(place, found.records, found.first_entry_incomplete)
@@ -271,8 +292,45 @@ class LocalLog:
         # Everything from start_offset on has been compacted away, or lies behind the limit.
         return _nothing(end if segment is None else LogOffsetMetadata(start_offset), include_aborted)
 
+    def _check_read(
+        self,
+        segment: LogSegment,
+        records: LogFileRange,
+        offset: int,
+        stop: int,
+        end: LogOffsetMetadata,
+        epoch_at: EpochAt | None,
+    ) -> None:
+        """Shortens `records` where they reach `stop`."""
+        now, reads = self.env.clock.monotonic_ms(), self._reads
+        if reads is None:
+            reads = self._reads = RecentReads(now, end.message_offset)
+        if reads.is_fresh(offset, end.message_offset, now) and stop == MAX_INT64:
+            return
+        bounds = end.relative_position, end.message_offset
+        if segment.base_offset != end.segment_base_offset:
+            following = self.segments.higher(segment.base_offset)
+            bounds = segment.size, end.message_offset if following is None else following.base_offset
+        records.size = checked_size(segment, records, offset, stop, bounds, epoch_at)
+        if not records.size:
+            raise CorruptRecordError(f"{self.topic_partition} is damaged at offset {stop}")
+        if reads.is_repeated(offset, now):
+            check_checksums(records)
+
+    def _suspect(self, segment: LogSegment, error: LogError) -> CorruptRecordError:
+        self.env.on_suspicion(self.topic_partition, segment.base_offset)
+        return CorruptRecordError(str(error))
+
     def _aborted(self, start_offset: int, segment: LogSegment, position: int, size: int) -> Sequence[AbortedTxn]:
-        upper = segment.upper_bound_offset(OffsetPosition(start_offset, position), size)
+        # An index entry is trusted only as far as the batch that it points to confirms it.
+        try:
+            bound = segment.offset_index.upper_bound(OffsetPosition(start_offset, position), size)
+            batch = (
+                None if bound is None or bound.position < position + size else segment.records.batch_at(bound.position)
+            )
+        except (CorruptRecordError, CorruptIndexError):
+            bound = batch = None
+        upper = bound.offset if bound and batch and start_offset < batch.offset <= bound.offset else None
         if upper is None:
             following = self.segments.higher(segment.base_offset)
             upper = self.log_end_offset if following is None else following.base_offset
@@ -282,7 +340,10 @@ class LocalLog:
         """Entries of the transaction indexes from `segment` on that overlap [start_offset, upper)."""
         found: list[AbortedTxn] = []
         while segment is not None:
-            aborted, complete = segment.aborted_txns(start_offset, upper)
+            try:
+                aborted, complete = segment.aborted_txns(start_offset, upper)
+            except CorruptIndexError as error:
+                raise self._suspect(segment, error) from error
             found.extend(aborted)
             if complete:
                 break
@@ -297,7 +358,11 @@ class LocalLog:
         segment = self.segments.floor(offset)
         inside = segment is not None and offset < end.message_offset
         while segment is not None:
-            position = segment.position_of(offset)
+            try:
+                position = segment.position_of(offset)
+            except (CorruptRecordError, CorruptIndexError) as error:
+                self._suspect(segment, error)
+                position = 0  # as a limit, that hides records and exposes none
             if position is not None:
                 return LogOffsetMetadata(offset, segment.base_offset, position)
             segment = self.segments.higher(segment.base_offset)

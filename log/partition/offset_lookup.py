@@ -6,8 +6,10 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from operator import attrgetter
 
+from odradek.log.errors import CorruptIndexError, CorruptRecordError
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.segment import LogSegment
+from odradek.log.partition._damage import damage_of
 from odradek.log.partition.offset_metadata import TimestampAndOffset
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.records.batch import RecordBatch
@@ -49,9 +51,16 @@ def _by_timestamp(log: PartitionLog, timestamp: int) -> TimestampAndOffset | Non
         raise ValueError(f"invalid timestamp {timestamp} for an offset lookup")
     start = log.log_start_offset
     for segment in _segments_from(log, start):
-        # Its only records of that time may lie below the log start offset.
-        if segment.max_timestamp.timestamp >= timestamp and (found := find_by_timestamp(segment, timestamp, start)):
-            return found
+        if segment.max_timestamp.timestamp < timestamp:
+            continue
+        if any(each.segment == segment.base_offset for each in damage_of(log)):
+            raise CorruptRecordError(f"{log.topic_partition}: the timestamp may lie in damaged records")
+        try:
+            # Its only records of that time may lie below the log start offset.
+            if found := find_by_timestamp(segment, timestamp, start):
+                return found
+        except (CorruptRecordError, CorruptIndexError) as error:
+            raise log.local._suspect(segment, error) from error
     return None
 
 
@@ -86,6 +95,7 @@ def find_by_timestamp(segment: LogSegment, timestamp: int, starting_offset: int)
     position = segment.offset_index.lookup(max(found.offset, starting_offset)).position
     for _, data in segment.records.batches(position, read_bytes=65536):
         batch = parse_batch(data)
+        batch.ensure_valid()
         if batch.max_timestamp >= timestamp:
             record = _first_record(batch, timestamp, starting_offset)
             if record is not None:

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from odradek.log.config import LogConfig
+from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import (
     OffsetMovedError,
     OffsetOutOfRangeError,
@@ -22,6 +22,7 @@ from odradek.log.errors import (
 )
 from odradek.log.files.checkpoint import CheckpointFile, _remove_start
 from odradek.log.files.txn_index import AbortedTxn
+from odradek.log.partition._damage import readable_until, seal_segment
 from odradek.log.partition.durability import LogDurability
 from odradek.log.partition.fetch_data import FetchDataInfo, FetchIsolation
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
@@ -128,6 +129,7 @@ class PartitionLog(LogOffsets, LogDurability):
     def roll(self, expected_next_offset: int = 0) -> LogSegment:
         """Seal the active segment and start a new one. The old one is flushed in the background."""
         with self.lock, self.io("rolling a segment"):
+            closed = self.active_segment
             segment = self.local.roll(expected_next_offset)
             producers = self.producers
             producers.map_end_offset = segment.base_offset
@@ -141,6 +143,7 @@ class PartitionLog(LogOffsets, LogDurability):
                 if snapshot is not None:
                     producers.sync_snapshot(snapshot)
                 self.flush_up_to(base)
+                seal_segment(self, closed)
 
         self.env.scheduler.schedule_once("flush-log", flush)
         return segment
@@ -164,7 +167,7 @@ class PartitionLog(LogOffsets, LogDurability):
 
         The range ends at the bound that `isolation` sets. With `min_one_message` the first batch is whole whatever its
         size. Raises `OffsetOutOfRangeError` below the log start and above the log end, `OffsetMovedError` below the
-        local log start, and `StorageError`.
+        local log start, `CorruptRecordError` at damage, and `StorageError`.
         """
         if self.offline:
             raise self.offline_error()
@@ -173,16 +176,29 @@ class PartitionLog(LogOffsets, LogDurability):
                 f"{self.topic_partition}: offset {start_offset} is below the log start offset {self.log_start_offset}"
             )
         committed = isolation == _TXN_COMMITTED
-        limit = self.read_limit(isolation)
+        limit, epoch_at = self.read_limit(isolation), self.leader_epoch_cache.epoch_at
+        stop = readable_until(self, start_offset, is_committed=committed) if self.damage else MAX_INT64
         try:
             return self.local.read(
-                start_offset, max_length, limit, min_one_message=min_one_message, include_aborted=committed
+                start_offset,
+                max_length,
+                limit,
+                min_one_message=min_one_message,
+                include_aborted=committed,
+                stop=stop,
+                epoch_at=epoch_at,
             )
         except FileNotFoundError:
             try:
                 return self.reading(
                     lambda: self.local.read(
-                        start_offset, max_length, limit, min_one_message=min_one_message, include_aborted=committed
+                        start_offset,
+                        max_length,
+                        limit,
+                        min_one_message=min_one_message,
+                        include_aborted=committed,
+                        stop=stop,
+                        epoch_at=epoch_at,
                     )
                 )
             except OffsetOutOfRangeError:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptRecordError, InvalidRecordError
-from odradek.log.files.file_records import parse_batch
+from odradek.log.files._batch_scan import intact_in
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
@@ -243,10 +243,9 @@ def _correct_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int,
 
 
 def _batch_epochs(segments: LogSegments, start: int, end: int) -> Iterator[tuple[int, int]]:
-    """The epoch and offset of each batch in a range. Old message formats have the epoch -1."""
+    """The epoch and offset of each intact batch in a range. Old message formats have the epoch -1."""
     for segment in segments.between(start, end):
-        for _, data in segment.records.batches():
-            batch = parse_batch(data)
+        for _, _, batch in intact_in(segment.records, segment.base_offset):
             if not isinstance(batch, RecordBatch):
                 yield -1, batch.last_offset
             elif batch.base_offset >= end:

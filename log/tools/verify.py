@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 import os
-import struct
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import StrEnum
-from itertools import pairwise
+from itertools import pairwise, zip_longest
 from pathlib import Path
 
+from odradek.log.config import MAX_INT64
 from odradek.log.errors import CorruptSnapshotError, LogError
+from odradek.log.files._batch_scan import Intact
+from odradek.log.files._seals import lost_bases, read_seal, read_seals
 from odradek.log.files.checkpoint import (
     _RECORDED_START,
     OFFSET_CHECKPOINTS,
     START_CHECKPOINT,
     OffsetCheckpoint,
     _read_checked,
-    _read_start,
+    _read_recorded_start,
+    _start_file,
 )
 from odradek.log.files.handles import file_names
 from odradek.log.files.meta_properties import META_PROPERTIES, read_meta_properties
@@ -32,18 +35,15 @@ from odradek.log.files.names import (
     segment_bases,
 )
 from odradek.log.files.partition_metadata import PARTITION_METADATA, PartitionMetadataFile
-from odradek.log.files.txn_index import TransactionIndex
-from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, leader_epoch_checkpoint
+from odradek.log.partition._index_checks import MISSING
+from odradek.log.partition._segment_check import Expected, SegmentCheck
+from odradek.log.partition.leader_epoch import LEADER_EPOCH_CHECKPOINT, LeaderEpochCache, leader_epoch_checkpoint
 from odradek.log.producers.producer_snapshot import list_snapshots, read_snapshot, snapshot_name
-from odradek.log.records.batch import MAX_INT32, RecordBatch
-from odradek.log.records.batch_reader import read_batches
+from odradek.log.records.batch import MAX_INT32
 from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.log.records.record import ControlType, control_type_of, iter_records, record_bytes
+from odradek.log.records.record import control_type_of, iter_records, record_bytes
 from odradek.log.records.record_walk import walk_records
-
-_OFFSET_ENTRY = struct.Struct(">ii")
-_TIME_ENTRY = struct.Struct(">qi")
 
 
 class Severity(StrEnum):
@@ -72,18 +72,6 @@ class Totals:
     batches: int = 0
     records: int = 0
     bytes: int = 0
-
-
-@dataclass(slots=True)
-class _Segment:
-    """What a walk over one `.log` file has seen: per batch its position, base offset, last offset, max timestamp."""
-
-    base_offset: int
-    path: Path
-    batches: list[tuple[int, int, int, int]] = field(default_factory=list)
-    abort_markers: set[int] = field(default_factory=set)
-    end: int = 0
-    """The position behind the last whole batch."""
 
 
 def partition_directories(path: str | os.PathLike[str]) -> list[Path]:
@@ -130,6 +118,7 @@ class Verifier:
     def __init__(self, *, deep: bool = True, progress: Callable[[int], None] = lambda size: None) -> None:
         self.totals = Totals()
         self._deep = deep
+        self._gaps = 0
         self._progress = progress
 
     def verify(self, path: str | os.PathLike[str]) -> Iterator[Finding]:
@@ -171,29 +160,30 @@ class Verifier:
         self.totals.partitions += 1
         logs = _logs(directory)
         yield from self._what_is_no_file_of_it(directory, logs)
-        previous: int | None = None
-        gaps = 0
-        segments = []
-        for number, path in enumerate(logs):
-            segment = _Segment(int(path.stem), path)
-            if previous is not None and segment.base_offset <= previous:
-                text = f"begins at {segment.base_offset}, but the previous segment ends at {previous}"
-                yield Finding(Severity.ERROR, str(path), text)
-            yield from self._walk(segment, last=number == len(logs) - 1, clean=clean)
-            for _, base, last, _ in segment.batches:
-                if previous is not None and base > previous + 1:
-                    gaps += 1
-                previous = max(last, previous if previous is not None else -1)
-            yield from self._indexes(segment, trimmed=clean or number < len(logs) - 1)
-            segments.append(segment)
-        if gaps:
-            yield Finding(
-                Severity.NOTE, str(directory), f"{gaps} gap(s) between offsets, which is normal after compaction"
+        bases = [int(path.stem) for path in logs]
+        yield from _lost_segments(directory, bases)
+        epochs = _stored_epochs(directory)
+        opened: dict[int, int] = {}
+        following: int | None = None
+        self._gaps = 0
+        for base, end in zip_longest(bases, bases[1:]):
+            seal = read_seal(str(directory), base)
+            end = end if seal is None or end is None else min(end, seal.end_offset)
+            expected = Expected(
+                range(base, MAX_INT64 if end is None else end),
+                seal=seal if end is not None else None,
+                is_growing=end is None and not clean,
+                open_transactions=opened,
+                epoch_at=epochs.epoch_at,
             )
-        if logs:
-            last_base = int(logs[-1].stem)
-            ends[directory.name] = max(last_base, previous + 1 if previous is not None else 0)
-        yield from self._small_files(directory, segments)
+            check = SegmentCheck(str(directory), expected)
+            yield from self._segment(directory, check, following)
+            opened, following = check.open_transactions, check.intact[-1][1].stop if check.intact else following
+            ends[directory.name] = max(base, following or 0)
+        if self._gaps:
+            text = f"{self._gaps} gap(s) between offsets, which is normal after compaction"
+            yield Finding(Severity.NOTE, str(directory), text)
+        yield from self._small_files(directory, set(bases))
 
     def _what_is_no_file_of_it(self, directory: Path, logs: list[Path]) -> Iterator[Finding]:
         own = {log.with_suffix(suffix).name for log in logs for suffix in INDEX_SUFFIXES}
@@ -212,149 +202,56 @@ class Verifier:
                     "is left over from log cleaning; the broker completes or discards it at startup",
                 )
 
-    def _walk(self, segment: _Segment, *, last: bool, clean: bool) -> Iterator[Finding]:
+    def _segment(self, directory: Path, check: SegmentCheck, following: int | None) -> Iterator[Finding]:
+        """What the scrub finds, and with `deep` the records that do not parse."""
+        path = Path(offset_file(str(directory), check.base_offset, LOG_SUFFIX))
         self.totals.segments += 1
-        path, previous, epoch = str(segment.path), segment.base_offset - 1, -1
-        with segment.path.open("rb") as file:
-            size, valid = os.fstat(file.fileno()).st_size, 0
-            try:
-                for position, batch in read_batches(file.fileno()):
-                    self.totals.batches += 1
-                    self._progress(batch.size_in_bytes)
-                    valid = segment.end = position + batch.size_in_bytes
-                    if not batch.is_valid():
-                        yield Finding(Severity.ERROR, path, f"position {position}: wrong checksum")
-                        continue
-                    base = batch.base_offset if batch.magic >= 2 else batch.last_offset
-                    if base <= previous or batch.last_offset < base:
-                        text = f"position {position}: offsets {base} to {batch.last_offset} follow {previous}"
-                        yield Finding(Severity.ERROR, path, text)
-                    if batch.last_offset - segment.base_offset > MAX_INT32:
-                        text = f"position {position}: offset {batch.last_offset} is too far from the base offset"
-                        yield Finding(Severity.ERROR, path, text)
-                    if 0 <= batch.partition_leader_epoch < epoch:
-                        text = f"position {position}: leader epoch {batch.partition_leader_epoch} follows {epoch}"
-                        yield Finding(Severity.ERROR, path, text)
-                    epoch = max(epoch, batch.partition_leader_epoch)
-                    previous = batch.last_offset
-                    segment.batches.append((position, base, batch.last_offset, batch.max_timestamp))
-                    yield from self._records(segment, position, batch)
-            except LogError as error:
-                yield Finding(Severity.ERROR, path, str(error))
-            if valid < size:
-                torn = last and not clean
-                text = f"{size - valid} bytes after the last complete batch" + (
-                    ", which the broker truncates at startup" if torn else ""
-                )
-                yield Finding(Severity.WARNING if torn else Severity.ERROR, path, text)
-                self._progress(size - valid)
+        for found in check.steps():
+            size = found.batch.size_in_bytes if isinstance(found, Intact) else len(found.positions)
             self.totals.bytes += size
+            self._progress(size)
+            if isinstance(found, Intact):
+                self._gaps += following is not None and found.first_offset > following
+                following = found.batch.last_offset + 1
+                yield from self._records(path, found, check.base_offset)
+        for damage, positions in zip(check.damage, check.broken, strict=True):
+            if damage.last_offset < MAX_INT64 - 1:
+                text = f"offsets {damage.first_offset} to {damage.last_offset} are damaged: {damage.reason}"
+                yield Finding(Severity.ERROR, str(path), text)
+                continue
+            text = f"{check.seal.size - positions.start} bytes after the last complete batch ({damage.reason})"
+            if check.expected.is_growing:
+                yield Finding(Severity.WARNING, str(path), f"{text}, which the broker truncates at startup")
+            else:
+                yield Finding(Severity.ERROR, str(path), text)
+        for suffix, fault in check.faults.items():
+            if not path.with_suffix(suffix).is_dir():  # that has been told of
+                severity = Severity.WARNING if fault == MISSING else Severity.ERROR
+                yield Finding(severity, str(path.with_suffix(suffix)), f"{fault}; the broker rebuilds it")
+        if check.has_wrong_epochs and not check.expected.is_growing:
+            text = f"does not match the batches of {path.name}; the broker rebuilds it"
+            yield Finding(Severity.ERROR, str(directory / LEADER_EPOCH_CHECKPOINT), text)
 
-    def _records(self, segment: _Segment, position: int, batch: RecordBatch | LegacyBatch) -> Iterator[Finding]:
+    def _records(self, path: Path, found: Intact, base_offset: int) -> Iterator[Finding]:
+        position, _, batch = found
+        self.totals.batches += 1
+        if batch.last_offset - base_offset > MAX_INT32:
+            text = f"position {position}: offset {batch.last_offset} is too far from the base offset"
+            yield Finding(Severity.ERROR, str(path), text)
         try:
             if isinstance(batch, LegacyBatch):
                 self.totals.records += sum(1 for _ in batch.iter_records(STORED_DECOMPRESSION_LIMIT, check_inner=True))
                 return
             self.totals.records += batch.record_count
             if batch.is_control:
-                self._note_marker(segment, batch)
+                for record in iter_records(batch):
+                    control_type_of(record.key)
             elif self._deep:
                 walk_records(record_bytes(batch, STORED_DECOMPRESSION_LIMIT), batch.record_count)
         except LogError as error:
-            text = f"position {position}, offset {batch.last_offset}: {error}"
-            yield Finding(Severity.ERROR, str(segment.path), text)
+            yield Finding(Severity.ERROR, str(path), f"position {position}, offset {batch.last_offset}: {error}")
 
-    def _note_marker(self, segment: _Segment, batch: RecordBatch) -> None:
-        for record in iter_records(batch):
-            if control_type_of(record.key) is ControlType.ABORT:
-                segment.abort_markers.add(record.offset)
-
-    # The files beside a segment
-
-    def _indexes(self, segment: _Segment, *, trimmed: bool) -> Iterator[Finding]:
-        offsets, times, transactions = map(segment.path.with_suffix, INDEX_SUFFIXES)
-        # A directory in the place of one has been told of.
-        if not offsets.is_dir():
-            yield from self._offset_index(segment, offsets, trimmed)
-        if not times.is_dir():
-            yield from self._time_index(segment, times, trimmed)
-        if not transactions.is_dir():
-            yield from self._txn_index(segment, transactions)
-
-    def _offset_index(self, segment: _Segment, path: Path, trimmed: bool) -> Iterator[Finding]:
-        if not path.exists():
-            yield Finding(Severity.WARNING, str(path), "is missing; the broker rebuilds it at startup")
-            return
-        data = path.read_bytes()
-        if len(data) % _OFFSET_ENTRY.size and trimmed:
-            yield Finding(Severity.ERROR, str(path), f"its size {len(data)} is not a multiple of {_OFFSET_ENTRY.size}")
-        starts = {position: base for position, base, _, _ in segment.batches}
-        previous_offset, previous_position = -1, -1
-        for delta, position in _entries(_OFFSET_ENTRY, data):
-            offset = segment.base_offset + delta
-            if delta == 0 and position == 0 and previous_offset >= 0 and not trimmed:
-                return
-            if offset <= previous_offset or position <= previous_position:
-                text = f"entry {offset} at {position} does not follow {previous_offset} at {previous_position}"
-                yield Finding(Severity.ERROR, str(path), text)
-            elif delta == 0 and position == 0 and not trimmed:
-                return
-            elif position not in starts:
-                # Behind a torn end the segment will be recovered, and its indexes with it.
-                severity = Severity.ERROR if trimmed or position < segment.end else Severity.WARNING
-                yield Finding(severity, str(path), f"entry {offset}: no batch begins at position {position}")
-            elif starts[position] > offset:
-                text = f"entry {offset}: the batch at position {position} begins at {starts[position]}"
-                yield Finding(Severity.ERROR, str(path), text)
-            previous_offset, previous_position = offset, position
-
-    def _time_index(self, segment: _Segment, path: Path, trimmed: bool) -> Iterator[Finding]:
-        if not path.exists():
-            yield Finding(Severity.WARNING, str(path), "is missing; lookups by time read the segment from its start")
-            return
-        data = path.read_bytes()
-        if len(data) % _TIME_ENTRY.size and trimmed:
-            yield Finding(Severity.ERROR, str(path), f"its size {len(data)} is not a multiple of {_TIME_ENTRY.size}")
-        previous = -1
-        batches = iter(segment.batches)
-        largest = -1
-        last_seen = segment.base_offset - 1
-        for timestamp, delta in _entries(_TIME_ENTRY, data):
-            if timestamp == 0 and delta == 0 and not trimmed:
-                return
-            offset = segment.base_offset + delta
-            if timestamp <= previous:
-                yield Finding(Severity.ERROR, str(path), f"timestamp {timestamp} follows {previous}")
-            previous = timestamp
-            while last_seen < offset:
-                batch = next(batches, None)
-                if batch is None:
-                    break
-                last_seen, largest = batch[2], max(largest, batch[3])
-            if largest > timestamp:
-                text = f"entry {timestamp} at offset {offset}: an earlier record has timestamp {largest}"
-                yield Finding(Severity.ERROR, str(path), text)
-
-    def _txn_index(self, segment: _Segment, path: Path) -> Iterator[Finding]:
-        if not path.exists():
-            if segment.abort_markers:
-                text = f"is missing, but the segment has {len(segment.abort_markers)} ABORT marker(s)"
-                yield Finding(Severity.NOTE, str(path), text)
-            return
-        index = TransactionIndex(path, segment.base_offset)
-        try:
-            previous = -1
-            for txn in index.entries():
-                if txn.last_offset <= previous:
-                    yield Finding(Severity.ERROR, str(path), f"last offset {txn.last_offset} follows {previous}")
-                previous = txn.last_offset
-                if txn.last_offset not in segment.abort_markers:
-                    text = f"names an ABORT marker at {txn.last_offset}, which is not in the segment"
-                    yield Finding(Severity.ERROR, str(path), text)
-        except LogError as error:
-            yield Finding(Severity.ERROR, str(path), str(error))
-
-    def _small_files(self, directory: Path, segments: list[_Segment]) -> Iterator[Finding]:
+    def _small_files(self, directory: Path, bases: set[int]) -> Iterator[Finding]:
         for offset in list_snapshots(directory):
             path = directory / snapshot_name(offset)
             try:
@@ -374,7 +271,7 @@ class Verifier:
         except LogError as error:
             yield Finding(Severity.ERROR, str(directory / LEADER_EPOCH_CHECKPOINT), str(error))
         try:
-            _read_start(str(directory))
+            _start_file(str(directory)).read()
         except LogError as error:
             yield Finding(Severity.ERROR, str(directory / START_CHECKPOINT), str(error))
         recorded = directory / _RECORDED_START
@@ -389,11 +286,31 @@ class Verifier:
             metadata.read()
         except LogError as error:
             yield Finding(Severity.ERROR, str(metadata.path), str(error))
-        bases = {segment.base_offset for segment in segments}
         for path in sorted([*directory.glob("*.index"), *directory.glob("*.timeindex"), *directory.glob("*.txnindex")]):
             if path.is_file() and (base := offset_in(path.stem)) is not None and base not in bases:
                 yield Finding(Severity.WARNING, str(path), "has no .log file; the broker deletes it at startup")
 
 
-def _entries(entry: struct.Struct, data: bytes) -> Iterator[tuple[int, ...]]:
-    return entry.iter_unpack(data[: len(data) // entry.size * entry.size])
+def _stored_epochs(directory: Path) -> LeaderEpochCache:
+    try:
+        return LeaderEpochCache(leader_epoch_checkpoint(directory))
+    except LogError:  # `_small_files` reports it
+        return LeaderEpochCache(None)
+
+
+def _lost_segments(directory: Path, bases: list[int]) -> Iterator[Finding]:
+    """Those that a seal names, and the first ones if the log starts after its recorded start."""
+    name, is_tiered = str(directory), (directory / START_CHECKPOINT).exists()
+    start = 0 if (directory / _RECORDED_START).is_dir() else _read_recorded_start(name)[0]
+    seals = read_seals(name, file_names(directory))
+    lost = lost_bases(bases, seals, start, is_tiered=is_tiered)
+    for base in lost:
+        end = min(each for each in (*bases, *lost) if each > base)
+        text = f"offsets {base} to {end - 1} are damaged: the file is missing"
+        yield Finding(Severity.ERROR, offset_file(name, base, LOG_SUFFIX), text)
+    first = min((*bases, *lost), default=0)
+    if start < first and not is_tiered:
+        # Only this release seals segments and records starts. Kafka's retention leaves the same files as a loss.
+        severity = Severity.ERROR if seals or start else Severity.NOTE
+        text = f"offsets {start} to {first - 1} are missing, and no retention or DeleteRecords is recorded for them"
+        yield Finding(severity, name, text)

@@ -185,7 +185,7 @@ def health(
       1  warning: offline brokers, brokers with incomplete metadata, under-replicated partitions, a nearly full
          disk, failures of tiered storage, or too many partitions without their preferred leader
       2  critical: no controller, partitions offline or under min.insync.replicas, fewer brokers than --brokers,
-         an unresponsive broker, a failed log directory, or a full disk
+         an unresponsive broker, a failed log directory, a full disk, or a damaged leader
       3  unknown: no broker responded, the user is not authorized, or the command line is invalid
     """
     limits = Limits(disk_warning, disk_critical, skew_warning, brokers, ignore_tiering)
@@ -245,6 +245,8 @@ def _health_facts(picture: Picture, found: list[Finding], worst: Severity) -> di
         "under_replicated": list(map(str, picture.under_replicated)),
         "under_min_isr": list(map(str, picture.under_min_isr)),
         "not_preferred": list(map(str, picture.not_preferred)),
+        "damage": [each.facts() for each in picture._damage],
+        "scrub_age_ms": {str(broker): age for broker, age in picture._scrub_ages_ms.items()},
         "reassigning": list(map(str, picture.reassigning)),
         "leaders": {str(broker): count for broker, count in picture.leaders.items()},
         "largest_lag": None
@@ -276,6 +278,8 @@ def _print_health(picture: Picture, found: list[Finding], worst: Severity) -> No
         ("Offline", str(len(picture.offline))),
         ("Under-replicated", str(len(picture.under_replicated))),
         ("Under min ISR", str(len(picture.under_min_isr))),
+        ("Damage", "-" if not picture._scrub_ages_ms else f"{counted(len(picture._damage), 'range')}; "
+            f"oldest scrub {max(picture._scrub_ages_ms.values()) / 3_600_000:.1f} h ago"),
         ("Reassigning", str(len(picture.reassigning))),
         ("Leaders", f"{min(leaders.values(), default=0)} to {max(leaders.values(), default=0)} per broker, "
                     f"{len(picture.not_preferred)} not preferred"),

@@ -15,6 +15,7 @@ from odradek.broker.admin.configs import TOPIC_RESOURCE
 from odradek.cli.log_dirs import directories_of
 from odradek.cli.reassignments import ongoing
 from odradek.client._configs import describe_configs
+from odradek.client._damage import Damaged, damage_lines, damaged
 from odradek.client._offsets import DEBUGGING_REPLICA, LATEST, ask_broker
 from odradek.client._waits import summary, waits
 from odradek.client.errors import CommandError
@@ -94,6 +95,9 @@ class Picture:
     """Compacted partitions that keep tombstones or markers, with the absent replicas that they wait for."""
     tiering: dict[int, str] = field(default_factory=dict)
     """By broker: what is wrong with its remote store or its tasks there."""
+    _damage: list[Damaged] = field(default_factory=list)
+    _scrub_ages_ms: dict[int, int] = field(default_factory=dict)
+    """By broker: how long ago its last pass ended. Apache Kafka and earlier releases have no scrub."""
 
     @property
     def partitions(self) -> dict[TopicPartition, PartitionMetadata]:
@@ -177,6 +181,7 @@ def look(client: ClusterClient) -> Picture:
             picture.silent.append(metadata.controller_id)
     ends: dict[TopicPartition, dict[int, int]] = {}
     partitions = picture.partitions
+    answers = {}
     for broker in sorted(metadata.brokers):
         try:
             seen = ClusterMetadata.of(client.call_broker(broker, MetadataRequest(topics=[]), _TIMEOUT_MS))
@@ -184,7 +189,9 @@ def look(client: ClusterClient) -> Picture:
             picture.disks += _disks(client, broker)
             if picture.under_replicated:
                 picture._held_back |= _held_back(client, broker)
-            tiers = client.call_broker(broker, DescribeLogDirsRequest(topics=[], include_tiers=True), _TIMEOUT_MS)
+            asked = DescribeLogDirsRequest(topics=[], include_tiers=True, include_damage=True)
+            tiers = client.call_broker(broker, asked, _TIMEOUT_MS)
+            answers[broker] = tiers
             if tiers.remote_problem:
                 picture.tiering[broker] = tiers.remote_problem
             held = [tp for tp, each in partitions.items() if broker in each.replicas and each.leader >= 0]
@@ -192,6 +199,8 @@ def look(client: ClusterClient) -> Picture:
                 ends.setdefault(tp, {})[broker] = end
         except (ApiError, CommandError, ConnectionFailed):
             picture.silent = sorted({*picture.silent, broker})
+    picture._damage = damaged(metadata, answers)
+    picture._scrub_ages_ms = {broker: each.scrub_age_ms for broker, each in answers.items() if each.scrub_age_ms >= 0}
     for tp, by_broker in ends.items():
         led_to = by_broker.pop(partitions[tp].leader, None)
         if led_to is not None:
@@ -215,6 +224,8 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         tell(Severity.CRITICAL, f"{counted(len(picture.offline), 'partition')} without a leader", picture.offline)
     for line in summary(waits(picture.metadata)):
         tell(Severity.CRITICAL, line)
+    for is_served, line in damage_lines(picture._damage):
+        tell(Severity.CRITICAL if is_served else Severity.WARNING, line)
     if picture.silent:
         tell(Severity.CRITICAL, "brokers that do not respond", picture.silent)
     offline = set(picture.offline)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 
+from odradek.cli import _scrub
 from odradek.cli.log_decoders import offsets_decoder, share_state_decoder, transaction_log_decoder
 from odradek.cli.output import is_for_people, item, line, output_option
 from odradek.client.errors import CommandError
@@ -22,7 +23,10 @@ DECODERS = {"offsets": offsets_decoder, "transactions": transaction_log_decoder,
 
 @click.group("log")
 def command() -> None:
-    """Dump and verify files of a data directory."""
+    """Dump and verify log files, and deal with damage."""
+
+
+command.add_command(_scrub.command)
 
 
 @command.command("dump")
@@ -98,9 +102,10 @@ def dump(
 def verify(directory: Path, shallow: bool, quiet: bool) -> None:
     """Check a log directory or a partition directory without changing it.
 
-    The check covers checksums, the order of offsets and leader epochs, records, indexes, producer snapshots and
-    checkpoints. The exit code is 0 without errors, 1 with errors, and 2 if the directory cannot be read or holds no
-    logs. While a broker is running on the directory, active segments can show false errors.
+    It finds all that a broker's scrub finds: wrong checksums, offsets, leader epochs and indexes, and lost segments.
+    It also checks records, producer snapshots and checkpoints. The exit code is 0 without errors, 1 with errors, and 2
+    if the directory cannot be read or holds no logs. While a broker is running on the directory, active
+    segments can show false errors.
     """
     if not is_log_directory(directory):
         raise CommandError(f"{directory} is neither a log directory nor a partition directory", exit_code=2)

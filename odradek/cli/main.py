@@ -28,7 +28,7 @@ COMMANDS = {
     "features": ("odradek.cli.features", "Show and enable the features of Kafka 4."),
     "get-offsets": ("odradek.cli.get_offsets", "Show the earliest or latest offsets, or those at a time."),
     "groups": ("odradek.cli.groups", "Inspect consumer groups and change their offsets."),
-    "log": ("odradek.cli.log", "Dump and verify files of a data directory."),
+    "log": ("odradek.cli.log", "Dump and verify log files, and deal with damage."),
     "log-dirs": ("odradek.cli.log_dirs", "Show log directories, their replicas and their disks."),
     "produce": ("odradek.cli.produce", "Send lines of standard input or of files to a topic."),
     "profile": ("odradek.cli.profile", "Manage named connection profiles."),

@@ -207,3 +207,28 @@ def test_compose_takes_the_files(tmp_path: Path) -> None:
             assert not source.startswith(".") or (DOCKER / source).exists()
         [port] = services[name]["ports"]
         assert port.startswith("127.0.0.1:")
+
+
+def test_damage_has_an_alert_when_it_is_found_and_one_when_it_stays(tmp_path: Path) -> None:
+    found = {"labels": 'ALERTS{alertname="OdradekDamageFound",alertstate="firing",severity="warning"}', "value": 1}
+    stays = {
+        "labels": 'ALERTS{alertname="OdradekDamageUnrepaired",alertstate="firing",severity="critical"}',
+        "value": 1,
+    }
+    case = {
+        "interval": "1m",
+        "input_series": [
+            {"series": "kafka_log_logscrubber_damagedrangesfound_total", "values": "0x99 1x100"},
+            {"series": "kafka_log_logscrubber_damagedranges", "values": "0x99 1x30 0x69"},
+            {"series": "process_start_time_seconds", "values": "0x200"},
+        ],
+        "promql_expr_test": [
+            {"expr": 'ALERTS{alertstate="firing"}', "eval_time": f"{minute}m", "exp_samples": alerts}
+            for minute, alerts in ((90, []), (105, [found]), (120, [found, stays]), (180, []))
+        ],
+    }
+    file = tmp_path / "test.yml"
+    file.write_text(yaml.safe_dump({"rule_files": [str(MONITORING / "alerts.yml")], "tests": [case]}))
+    command = [require("promtool", "prometheus"), "test", "rules", str(file)]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr

@@ -32,6 +32,8 @@ KEYS: dict[str, str] = {
     "odradek.log.cleaner.process": "Whether each cleaner thread compacts logs of 1 MB or more in a separate process, "
     "so that compaction does not delay requests. The process runs only while it has work, and uses about 25 MB plus "
     "the deduplication buffer. If it fails to start or dies, the cleaner thread does the work itself.",
+    "odradek.log.scrub.bytes.per.second": "Rate at which the broker reads its logs in the background to find damage. "
+    "With 0, it checks only what a read has found suspicious, and what odradek log scrub asks for, without a limit.",
     "odradek.log.dir": "Directory for the broker's application log files (not topic data). If not set, the broker "
     "logs to standard error.",
     "odradek.log.file.backups": "Number of rotated files to keep for each application log.",

@@ -56,10 +56,11 @@ def replica_sizes(answers: Mapping[int, Any]) -> Iterator[tuple[int, str, TopicP
 
 
 def log_dirs(
-    client: ClusterClient, brokers: Iterable[int], *, include_tiers: bool = False
+    client: ClusterClient, brokers: Iterable[int], *, include_tiers: bool = False, include_damage: bool = False
 ) -> tuple[dict[int, Any], dict[int, str]]:
     """All directories of the brokers. Needs `Describe` on the cluster."""
-    return ask_each(client, brokers, DescribeLogDirsRequest(topics=None, include_tiers=include_tiers))
+    request = DescribeLogDirsRequest(topics=None, include_tiers=include_tiers, include_damage=include_damage)
+    return ask_each(client, brokers, request)
 
 
 def offsets(

@@ -10,6 +10,7 @@ from odradek.broker.console.access import Problem
 from odradek.broker.console.api.configs import configs
 from odradek.broker.console.api.question import Question
 from odradek.broker.console.api.reading import EARLIEST, LATEST, log_dirs, offsets, replica_sizes
+from odradek.client._damage import damage_lines, damaged
 from odradek.client._tier_sizes import tier_sizes
 from odradek.client._waits import summary, waits
 from odradek.log.topic_partition import TopicPartition
@@ -53,7 +54,8 @@ def partitions(client: ClusterClient, _question: Question) -> Any:
 def sizes(client: ClusterClient, _question: Question) -> Any:
     """Bytes by topic (of its leaders' copies when all answer, the largest copy otherwise), and by broker. Needs
     `Describe` on the cluster; without it there is nothing but the reason."""
-    answers, silent = log_dirs(client, client.brokers())
+    answers, silent = log_dirs(client, client.brokers(), include_damage=True)
+    seen = client.metadata()
     largest: dict[TopicPartition, int] = {}
     by_broker: dict[int, int] = dict.fromkeys(answers, 0)
     for broker_id, _, tp, size, _ in replica_sizes(answers):
@@ -63,10 +65,10 @@ def sizes(client: ClusterClient, _question: Question) -> Any:
     by_topic: dict[str, int] = {}
     for tp, size in largest.items():
         by_topic[tp.topic] = by_topic.get(tp.topic, 0) + size
-    partial = {tp.topic for tp in _all_partitions(client.metadata()) if tp not in largest}
+    partial = {tp.topic for tp in _all_partitions(seen) if tp not in largest}
     failed = [each for each, answer in answers.items() if any(result.error_code for result in answer.results)]
     found = {"topics": by_topic, "partial": sorted(partial), "brokers": by_broker, "partial_brokers": failed}
-    return found | {"silent": silent}
+    return found | {"silent": silent, "damage": damage_lines(damaged(seen, answers))}
 
 
 def _record_counts(client: ClusterClient, _question: Question) -> Any:

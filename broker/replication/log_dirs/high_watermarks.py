@@ -19,7 +19,7 @@ class HighWatermarkCheckpoints:
 
     The file as found at start-up is kept until this broker writes its own: a partition that is created later than
     another one still finds its entry, and entries of partitions that this broker has not been told about yet stay.
-    A directory whose file cannot be read or written fails.
+    A directory whose file cannot be read or written fails; a damaged file counts as empty.
     """
 
     def __init__(self, log_manager: LogManager) -> None:
@@ -35,7 +35,7 @@ class HighWatermarkCheckpoints:
         if found is None:
             checkpoint = self._log_manager.high_watermark_checkpoints.get(directory)
             try:
-                found = {} if checkpoint is None else checkpoint.read()
+                found = {} if checkpoint is None else checkpoint.read_intact()
             except StorageError as error:
                 self._log_manager.report_failure(directory, str(error))
                 found = {}

@@ -17,6 +17,8 @@ class DescribableLogDirTopic(Struct):
 class DescribeLogDirsRequest(Request, key=35, versions=(0, 5), flexible=2):
     topics: list[DescribableLogDirTopic] | None = array(DescribableLogDirTopic, nullable="0+")
     include_tiers: bool = boolean("2+", ignorable=True, tag=10000)
+    include_damage: bool = boolean("2+", ignorable=True, tag=10020)
+    start_scrub: bool = boolean("2+", ignorable=True, tag=10021)
 
 
 class DescribeLogDirsPartition(Struct):
@@ -43,9 +45,20 @@ class DescribeLogDirsResult(Struct):
     is_cordoned: bool = boolean("5+", ignorable=True)
 
 
+class DamagedRange(Struct):
+    topic: str = string()
+    partition: int = int32()
+    first_offset: int = int64()
+    last_offset: int = int64()
+    reason: str = string()
+
+
 class DescribeLogDirsResponse(Response, key=35, versions=(0, 5), flexible=2):
     throttle_time_ms: int = int32()
     error_code: int = int16("3+", ignorable=True)
     results: list[DescribeLogDirsResult] = array(DescribeLogDirsResult)
     remote_store: str = string("2+", ignorable=True, tag=10000)
     remote_problem: str = string("2+", ignorable=True, tag=10010)
+    damage: list[DamagedRange] = array(DamagedRange, "2+", ignorable=True, tag=10020)
+    scrub_age_ms: int = int64("2+", default=-1, ignorable=True, tag=10021)
+    scrub_pending: int = int32("2+", ignorable=True, tag=10022)

@@ -63,6 +63,7 @@ def test_a_stored_last_stable_offset_beyond_the_marker_hides_no_abort(tmp_path, 
     assert stored != entries
     with open(index.path, "wb") as file:
         file.write(b"".join(ENTRY.pack(0, *txn) for txn in stored))
+    index.reopen()
     leader.roll()
     manifest = leader.upload().stored
     for start in range(0, END, 3):

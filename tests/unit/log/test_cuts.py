@@ -95,14 +95,12 @@ def test_a_kill_while_an_open_log_is_cut_leaves_a_prefix(tmp_path, config, cut, 
     assert (found_end, records) == (end, RECORDS[: given_up.start])
 
 
-def damage(harness, offset, *, without_index=False):
+def damage(harness, offset):
     """Break the checksum of the batch that holds `offset`."""
     path = harness.partition_dir / f"{offset // 6 * 6:020d}.log"
     data = bytearray(path.read_bytes())
     data[len(data) // 3 * (offset % 6 // 2 + 1) - 2] ^= 1
     path.write_bytes(data)
-    if without_index:
-        path.with_suffix(".index").unlink()
 
 
 @pytest.mark.parametrize(
@@ -111,14 +109,12 @@ def damage(harness, offset, *, without_index=False):
         ("cut_tail", 8, {"clean": False}, range(8, END)),
         ("cut_tail", 20, {"clean": False, "recovery_point": 18}, range(20, END)),
         ("start_over", None, {"log_start_offset": 100}, range(END)),
-        ("drop_inside", 8, {"recovery_point": END}, range(8, 12)),
-        ("drop_inside", 20, {"recovery_point": END}, range(20, END)),
     ],
 )
 def test_a_cut_during_loading_is_finished_after_a_kill(tmp_path, monkeypatch, operation, damaged, options, given_up):
     harness = filled(tmp_path / "log")
     if damaged is not None:
-        damage(harness, damaged, without_index=operation == "drop_inside")
+        damage(harness, damaged)
     before = b"".join(data for name, data in sorted(files_of(harness).items()) if name.endswith(".log"))
     results, cut = [], getattr(_cuts.LoadingCuts, operation)
     monkeypatch.setattr(_cuts.LoadingCuts, operation, lambda *arguments: results.append(cut(*arguments)))

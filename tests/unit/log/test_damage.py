@@ -19,7 +19,9 @@ CONFIG = replace(COMPACT, segment_bytes=500)
 
 @pytest.fixture
 def harness(tmp_path):
-    return Harness(tmp_path, CONFIG)
+    harness = Harness(tmp_path, CONFIG)
+    harness.env.seals_segments = True
+    return harness
 
 
 def fill(log, rounds=6):

@@ -135,7 +135,7 @@ def test_indexes_that_are_rebuilt_below_the_recovery_point_are_synced(tmp_path, 
     path.with_suffix(".index").unlink()
     synced = syncs(monkeypatch)
     harness.open(clean=False, recovery_point=2)
-    assert set(synced) >= FIRST_SEGMENT
+    assert synced[synced.index(f"{path.stem}.index.tmp") + 1] == path.parent.name
 
 
 def test_a_recovered_segment_that_ends_at_the_recovery_point_is_synced_when_it_rolls(tmp_path, monkeypatch):

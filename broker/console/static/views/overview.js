@@ -38,6 +38,7 @@ export async function show({ page, life, facts }) {
         away.length ? ["bad", `${away.length === 1 ? "Broker" : "Brokers"} ${away.join(", ")} ${away.length === 1 ? "is" : "are"} offline. Leadership has moved to other brokers where an in-sync replica was available.`] : null,
         seen.controller < 0 ? ["bad", "The cluster has no controller at the moment."] : null,
         ...notices.waits(seen.waits),
+        ...(sizes?.damage ?? []).map(([isServed, text]) => [isServed ? "bad" : "warn", ...text.split("`")]),
         ...faults.map((text) => ["warn", "An injected fault is active: ", text, ". To remove it, run ", "odradek dev faults clear"]),
       ]);
       sub.textContent = `Cluster ${seen.cluster_id}`;

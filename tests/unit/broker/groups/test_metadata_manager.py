@@ -32,3 +32,23 @@ def test_loads_and_unloads_with_older_epochs_are_ignored() -> None:
     assert coordinator.committed() == {"t-0": 1}
     coordinator.resign(None)
     assert coordinator.admin.describe_group("g").error.name == "NOT_COORDINATOR"
+
+
+def test_a_failed_load_is_tried_again_while_the_partition_is_led() -> None:
+    class RepairedLog(type(Coordinator().log)):  # type: ignore[misc]
+        is_damaged = True
+
+        def read(self, partition: int, buffer_bytes: int) -> list[Batch]:
+            if self.is_damaged:
+                raise OSError("damaged")
+            return super().read(partition, buffer_bytes)
+
+    led, resigned = Coordinator(RepairedLog(PARTITIONS)), Coordinator(RepairedLog(PARTITIONS))
+    resigned.resign(None)
+    for coordinator in (led, resigned):
+        coordinator.advance(2_000)
+        coordinator.log.is_damaged = False
+        coordinator.advance(15_000)
+    led.commit({"t-0": 1})
+    assert led.committed() == {"t-0": 1}
+    assert resigned.admin.describe_group("g").error.name == "NOT_COORDINATOR"

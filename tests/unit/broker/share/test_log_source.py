@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import os
+from types import SimpleNamespace
 
 import pytest
 
-from odradek.broker.share.log_source import span_of
+from odradek.broker.replication.results import LogReadResult
+from odradek.broker.share.log_source import LogSource, span_of
 from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_range import LogFileRange, OpenFile
 from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.records.batch import CONTROL_MASK, HEADER, HEADER_SIZE, LOG_OVERHEAD, TRANSACTIONAL_MASK
+from odradek.network.protocol.errors import ErrorCode
+from tests.unit.log.harness import Harness, append
+from tests.unit.log.test_damaged_segments import flipped
 
 
 def batch(first, last, attributes=0, producer_id=-1, size=100):
@@ -70,3 +75,29 @@ def test_messages_of_an_old_format_have_no_gaps(read):
 def test_an_impossible_size_is_an_error(read):
     with pytest.raises(CorruptRecordError, match="invalid size of 0 bytes"):
         read(bytes(100), 0, 9)
+
+
+@pytest.mark.parametrize("bit", [CONTROL_MASK, 0x01], ids=["skipped", "delivered"])
+def test_a_batch_with_a_changed_attribute_is_neither_skipped_nor_delivered(tmp_path, monkeypatch, bit):
+    harness, suspected = Harness(tmp_path), []
+    harness.env.on_suspicion = lambda *place: suspected.append(place)
+    log = harness.open()
+    append(log, b"first")
+    append(log, b"second")
+
+    def read_records(*_):
+        info = log.read(0, 1000)
+        found = LogReadResult(ErrorCode.NONE)
+        found.records, found.size, found.fetch_offset_metadata = (
+            info.records,
+            len(info.records),
+            info.fetch_offset_metadata,
+        )
+        return found
+
+    monkeypatch.setattr("odradek.broker.replication.partition_reads.read_records", read_records)
+    source = LogSource(SimpleNamespace(topic_id=None, log=log), harness.clock)
+    assert source.read(0, 1, 1000, False, True).last_offset == 1
+    with flipped(log.active_segment.path, 22, bit), pytest.raises(CorruptRecordError):
+        source.read(0, 1, 1000, False, True)
+    assert suspected == [(log.topic_partition, 0)]

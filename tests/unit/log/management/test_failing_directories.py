@@ -8,6 +8,7 @@ import pytest
 from odradek.log.errors import (
     StorageError,
 )
+from odradek.log.files.checkpoint import OFFSET_CHECKPOINTS, OffsetCheckpoint
 from tests.unit.log.harness import append, contents
 from tests.unit.log.management.manager_harness import A0, A1, B0, Broker, new
 
@@ -57,14 +58,19 @@ def test_without_a_handler_the_manager_takes_the_directory_offline_itself(tmp_pa
     assert manager.get_log(A0) is None
 
 
-def test_corrupt_checkpoint_takes_its_directory_offline(tmp_path: Path) -> None:
-    for name in ("x", "y"):
-        (tmp_path / name).mkdir()
-    (tmp_path / "x" / "recovery-point-offset-checkpoint").write_text("0\n5\n")
-    broker = Broker(tmp_path / "x", tmp_path / "y")
+@pytest.mark.parametrize("name", OFFSET_CHECKPOINTS)
+def test_a_corrupt_checkpoint_is_written_anew(tmp_path: Path, name: str) -> None:
+    directory = tmp_path / "x"
+    manager = Broker(directory).start()
+    new(manager, A0)
+    manager.shutdown()
+    (directory / name).write_bytes(bytes(20))
+    broker = Broker(directory)
     manager = broker.start()
-    assert manager.live_log_dirs == [str(tmp_path / "y")]
-    assert broker.failed == [str(tmp_path / "x")]
+    assert OffsetCheckpoint(directory / name).read_intact() == {}
+    assert OffsetCheckpoint(directory / name).read() == {}
+    assert (manager.live_log_dirs, broker.failed) == ([str(directory)], [])
+    assert manager.get_log(A0) is not None
 
 
 def test_no_directory_left(tmp_path: Path) -> None:

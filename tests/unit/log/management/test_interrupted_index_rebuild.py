@@ -29,13 +29,18 @@ def write(path, data):
 def states_during_start(harness, paths, monkeypatch):
     """What a power loss can leave of `paths`: each file is as last synced, or in any state that it has had since."""
     possible = {path: {read(path)} for path in paths}
-    states = set()
+    states, replaced = set(), set()
 
     def sync(fd):
         synced = path_of(fd)
         for path in paths:
             if synced == path:
                 possible[path] &= {None, read(path)}
+            elif synced == path.with_name(f"{path.name}.tmp"):
+                replaced.add(path)
+            elif synced == path.parent and path in replaced:
+                replaced.remove(path)
+                possible[path] = {read(path)}
             elif synced == path.parent:
                 possible[path] = possible[path] - {None} if path.exists() else {None}
 
@@ -88,7 +93,7 @@ def test_a_power_loss_at_each_step_of_a_rebuild(tmp_path, monkeypatch, damage):
 
     states = states_during_start(harness, paths, monkeypatch)
 
-    assert len(states) > 5
+    assert len(states) > 1  # an index is replaced in one step
     assert not segment.with_suffix(MARKER).exists()
     for state in states:
         for path, data in zip(paths, state, strict=True):

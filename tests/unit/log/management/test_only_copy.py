@@ -148,12 +148,19 @@ def forget_clean_shutdown(log_dir: Path) -> None:
     (log_dir / "recovery-point-offset-checkpoint").unlink()
 
 
-@pytest.mark.parametrize("clean", [True, False])
 @pytest.mark.parametrize("position", [8, 110], ids=["length", "content"])
-def test_batches_after_a_corrupt_one_are_salvaged(tmp_path, clean, position):
+def test_an_index_rebuild_cuts_nothing(tmp_path, position):
     segment, data = damage(tmp_path, position)
-    if not clean:
-        forget_clean_shutdown(tmp_path)
+    for _ in range(2):
+        with pytest.raises(LogError, match="a-0 is damaged at offsets"):
+            served(tmp_path)
+    assert segment.read_bytes() == data
+
+
+@pytest.mark.parametrize("position", [8, 110], ids=["length", "content"])
+def test_batches_after_a_corrupt_one_are_salvaged(tmp_path, position):
+    segment, data = damage(tmp_path, position)
+    forget_clean_shutdown(tmp_path)
     for _ in range(2):
         served(tmp_path)
     (saved,) = segment.parent.glob(f"*{segment.stem}*.salvaged")
@@ -165,6 +172,7 @@ def test_nothing_is_truncated_if_it_cannot_be_salvaged(tmp_path, monkeypatch):
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     segment, data = damage(tmp_path, 110)
+    forget_clean_shutdown(tmp_path)
     monkeypatch.setattr("odradek.log.files.split.write_fully", disk_full)
     with pytest.raises(LogError, match="usable"):
         served(tmp_path)

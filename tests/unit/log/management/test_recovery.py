@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from odradek.log.config import LogConfig
-from odradek.log.errors import CorruptCheckpointError, LogError, StorageError
+from odradek.log.errors import LogError, StorageError
 from odradek.log.files.file_records import FileRecords
 from odradek.log.files.split import split_overflowed_segment
 from odradek.log.partition.offset_lookup import fetch_offset_by_timestamp
@@ -212,11 +212,13 @@ def test_a_complete_swap_replaces_the_old_segments(harness: Harness, renamed: bo
     assert not list(directory.glob("*.swap")) + list(directory.glob("*.deleted"))
 
 
-def test_a_corrupt_epoch_checkpoint_is_a_clear_error(harness: Harness) -> None:
+def test_a_corrupt_epoch_checkpoint_is_rebuilt(harness: Harness) -> None:
     fill(harness)
-    (harness.partition_dir / "leader-epoch-checkpoint").write_text("0\n2\n0 0\n")
-    with pytest.raises(CorruptCheckpointError, match="leader-epoch-checkpoint"):
-        harness.open()
+    path = harness.partition_dir / "leader-epoch-checkpoint"
+    before = path.read_text()
+    path.write_text("0\n2\n0 0\n")
+    harness.open()
+    assert path.read_text() == before
 
 
 def test_a_corrupt_snapshot_is_replaced(harness: Harness) -> None:

@@ -52,7 +52,7 @@ def test_progress_and_totals(directory: Path) -> None:
     [
         ("00000000000000000000.log", 300, "wrong checksum"),
         ("00000000000000000000.log", 11, "wrong checksum"),
-        ("00000000000000000079.log", 7, "follow"),
+        ("00000000000000000079.log", 7, "out of order"),
         ("00000000000000000079.index", 7, "no batch begins"),
         ("00000000000000000079.index", 10, "begins at|does not follow|no batch begins"),
         ("00000000000000000079.timeindex", 3, "follows|has timestamp"),

@@ -47,12 +47,12 @@ def test_a_file_that_cannot_be_written_fails_its_directory(tmp_path: Path, manag
     assert OffsetCheckpoint(tmp_path / "good" / "c").read() == {TopicPartition("good", 0): 7}
 
 
-def test_a_file_that_cannot_be_read_fails_its_directory(tmp_path: Path, manager: Any) -> None:
+def test_an_unreadable_file_fails_its_directory_and_a_damaged_one_does_not(tmp_path: Path, manager: Any) -> None:
     (tmp_path / "good" / "c").write_text("no checkpoint")
     for name in ("bad", "good"):
         log: Any = SimpleNamespace(parent_dir=str(tmp_path / name))
         assert HighWatermarkCheckpoints(manager).initial(log, TopicPartition("t", 0)) == 0
-    assert manager.failures == [str(tmp_path / "bad"), str(tmp_path / "good")]
+    assert manager.failures == [str(tmp_path / "bad")]
 
 
 def test_a_write_before_any_partition_is_announced_keeps_the_stored_values(tmp_path):

@@ -1,0 +1,152 @@
+"""The checks of flushed segments at a start. They read no records unless a file is missing or cannot be right.
+
+Such a segment gets the scrub's check, which rebuilds its indexes and leaves its records as they are. The methods raise
+`OSError`.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Collection
+from contextlib import suppress
+from itertools import pairwise
+from pathlib import Path
+
+from odradek.log.config import MAX_INT64, LogConfig
+from odradek.log.errors import CorruptIndexError, CorruptRecordError, InconsistentMetadataError
+from odradek.log.files._damage_file import Damage, read_damage
+from odradek.log.files._seals import UNKNOWN, Seal, is_seal, lost_bases, read_seals, unseal, write_seal
+from odradek.log.files.checkpoint import fsync_directory
+from odradek.log.files.names import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, offset_file, offset_of, segment_bases
+from odradek.log.files.salvage import salvage_tail
+from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
+from odradek.log.files.segments import LogSegments
+from odradek.log.partition._damage import change_damage
+from odradek.log.partition._producer_replay import open_transactions_at
+from odradek.log.partition._scrubbing import apply_check
+from odradek.log.partition._segment_check import Expected, SegmentCheck
+from odradek.log.partition.leader_epoch import LeaderEpochCache
+from odradek.log.partition.local_log import LogEnvironment, open_segment
+from odradek.log.partition.partition_log import PartitionLog
+
+logger = logging.getLogger("log.management.loader")
+
+
+class LoadChecks:
+    """For one directory, whose segments are added to `segments` in order."""
+
+    def __init__(
+        self, directory: str, config: LogConfig, env: LogEnvironment, segments: LogSegments, epochs: LeaderEpochCache
+    ) -> None:
+        self._directory = directory
+        self._config = config
+        self._env = env
+        self._segments = segments
+        self._epochs = epochs
+        self._recorded = read_damage(directory)
+        self._seals: dict[int, Seal] = {}
+        self._found: dict[int, list[Damage]] = {}
+
+    def replace_lost_segments(self, names: Collection[str], log_start_offset: int) -> list[int]:
+        """Put an empty file in the place of each segment that a seal proves lost. Returns all base offsets."""
+        present, self._seals = segment_bases(names), read_seals(self._directory, names)
+        lost = lost_bases(present, self._seals, log_start_offset, is_tiered=self._config.remote_storage_enable)
+        bases = sorted(present + lost)
+        closed = dict(pairwise(bases))
+        unseal(self._directory, [offset_of(name) for name in names if is_seal(name) and offset_of(name) not in closed])
+        for base in lost:
+            if base not in self._seals:
+                self._seals[base] = Seal(UNKNOWN, closed[base], 0, -1)
+                write_seal(self._directory, base, self._seals[base])
+            Path(offset_file(self._directory, base, LOG_SUFFIX)).touch()
+        return bases
+
+    def check_closed(self, segment: LogSegment, end_offset: int, names: Collection[str]) -> None:
+        seal = self._seals.get(segment.base_offset)
+        is_as_sealed = seal is None or (seal.size, seal.max_timestamp) == (segment.size, segment.max_timestamp[0])
+        if not (is_as_sealed and self._has_sound_files(segment, end_offset, names)):
+            self._apply(segment, self._check(segment, end_offset, seal))
+
+    def check_last(self, segment: LogSegment, recovery_point: int, names: Collection[str]) -> bool:
+        """After a clean stop. Returns whether its end was cut; damage before that closes the segment and stays."""
+        base, end = segment.base_offset, None
+        with suppress(CorruptRecordError, CorruptIndexError):
+            end = segment.read_next_offset()
+        is_at_its_end = end is not None and (end == recovery_point or recovery_point <= base)
+        if is_at_its_end and self._has_sound_files(segment, end, names):
+            return False
+        check = self._check(segment, MAX_INT64)
+        if _end_of(check) > recovery_point > base:
+            # Either the checkpoint is an old one, and a batch ends there, or the last batch's offset has changed.
+            bounded = self._check(segment, recovery_point)
+            if _end_of(bounded) < recovery_point and len(bounded.intact) >= len(check.intact):
+                check = bounded
+        size, end = check.intact[-1][0].stop if check.intact else 0, _end_of(check)
+        is_cut = size < segment.size
+        if is_cut:
+            logger.warning("%s: truncating %d bytes after the last intact batch", segment.path, segment.size - size)
+            salvage_tail(segment.records, size)
+            segment.records.truncate(size)
+            segment.records.flush()
+        check = self._check(segment, end, has_changed_aborts=not self._has_sealed_aborts(segment))
+        if check.damage:  # before the indexes: once they lead past the damage, no later start would notice it
+            self._segments.add(open_segment(self._directory, end, self._config, self._env, create=True))
+            fsync_directory(self._directory)
+        self._apply(segment, check)
+        return is_cut
+
+    def record(self, log: PartitionLog) -> None:
+        """Raises `StorageError`."""
+        log.damage = self._recorded
+        found = [each for base, damage in self._found.items() if log.local.segments.get(base) for each in damage]
+        if found or self._recorded:
+            change_damage(log, lambda _: found, announces=False)
+
+    def _has_sound_files(self, segment: LogSegment, end_offset: int | None, names: Collection[str]) -> bool:
+        base = segment.base_offset
+        if lacks_index(base, names):
+            return False
+        try:
+            segment.check_indexes(end_offset)
+            segment.txn_index.check()
+        except (CorruptIndexError, InconsistentMetadataError):
+            return False
+        return self._has_sealed_aborts(segment) and all(each.segment != base for each in self._recorded)
+
+    def _has_sealed_aborts(self, segment: LogSegment) -> bool:
+        seal = self._seals.get(segment.base_offset)
+        return seal is None or seal.aborts == segment.txn_index.checksum
+
+    def _check(
+        self, segment: LogSegment, end_offset: int, seal: Seal | None = None, *, has_changed_aborts: bool = False
+    ) -> SegmentCheck:
+        base = segment.base_offset
+        expected = Expected(
+            range(base, end_offset),
+            seal=seal,
+            open_transactions=open_transactions_at(self._directory, self._segments, base),
+            has_changed_aborts=has_changed_aborts,
+            # Only the batches can show whether the file is up to date at the end of the log.
+            epoch_at=self._epochs.epoch_at if seal is not None else lambda offset: None,
+            index_interval_bytes=self._config.index_interval_bytes,
+        )
+        return SegmentCheck(self._directory, expected).run()
+
+    def _apply(self, segment: LogSegment, check: SegmentCheck) -> None:
+        last_offset = _end_of(check) - 1
+        if last_offset - segment.base_offset > MAX_RELATIVE_OFFSET and not check.damage:
+            raise SegmentOffsetOverflowError(segment.base_offset, last_offset)
+        apply_check(segment, check, self._env)
+        self._found[segment.base_offset] = check.damage
+
+
+def lacks_index(base_offset: int, names: Collection[str]) -> bool:
+    return any(_name(base_offset, suffix) not in names for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX))
+
+
+def _name(base_offset: int, suffix: str) -> str:
+    return f"{base_offset:020d}{suffix}"
+
+
+def _end_of(check: SegmentCheck) -> int:
+    return check.intact[-1][1].stop if check.intact else check.base_offset

@@ -1,0 +1,273 @@
+"""The scrub: one thread that checks every segment of a broker in turn, and suspicious ones at once.
+
+| Work, in this order | Comes from | Pace |
+|---|---|---|
+| Suspicions | Reads, loads, the cleaner | Unlimited, but a pause follows a check that found nothing |
+| Requests | An operator; new segments of compacted logs, whose seals lack a digest | The rate |
+| The pass | Itself, after a rest | The rate |
+"""
+
+from __future__ import annotations
+
+import logging
+import mmap
+import os
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from threading import Lock
+from typing import NamedTuple
+
+from odradek.log.errors import LogError
+from odradek.log.files._batch_scan import Intact
+from odradek.log.files.checkpoint import _checked_text, _read_checked, replace_file
+from odradek.log.management.log_table import LogTable
+from odradek.log.partition._damage import change_damage, damage_of
+from odradek.log.partition._scrubbing import Steps, scrub_in_steps
+from odradek.log.partition.local_log import LogEnvironment
+from odradek.log.topic_partition import TopicPartition
+from odradek.timer._disk import watched
+from odradek.timer.metrics import Metrics
+from odradek.timer.worker import Worker, Workers
+
+logger = logging.getLogger("log.scrubber")
+
+POSITION_FILE = ".odradek_scrub"
+_STEP_BYTES = 1 << 18
+# Small batches and segments count as larger, so that the rate also bounds the processor time.
+_BATCH_BYTES = 2048
+_SEGMENT_BYTES = 1 << 17
+_REST_FACTOR = 9
+_MIN_REST_MS, _MAX_REST_MS = 30_000, 86_400_000
+_STORE_MS = 60_000
+
+
+class _Place(NamedTuple):
+    partition: TopicPartition
+    base_offset: int
+
+
+_START = _Place(TopicPartition("", 0), -1)
+
+
+class _Queue:
+    """Segments to check, each listed once, so it is bounded by their number. It keeps the check that is under way."""
+
+    def __init__(self) -> None:
+        self.waiting: dict[_Place, None] = {}
+        self.current: tuple[_Place, Steps] | None = None
+
+    def __len__(self) -> int:
+        return len(self.waiting) + (self.current is not None)
+
+
+class Scrubber:
+    """`rate` is in bytes per second; with 0 there are no passes, and requests are not limited.
+
+    `on_mended` is told of a log whose files have been rebuilt, or whose damage has changed.
+    """
+
+    def __init__(
+        self,
+        table: LogTable,
+        live_dirs: Callable[[], list[str]],
+        env: LogEnvironment,
+        on_mended: Callable[[TopicPartition], None],
+        metrics: Metrics,
+        workers: Workers | None,
+    ) -> None:
+        self.rate = 0
+        self._metrics = metrics
+        self._workers = workers
+        self.completed_ms = env.clock.wall_ms()
+        """When the last pass ended; before the first, when the scrub first ran on these directories."""
+        self._table = table
+        self._live_dirs = live_dirs
+        self._env = env
+        self._on_mended = on_mended
+        self._lock = Lock()  # for the queues' `waiting`
+        self._suspicions, self._requests, self._pass = _Queue(), _Queue(), _Queue()
+        self._position = _START
+        """Of the pass: the last segment that it has checked."""
+        self._unvisited: list[TopicPartition] | None = None
+        self._pass_due_ms = self._paced_ms = self._suspicion_due_ms = self._store_due_ms = 0.0
+        self._pass_started_ms = 0
+        self._has_news = False
+        self._worker: Worker | None = None
+        env.on_suspicion, env.on_unchecked = self.suspect, self._check_new
+        env.damage_listeners.append(on_mended)
+
+    def startup(self, rate: int, delay_ms: int) -> None:
+        """Go on where the last run stopped, after `delay_ms`."""
+        self.rate, metrics = rate, self._metrics
+        self.resume(delay_ms)
+        metrics.gauge("kafka.log", "LogScrubber", "DamagedRanges", self._count_damage)
+        metrics.gauge("kafka.log", "LogScrubber", "LastScrubAgeSeconds", lambda: self.age_ms / 1000)
+        self._worker = Worker("log-scrubber", self.step, self._env.clock, workers=self._workers)
+        self._worker.start()
+
+    def shutdown(self) -> None:
+        if self._worker is not None:
+            self._worker.stop()
+        self._store()
+
+    def set_rate(self, rate: int) -> None:
+        self.rate, self._paced_ms = rate, 0
+        self._wake()
+
+    @property
+    def age_ms(self) -> int:
+        return max(0, self._env.clock.wall_ms() - self.completed_ms)
+
+    @property
+    def pending(self) -> int:
+        """The segments that were asked for and have not been checked yet."""
+        with self._lock:
+            return len(self._suspicions) + len(self._requests)
+
+    def _count_damage(self) -> int:
+        return sum(len(damage_of(log)) for log in self._table.all() if log.damage)
+
+    # ---- asking for work; from any thread, under any lock
+
+    def suspect(self, tp: TopicPartition, offset: int | None) -> None:
+        self._add(self._suspicions, tp, offset)
+
+    def request(self, partitions: Iterable[TopicPartition]) -> None:
+        for tp in partitions:
+            self._add(self._requests, tp, None)
+
+    def _check_new(self, tp: TopicPartition, offset: int) -> None:
+        if self.rate:
+            self._add(self._requests, tp, offset)
+
+    def _add(self, queue: _Queue, tp: TopicPartition, offset: int | None) -> None:
+        log = self._table.current.get(tp)
+        if log is None:
+            return
+        segments = log.local.segments
+        chosen = list(segments) if offset is None else segments.between(offset, offset + 1)
+        places = [_Place(tp, each.base_offset) for each in chosen if each.size or each is not segments.active]
+        with self._lock:
+            queue.waiting.update(dict.fromkeys(places))
+        self._wake()
+
+    def _wake(self) -> None:
+        if self._worker is not None:
+            self._worker.wake()
+
+    # ---- work
+
+    def step(self) -> float | None:
+        """Check about `_STEP_BYTES`. Returns when more is due."""
+        now = self._env.clock.monotonic_ms()
+        if self._suspicions and now >= self._suspicion_due_ms:
+            self._advance(self._suspicions)
+            return 0
+        due = [self._suspicion_due_ms] if self._suspicions else []
+        if self._requests or self.rate:
+            due.append(self._paced_ms if self._requests else max(self._paced_ms, self._pass_due_ms))
+            if now >= due[-1]:
+                queue = self._requests or self._continue_pass(now)
+                cost = self._advance(queue) if queue else 0
+                self._paced_ms = now + 1000 * cost / self.rate if self.rate else 0
+                if now >= self._store_due_ms:
+                    self._store()
+                return 0
+        return min(due) - now if due else None
+
+    def _continue_pass(self, now: int) -> _Queue:
+        """The queue is empty at the end of the pass."""
+        if self._unvisited is None:
+            self._pass_started_ms = now
+            self._unvisited = sorted(
+                (tp for tp in list(self._table.current) if tp >= self._position.partition), reverse=True
+            )
+        while not self._pass and self._unvisited:
+            if (log := self._table.current.get(self._unvisited.pop())) is not None:
+                if len(damage_of(log)) < len(log.damage):  # retention has deleted it
+                    with suppress(LogError):
+                        change_damage(log, list)
+                bases = log.local.segments.base_offsets() if log.size or log.number_of_segments > 1 else ()
+                places = (_Place(log.topic_partition, base) for base in bases)
+                self._pass.waiting.update(dict.fromkeys(place for place in places if place > self._position))
+        if not self._pass:
+            rest_ms = min(max(_REST_FACTOR * (now - self._pass_started_ms), _MIN_REST_MS), _MAX_REST_MS)
+            had_segments = self._position != _START
+            self._position, self._unvisited, self._pass_due_ms = _START, None, now + rest_ms
+            self.completed_ms = self._env.clock.wall_ms()
+            self._has_news |= had_segments
+        return self._pass
+
+    def _advance(self, queue: _Queue) -> int:
+        """Go on with the queue's first segment, and return what that counts as, in bytes."""
+        cost = 0
+        if queue.current is None:
+            with self._lock:
+                place = next(iter(queue.waiting))
+                del queue.waiting[place]
+                queue.current = place, self._steps(place, queue)
+            cost = _SEGMENT_BYTES
+        try:
+            for found in queue.current[1]:
+                cost += _BATCH_BYTES + (found.batch.size_in_bytes if isinstance(found, Intact) else 0)
+                if cost >= _STEP_BYTES:
+                    return cost
+        except LogError as error:
+            logger.warning("%s: cannot check segment %d: %s", *queue.current[0], error)
+        if queue is self._pass:
+            self._position, self._has_news = queue.current[0], True
+        queue.current = None
+        return cost
+
+    def _steps(self, place: _Place, queue: _Queue) -> Steps:
+        log, started = self._table.current.get(place.partition), self._env.clock.monotonic_ms()
+        if log is None:
+            return None
+        known = log.damage
+        check = yield from scrub_in_steps(log, place.base_offset, read_sparing_cache)
+        if check is not None and check.faults:
+            self._on_mended(place.partition)
+        elif queue is self._suspicions and log.damage == known:
+            now = self._env.clock.monotonic_ms()
+            self._suspicion_due_ms = now + _REST_FACTOR * (now - started)
+        return check
+
+    # ---- the position
+
+    def resume(self, delay_ms: int = 0) -> None:
+        self._pass_due_ms = self._env.clock.monotonic_ms() + delay_ms
+        for path in self._live_dirs():
+            with suppress(OSError):
+                if lines := _read_checked(os.path.join(path, POSITION_FILE)):
+                    completed_ms, topic, partition, base_offset = lines[:4]
+                    self.completed_ms = int(completed_ms)
+                    self._position = _Place(TopicPartition(topic, int(partition)), int(base_offset))
+                    return
+
+    def _store(self) -> None:
+        """Not synced, and no failure counts: without the file, a pass starts over."""
+        if self._has_news:
+            self._has_news, self._store_due_ms = False, self._env.clock.monotonic_ms() + _STORE_MS
+            (topic, partition), base_offset = self._position
+            content = _checked_text(map(str, (self.completed_ms, topic, partition, base_offset)))
+            for path in self._live_dirs():
+                with suppress(OSError):
+                    replace_file(os.path.join(path, POSITION_FILE), content, sync=False)
+
+
+def read_sparing_cache(fd: int, size: int, position: int) -> bytes:
+    """`os.pread` that leaves the page cache as it was: what it had to read from the disk is dropped again."""
+    if not hasattr(os, "posix_fadvise"):  # macOS
+        return watched(os.pread, fd, size, position)
+    os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)  # no readahead, which would pass for somebody else's pages
+    try:
+        was_cached = os.preadv(fd, [bytearray(1)], position + size - 1, os.RWF_NOWAIT) > 0
+    except OSError as error:
+        was_cached = not isinstance(error, BlockingIOError)  # some file systems cannot tell
+    data = watched(os.pread, fd, size, position)
+    if not was_cached:
+        start = position - position % mmap.PAGESIZE  # only whole pages are dropped
+        os.posix_fadvise(
+            fd, start, position + size - start + -(position + size) % mmap.PAGESIZE, os.POSIX_FADV_DONTNEED
+        )
+    return data
