@@ -9,16 +9,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any
+from struct import Struct
+from typing import Any, Final
 
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_entry import VerificationGuard
-from odradek.log.records.batch import RecordBatch
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 Guards = dict[TopicPartition, VerificationGuard]
 Errors = dict[TopicPartition, ErrorCode]
+
+_PRODUCER: Final = Struct(">43xqhi").unpack_from  # of a batch: id, epoch and first sequence
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,14 +61,12 @@ def verify_batches(
     guards: Guards = {}
     producers: set[tuple[int, int]] = set()
     for tp, records in batches.items():
-        batch = RecordBatch(records)
-        producers.add((batch.producer_id, batch.producer_epoch))
+        producer_id, producer_epoch, sequence = _PRODUCER(records)
+        producers.add((producer_id, producer_epoch))
         log = get_log(tp)
         if log is None:
             continue
-        guard = log.maybe_start_transaction_verification(
-            batch.producer_id, batch.base_sequence, batch.producer_epoch, adds_partitions
-        )
+        guard = log.maybe_start_transaction_verification(producer_id, sequence, producer_epoch, adds_partitions)
         if guard is not None:
             guards[tp] = guard
     if len(producers) > 1:
@@ -74,7 +74,6 @@ def verify_batches(
     if not guards:
         proceed(guards, {})
         return
-    ((producer_id, producer_epoch),) = producers
 
     def verdict(errors: Errors) -> None:
         proceed(guards, {tp: error for tp, error in errors.items() if error is not ErrorCode.NONE})

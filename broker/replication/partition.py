@@ -321,6 +321,8 @@ class Partition:
             if self.remote_replicas:
                 self.end_rests()
             if not is_flush_due(log):
+                if not self.remote_replicas:
+                    return self._advance_alone(log, log.local.end)
                 return in_sync == 1 and self.maybe_advance_high_watermark()  # no follower has the records yet
             written, truncations = log.log_end_offset_metadata, log.local.truncations
         if not flush_run(log, run):

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Protocol
 
+from odradek.broker.coordinator.batch_verification import Question
 from odradek.broker.coordinator.ownership import _retry_delay_ms
 from odradek.broker.internal_topic_names import TRANSACTION_TOPIC
 from odradek.broker.transactions.admin import TransactionAdmin
@@ -278,15 +279,23 @@ class TransactionCoordinator:
         try:
             _, metadata = self._lookup(transactional_id)
             with metadata.lock:
-                _check_producer(metadata, producer)
-                if metadata.state in PREPARED:
-                    raise ApiError(ErrorCode.CONCURRENT_TRANSACTIONS)
-                return {
-                    tp: ErrorCode.NONE if tp in metadata.partitions else ErrorCode.TRANSACTION_ABORTABLE
-                    for tp in wanted
-                }
+                added = _partitions_open_to(metadata, producer)
+                return {tp: ErrorCode.NONE if tp in added else ErrorCode.TRANSACTION_ABORTABLE for tp in wanted}
         except ApiError as error:
             return dict.fromkeys(wanted, error.code)
+
+    def _confirms(self, question: Question) -> bool:
+        """Whether `verify_partitions` would find no error. It never waits: False if it cannot tell at once."""
+        metadata = self.store._peek(question.transactional_id)
+        if metadata is None or not metadata.lock.acquire(blocking=False):
+            return False
+        try:
+            producer = ExpectedProducer(question.producer_id, question.producer_epoch)
+            return _partitions_open_to(metadata, producer).issuperset(question.partitions)
+        except ApiError:
+            return False
+        finally:
+            metadata.lock.release()
 
     def _lookup(self, transactional_id: str) -> tuple[int, TransactionMetadata]:
         if transactional_id == "":
@@ -455,6 +464,14 @@ _RETRIED_ENDS = frozenset({(_S.COMPLETE_COMMIT, True), (_S.COMPLETE_ABORT, False
 def _check_idle(metadata: TransactionMetadata) -> None:
     if metadata.pending_state is not None or metadata.state in PREPARED:
         raise ApiError(ErrorCode.CONCURRENT_TRANSACTIONS)
+
+
+def _partitions_open_to(metadata: TransactionMetadata, producer: ExpectedProducer) -> set[TopicPartition]:
+    """Those to which the producer may write. Raises ApiError."""
+    _check_producer(metadata, producer)
+    if metadata.state in PREPARED:
+        raise ApiError(ErrorCode.CONCURRENT_TRANSACTIONS)
+    return metadata.partitions
 
 
 def _check_producer(metadata: TransactionMetadata, producer: ExpectedProducer) -> None:

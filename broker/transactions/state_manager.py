@@ -138,6 +138,11 @@ class TransactionStateManager:
             epoch, ids = self._require_owned(transactional_id)
             return epoch, ids.get(transactional_id)
 
+    def _peek(self, transactional_id: str) -> TransactionMetadata | None:
+        """`lookup` that never waits. None also if the id is not coordinated here."""
+        owned = self._ownership.get(self.partition_of(transactional_id))
+        return None if owned is None else owned[1].get(transactional_id)
+
     def get_or_add(self, metadata: TransactionMetadata) -> tuple[int, TransactionMetadata]:
         """Like `lookup`, adding the given metadata when the id is unknown."""
         with self._ownership.lock:

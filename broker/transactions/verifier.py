@@ -144,6 +144,11 @@ class TransactionVerifier:
             self._count(asked_ms, sum(error is not ErrorCode.NONE for error in verdict.values()))
             question.verdict(verdict)
 
+    def _confirm(self, question: Question) -> None:
+        """Answer a question that nobody had to be asked."""
+        self._times.update(0)
+        question.verdict({})
+
     def _fail(self, question: Question, asked_ms: int, error: ErrorCode) -> None:
         self._count(asked_ms, len(question.partitions))
         question.answer(error)

@@ -51,7 +51,7 @@ class OffsetIndex(SparseIndex[OffsetPosition]):
                     f"must be from 0 to {MAX_INT32}"
                 )
             self._write_entry(self._ENTRY.pack(relative, position))
-            self._last = OffsetPosition(offset, position)
+            self._last = tuple.__new__(OffsetPosition, (offset, position))
 
     def lookup(self, target: int) -> OffsetPosition:
         """The greatest entry with offset <= `target`; (base offset, 0) if there is none."""

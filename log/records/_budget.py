@@ -14,6 +14,8 @@ UNLIMITED: Final = 1 << 62
 _SMALL_BYTES: Final = 2048
 _SMALL_EXPANSION: Final = 8
 """A small batch may expand so many times even when others have used the budget up."""
+_FREE_BYTES: Final = 4096
+"""Expanding and walking so much costs about what any batch costs."""
 
 
 class TooCostlyError(Exception):
@@ -29,9 +31,18 @@ class Budget:
 
     `bytes_left` is for work in C: an expanded byte costs 1. One batch may expand to `batch_bytes`. `loop_bytes_left` is
     for the records that Python has to look at one by one. `now_ns` is the monotonic clock that times conversions.
+    A batch that expands to at most `free_bytes` need not be charged.
     """
 
-    __slots__ = ("batch_bytes", "bytes_left", "decompression_limit", "loop_bytes_left", "now_ms", "now_ns")
+    __slots__ = (
+        "batch_bytes",
+        "bytes_left",
+        "decompression_limit",
+        "free_bytes",
+        "loop_bytes_left",
+        "now_ms",
+        "now_ns",
+    )
 
     def __init__(
         self,
@@ -48,6 +59,7 @@ class Budget:
         self.bytes_left = bytes_left
         self.batch_bytes = batch_bytes
         self.decompression_limit = decompression_limit
+        self.free_bytes = _FREE_BYTES if batch_bytes > _FREE_BYTES else batch_bytes
 
     def expand(self, codec: int, payload: Buffer) -> bytes:
         """The decompressed records. Raises TooCostlyError, RecordTooLargeError and DecompressionError."""

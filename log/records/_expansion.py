@@ -15,7 +15,6 @@ from __future__ import annotations
 
 import struct
 import threading
-import zlib
 from collections.abc import Callable, Iterator
 from functools import lru_cache
 from typing import Protocol
@@ -42,6 +41,11 @@ from odradek.log.records._codec_readers import (
     zstd,
 )
 from odradek.log.records.batch import Buffer
+
+try:
+    from zlib_ng import zlib_ng as _zlib
+except ImportError:  # Spark's executors do not need it
+    import zlib as _zlib  # type: ignore[no-redef]
 
 QUICK_LIMIT = 1024 * 1024
 # A quick caller gets so many pieces, and one more for each so many bytes of output.
@@ -79,10 +83,10 @@ def join(pieces: Iterator[Buffer], limit: int, thorough: bool) -> bytes | None:
 
 def _expand_gzip(payload: Buffer, limit: int, thorough: bool = False, /) -> bytes | None:
     if len(payload) <= MAX_PIECE:
-        member = zlib.decompressobj(31)
+        member = _zlib.decompressobj(31)
         try:
             plain = member.decompress(payload, limit + 1 if limit < MAX_PIECE else MAX_PIECE)
-        except zlib.error as e:
+        except _zlib.error as e:
             raise DecompressionError(f"gzip: {e}") from None
         if len(plain) > limit:
             return None
@@ -136,6 +140,8 @@ def _expand_lz4(payload: Buffer, limit: int, thorough: bool = False, /) -> bytes
         elif 0 < size <= block_max and not _lz4_word(payload, start + size)[0]:
             plain = _lz4_decompress(payload[start : start + size], block_max)
             return plain if len(plain) <= limit else None
+        elif 0 < (stored := size - LZ4_STORED) <= block_max and not _lz4_word(payload, start + stored)[0]:
+            return bytes(payload[start : start + stored]) if stored <= limit else None
         elif header == LZ4_HEADER and (plain := _whole_lz4_frame(payload, limit)) is not None:
             return plain
     except (struct.error, RuntimeError, lz4.block.LZ4BlockError):

@@ -1,6 +1,6 @@
-/* Reads a produced batch and returns a summary of it. It keeps no state and decides nothing.
+/* Reads Produce requests and their batches, and returns summaries. It keeps no state and decides nothing.
  *
- * This is the native form of `log.records._python_walk` and `_python_scan`, which give exactly the same results.
+ * Its twins in Python are `log.records._python_walk`, `_python_scan` and `broker.requests._produce.wire`.
  *
  * Another thread may write to the buffer while the GIL is released. Each byte is therefore read once, through a
  * volatile pointer, and every length is compared with the remaining space before the cursor moves.
@@ -11,6 +11,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 /* Up to this size a walk takes about a millisecond at worst, which is less than waiting to get the GIL back. */
 #define MAX_BYTES_WITH_GIL (1024 * 1024)
@@ -22,6 +23,9 @@
 #define LOG_OVERHEAD 12
 #define ATTRIBUTES_OFFSET 21
 #define CODEC_MASK 0x07
+#define SNAPPY 2
+#define LZ4 3
+#define TOPIC_ID_BYTES 16
 
 /* As in `log.records._traits`. */
 enum {
@@ -77,10 +81,12 @@ typedef struct {
 } Scan;
 
 typedef struct {
-    PyObject *invalid_record_error;
-    PyObject *crc32c;
-    PyObject *expand; /* the name of the budget's method */
+    PyObject *invalid_record_error, *crc32c, *snappy_decompress, *lz4_decompress;
+    PyObject *expand, *free_bytes; /* names in a budget */
 } State;
+
+#define FOR_EACH_OBJECT(act, state) \
+    for (PyObject **each = (PyObject **)(state); each < (PyObject **)((State *)(state) + 1); each++) act(*each)
 
 /* Reads groups of seven bits, low group first. Bits beyond the 64th are dropped. */
 static inline bool read_groups(Cursor *cursor, int max_bytes, uint64_t *result)
@@ -308,15 +314,21 @@ static Header read_header(const volatile uint8_t *at)
     };
 }
 
+/* Calls a library with some bytes and an optional argument. The view has no owner, but the library does not keep it. */
+static PyObject *call_with_bytes(PyObject *function, const volatile uint8_t *at, Py_ssize_t size, PyObject *argument)
+{
+    PyObject *view = PyMemoryView_FromMemory((char *)at, size, PyBUF_READ);
+    PyObject *result = view ? PyObject_CallFunctionObjArgs(function, view, argument, NULL) : NULL;
+    Py_XDECREF(view);
+    return result;
+}
+
 static bool compare_checksum(const State *state, const Py_buffer *data, Scan *scan)
 {
-    /* The view has no owner, but the library does not keep it. */
-    PyObject *view =
-        PyMemoryView_FromMemory((char *)data->buf + ATTRIBUTES_OFFSET, data->len - ATTRIBUTES_OFFSET, PyBUF_READ);
-    PyObject *checksum = view ? PyObject_CallFunctionObjArgs(state->crc32c, view, NULL) : NULL;
+    const uint8_t *checked = (const uint8_t *)data->buf + ATTRIBUTES_OFFSET;
+    PyObject *checksum = call_with_bytes(state->crc32c, checked, data->len - ATTRIBUTES_OFFSET, NULL);
     long long value;
     bool is_done = checksum && as_number(checksum, &value);
-    Py_XDECREF(view);
     Py_XDECREF(checksum);
     if (is_done && value != scan->header.crc)
         scan->traits |= WRONG_CHECKSUM;
@@ -345,11 +357,64 @@ static bool scan_header(const State *state, const Py_buffer *data, long long max
     return true;
 }
 
-static bool summarize_compressed(const State *state, PyObject *records, Py_ssize_t size, PyObject *budget, Scan *scan)
+static inline bool begins_with(Cursor cursor, const char *bytes, Py_ssize_t size)
 {
-    PyObject *codec = PyLong_FromLongLong(scan->header.attributes & CODEC_MASK);
-    PyObject *payload = codec ? PySequence_GetSlice(records, HEADER_SIZE, size) : NULL;
-    PyObject *expanded = payload ? PyObject_CallMethodObjArgs(budget, state->expand, codec, payload, NULL) : NULL;
+    return cursor.end - cursor.at >= size && memcmp((const void *)cursor.at, bytes, size) == 0;
+}
+
+/* One block of snappy, bare or in the xerial framing. It begins with the size of its content. */
+static PyObject *expand_snappy_block(const State *state, Cursor block, long long limit)
+{
+    uint64_t size;
+    if (begins_with(block, "\x82SNAPPY", 8)
+        && !(skip(&block, 20) && read_fixed(block.at - 4, 4) == block.end - block.at))
+        return NULL;
+    Cursor start = block;
+    if (!read_groups(&start, VARINT_BYTES, &size) || size > (uint64_t)limit)
+        return NULL;
+    return call_with_bytes(state->snappy_decompress, block.at, block.end - block.at, NULL);
+}
+
+/* One block of lz4, compressed or stored, between the frame header without options and the end mark. */
+static PyObject *expand_lz4_block(const State *state, Cursor frame, long long limit, PyObject *as_object)
+{
+    if (!begins_with(frame, "\x04\x22\x4d\x18\x60\x40\x82", 7) || !skip(&frame, 11))
+        return NULL;
+    const volatile uint8_t *block = frame.at;
+    int size = block[-4] | block[-3] << 8, flags = block[-2] | block[-1] << 8;
+    if (!size || size > limit || flags & 0x7FFF || !skip(&frame, size) || !begins_with(frame, "\0\0\0", 4))
+        return NULL;
+    return flags ? PyBytes_FromStringAndSize((const char *)block, size)
+                 : call_with_bytes(state->lz4_decompress, block, size, as_object);
+}
+
+/* For a small block the libraries take less time than their framing takes in Python, so they are called from here.
+ * Whatever that does not yield, every fault included, is left to the budget and its readers. */
+static PyObject *expand(const State *state, PyObject *records, const Py_buffer *data, int codec, PyObject *budget)
+{
+    Cursor payload = {(const uint8_t *)data->buf + HEADER_SIZE, (const uint8_t *)data->buf + data->len};
+    PyObject *free_bytes = PyObject_GetAttr(budget, state->free_bytes), *plain = NULL;
+    long long limit;
+    if (free_bytes && as_number(free_bytes, &limit) && limit > 0 && data->len - HEADER_SIZE <= limit)
+        plain = codec == SNAPPY ? expand_snappy_block(state, payload, limit)
+                : codec == LZ4  ? expand_lz4_block(state, payload, limit, free_bytes)
+                                : NULL;
+    Py_XDECREF(free_bytes);
+    if (plain || (PyErr_Occurred() && !PyErr_ExceptionMatches(PyExc_Exception)))
+        return plain;
+    PyErr_Clear();
+    PyObject *number = PyLong_FromLong(codec);
+    PyObject *slice = number ? PySequence_GetSlice(records, HEADER_SIZE, data->len) : NULL;
+    plain = slice ? PyObject_CallMethodObjArgs(budget, state->expand, number, slice, NULL) : NULL;
+    Py_XDECREF(number);
+    Py_XDECREF(slice);
+    return plain;
+}
+
+static bool summarize_compressed(const State *state, PyObject *records, const Py_buffer *data, PyObject *budget,
+                                 Scan *scan)
+{
+    PyObject *expanded = expand(state, records, data, scan->header.attributes & CODEC_MASK, budget);
     Py_buffer plain;
     bool is_valid = expanded && PyObject_GetBuffer(expanded, &plain, PyBUF_SIMPLE) == 0;
     if (is_valid) {
@@ -358,8 +423,6 @@ static bool summarize_compressed(const State *state, PyObject *records, Py_ssize
             summarize_buffer(state->invalid_record_error, &plain, scan->header.count, 0, plain.len, &scan->summary);
         PyBuffer_Release(&plain);
     }
-    Py_XDECREF(codec);
-    Py_XDECREF(payload);
     Py_XDECREF(expanded);
     return is_valid;
 }
@@ -374,7 +437,7 @@ static bool scan_records(const State *state, PyObject *records, const Py_buffer 
     const Header *header = &scan->header;
     Summary *summary = &scan->summary;
     if (header->attributes & CODEC_MASK
-            ? !summarize_compressed(state, records, data->len, budget, scan)
+            ? !summarize_compressed(state, records, data, budget, scan)
             : !summarize_buffer(state->invalid_record_error, data, header->count, HEADER_SIZE, data->len, summary))
         return false;
     if (header->attributes & SENT_WITH_APPEND_TIME)
@@ -455,6 +518,128 @@ static PyObject *scan(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
     return is_done ? as_batch(args[0], &found) : NULL;
 }
 
+/* The body of a Produce request. A function below that fails without an exception leaves it to the protocol codec. */
+typedef struct {
+    Cursor in;
+    const volatile uint8_t *start;
+    PyObject *frame;
+    bool is_flexible, has_ids;
+    long long entries_left;
+} Body;
+
+/* A length or a count, negative for null. A varint must have its shortest form, as the response repeats some. */
+static bool read_length(Body *body, int fixed_size, int64_t *length)
+{
+    const volatile uint8_t *at = body->in.at;
+    uint64_t value;
+    if (!body->is_flexible)
+        return skip(&body->in, fixed_size) && (*length = read_fixed(at, fixed_size)) >= -1;
+    if (!read_groups(&body->in, 4, &value) || (body->in.at - at > 1 && !body->in.at[-1]))
+        return false;
+    *length = (int64_t)value - 1;
+    return fixed_size > 2 || *length <= INT16_MAX;
+}
+
+static inline bool skip_empty_tags(Body *body)
+{
+    return !body->is_flexible || (body->in.at < body->in.end && *body->in.at++ == 0);
+}
+
+static PyObject *read_text(Body *body, bool may_be_null)
+{
+    int64_t length;
+    if (!read_length(body, 2, &length))
+        return NULL;
+    if (length < 0)
+        return may_be_null ? Py_NewRef(Py_None) : NULL;
+    return skip(&body->in, length) ? PyUnicode_DecodeASCII((const char *)body->in.at - length, length, NULL) : NULL;
+}
+
+/* The records of `count` distinct partitions, by index. */
+static PyObject *read_partitions(Body *body, int64_t count)
+{
+    PyObject *batches = PyDict_New();
+    for (int64_t number = 1, length; batches && number <= count; number++) {
+        const volatile uint8_t *at = body->in.at;
+        PyObject *index = NULL, *records = NULL;
+        if (skip(&body->in, 4) && read_length(body, 4, &length) && length >= 0 && skip(&body->in, length))
+            index = PyLong_FromLongLong(read_fixed(at, 4));
+        if (index)
+            records = PySequence_GetSlice(body->frame, body->in.at - length - body->start, body->in.at - body->start);
+        if (!records || PyDict_SetItem(batches, index, records) < 0 || PyDict_Size(batches) != number
+            || !skip_empty_tags(body))
+            Py_CLEAR(batches);
+        Py_XDECREF(index);
+        Py_XDECREF(records);
+    }
+    return batches;
+}
+
+static PyObject *read_topic(Body *body)
+{
+    const char *start = (const char *)body->in.at;
+    PyObject *key = !body->has_ids                    ? read_text(body, false)
+                    : skip(&body->in, TOPIC_ID_BYTES) ? PyBytes_FromStringAndSize(start, TOPIC_ID_BYTES)
+                                                      : NULL;
+    PyObject *head = NULL, *batches = NULL, *topic = NULL;
+    int64_t count;
+    if (key && read_length(body, 4, &count) && count >= 0 && (body->entries_left -= 1 + count) >= 0)
+        head = PyBytes_FromStringAndSize(start, (const char *)body->in.at - start);
+    if (head && (batches = read_partitions(body, count)) && skip_empty_tags(body))
+        topic = PyTuple_Pack(3, key, head, batches);
+    Py_XDECREF(key);
+    Py_XDECREF(head);
+    Py_XDECREF(batches);
+    return topic;
+}
+
+static PyObject *read_request(Body *body)
+{
+    PyObject *transactional_id = read_text(body, true), *topics = NULL;
+    const volatile uint8_t *at = body->in.at;
+    int64_t count = 0;
+    /* A flexible response is encoded with one byte for the number of topics. */
+    if (transactional_id && skip(&body->in, 6) && read_length(body, 4, &count) && count >= 0
+        && (count < 127 || !body->is_flexible))
+        topics = PyList_New(0);
+    for (; topics && count > 0; count--) {
+        PyObject *topic = read_topic(body);
+        if (!topic || PyList_Append(topics, topic) < 0)
+            Py_CLEAR(topics);
+        Py_XDECREF(topic);
+    }
+    PyObject *request = topics && skip_empty_tags(body)
+        ? Py_BuildValue("OiiO", transactional_id, (int)read_fixed(at, 2), (int)read_fixed(at + 2, 4), topics) : NULL;
+    Py_XDECREF(transactional_id);
+    Py_XDECREF(topics);
+    return request;
+}
+
+static PyObject *split(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
+{
+    long long at, max_entries;
+    Py_buffer data;
+    (void)module;
+    if (nargs != 5)
+        return PyErr_Format(PyExc_TypeError, "split() takes 5 positional arguments but %zd were given", nargs);
+    if (!as_number(args[1], &at) || !as_number(args[4], &max_entries))
+        return NULL;
+    if (PyObject_GetBuffer(args[0], &data, PyBUF_SIMPLE) < 0)
+        return NULL;
+    PyObject *request = NULL;
+    Body body = {.frame = args[0], .is_flexible = args[2] == Py_True, .has_ids = args[3] == Py_True};
+    if (0 <= at && at < data.len && (body.entries_left = max_entries) >= 0) {
+        body.start = data.buf;
+        body.in = (Cursor){body.start + at, body.start + data.len};
+        request = read_request(&body);
+    }
+    PyBuffer_Release(&data);
+    if (request || (PyErr_Occurred() && !PyErr_ExceptionMatches(PyExc_UnicodeDecodeError)))
+        return request;
+    PyErr_Clear();
+    return Py_NewRef(body.entries_left < 0 ? Py_False : Py_None);
+}
+
 static PyObject *imported(const char *module_name, const char *name)
 {
     PyObject *module = PyImport_ImportModule(module_name);
@@ -468,24 +653,22 @@ static int exec_module(PyObject *module)
     State *state = PyModule_GetState(module);
     bool is_done = (state->invalid_record_error = imported("odradek.log.errors", "InvalidRecordError"))
                    && (state->crc32c = imported("odradek.log.records.checksum", "crc32c"))
-                   && (state->expand = PyUnicode_InternFromString("expand"));
+                   && (state->snappy_decompress = imported("odradek.log.records._expansion", "_snappy_decompress"))
+                   && (state->lz4_decompress = imported("odradek.log.records._expansion", "_lz4_decompress"))
+                   && (state->expand = PyUnicode_InternFromString("expand"))
+                   && (state->free_bytes = PyUnicode_InternFromString("free_bytes"));
     return is_done ? 0 : -1;
 }
 
 static int traverse_module(PyObject *module, visitproc visit, void *arg)
 {
-    State *state = PyModule_GetState(module);
-    Py_VISIT(state->invalid_record_error);
-    Py_VISIT(state->crc32c);
+    FOR_EACH_OBJECT(Py_VISIT, PyModule_GetState(module));
     return 0;
 }
 
 static void free_module(void *module)
 {
-    State *state = PyModule_GetState(module);
-    Py_CLEAR(state->invalid_record_error);
-    Py_CLEAR(state->crc32c);
-    Py_CLEAR(state->expand);
+    FOR_EACH_OBJECT(Py_CLEAR, PyModule_GetState(module));
 }
 
 static PyMethodDef methods[] = {
@@ -495,6 +678,9 @@ static PyMethodDef methods[] = {
     {"scan", (PyCFunction)(void (*)(void))scan, METH_FASTCALL,
      "scan($module, records, max_size, stop, budget, /)\n--\n\n"
      "Read one batch; see odradek.log.records._summary."},
+    {"split", (PyCFunction)(void (*)(void))split, METH_FASTCALL,
+     "split($module, frame, at, is_flexible, has_ids, max_entries, /)\n--\n\n"
+     "Find the batches of a Produce request; see odradek.broker.requests._produce.wire."},
     {NULL, NULL, 0, NULL},
 };
 
@@ -503,7 +689,7 @@ static PyModuleDef_Slot slots[] = {{Py_mod_exec, exec_module}, {0, NULL}};
 static PyModuleDef definition = {
     PyModuleDef_HEAD_INIT,
     .m_name = "odradek.log.records._walk",
-    .m_doc = "The scan of a batch in C.",
+    .m_doc = "The reading of Produce requests in C.",
     .m_size = sizeof(State),
     .m_methods = methods,
     .m_slots = slots,

@@ -10,6 +10,7 @@ SUITE = {
     "kazoo": [_SMOKE],
     "crc32c": [_SMOKE],
     "cramjam": [_CODECS],
+    "zlib-ng": [_CODECS, "tests/unit/log/records/test_expansion.py"],
     "zstandard": [_CODECS, "tests/unit/log/records/test_expansion.py"],
     "lz4": [_CODECS],
     "backports.zstd": [_CODECS],

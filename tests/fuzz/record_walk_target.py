@@ -1,7 +1,7 @@
 """A libFuzzer target for the C module; test_record_walk_sanitized.py builds the module and runs this.
 
 Arguments: the instrumented module, the shared library with libFuzzer, then libFuzzer's own.
-An input is read twice: as one byte for the record count and then the records, and as a batch.
+An input is read as one byte for the record count and then the records, as a batch, and as the body of a request.
 """
 
 import ctypes
@@ -10,6 +10,7 @@ import sys
 import traceback
 from importlib.util import module_from_spec, spec_from_file_location
 
+from odradek.broker.requests._produce.wire import split_in_python
 from odradek.log.records import _python_scan, _python_walk
 from tests.support.record_bytes import scanned, verdict
 
@@ -20,6 +21,11 @@ def main(module_path, fuzzer_path, *options):
     spec = spec_from_file_location("_walk", module_path)
     native = module_from_spec(spec)
     spec.loader.exec_module(native)
+
+    def compare_bodies(exact, data, *flags):
+        """Either parser may leave an odd request to the codec."""
+        found, expected = native.split(exact, 0, *flags, 100), split_in_python(data, 0, *flags, 100)
+        assert not (found and expected) or found == expected, f"C: {found}, Python: {expected}"
 
     @ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t)
     def compare(address, size):
@@ -33,6 +39,8 @@ def main(module_path, fuzzer_path, *options):
                 assert found == expected, f"C: {found}, Python: {expected}"
                 found, expected = scanned(native.scan, exact, size, 0), scanned(_python_scan.scan, data, size, 0)
                 assert found == expected, f"C: {found}, Python: {expected}"
+                for flags in ((False, False), (True, False), (True, True)):
+                    compare_bodies(exact, data, *flags)
         except BaseException:
             traceback.print_exc()
             os.abort()  # libFuzzer saves the input

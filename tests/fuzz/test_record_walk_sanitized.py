@@ -14,6 +14,7 @@ from tests.support.native_walk import INCLUDE, SOURCE, require_compiler
 from tests.support.paths import ROOT
 from tests.support.prerequisites import require, unavailable
 from tests.support.record_bytes import drawn_batch, valid_records
+from tests.support.wire import produce_request
 
 pytestmark = pytest.mark.long
 
@@ -44,6 +45,8 @@ def fuzz(source, directory):
         records = valid_records(rng)
         (corpus / str(number)).write_bytes(bytes([len(records)]) + b"".join(records))
         (corpus / f"batch-{number}").write_bytes(drawn_batch(rng, 0))
+        request = produce_request("topic", drawn_batch(rng, 0)[:200])
+        (corpus / f"request-{number}").write_bytes(request.encode(rng.choice((8, 9, 13))))
     environment = {
         **os.environ,
         # libFuzzer comes first, so that its coverage hooks replace the sanitizer's empty ones.

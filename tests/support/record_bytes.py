@@ -85,7 +85,8 @@ def drawn_batch(rng, now_ms):
     data, count = damaged(rng, records) if rng.random() < 0.1 else (b"".join(records), len(records))
     count, codec = min(count, 2**31 - 1), mostly(rng.choice((0, 0, 1, 2, 3, 4)), 5, 6, 7)
     payload = bytes(compress(codec, data)) if 0 < codec < 5 else data
-    payload = mostly(payload, payload[:-1], payload, payload)
+    at = rng.randrange(min(len(payload), 25) or 1)
+    payload = mostly(payload, payload[:-1], payload[:at] + rng.randbytes(1) + payload[at + 1 :], payload + b"?")
     attributes = codec | mostly(0, 0x08) | mostly(0, 0x10) | mostly(0, 0x20) | mostly(0, 0x40, -0x8000)
     earliest = mostly(now_ms, *_LONG_EDGES)
     latest = mostly(min(earliest + max(count - 1, 0) // 3, 2**63 - 1), *_LONG_EDGES)

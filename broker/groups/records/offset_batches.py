@@ -15,6 +15,8 @@ from odradek.log.records.varint import encode_varint
 from odradek.log.topic_partition import TopicPartition
 
 _MAX_CACHED_ID: Final = 128
+_REST: Final = OffsetAndMetadata._fields.index("metadata")
+"""Where the fields after the offset and the leader epoch begin."""
 _OFFSET_AT: Final = 2
 """In a value of any version, after the version. From version 3 the leader epoch follows the offset."""
 _DELTAS: Final = tuple(map(encode_varint, range(512)))
@@ -31,26 +33,17 @@ def offsets_batch(
     """
     layout_of = _cached_layout if len(group_id) <= _MAX_CACHED_ID else _layout
     parts: list[bytes] = []
-    last_topic = last_metadata = last_timestamp = last_expiry = last_id = None
+    last_topic = last_rest = None
     deltas = _DELTAS if len(offsets) <= len(_DELTAS) else map(encode_varint, range(len(offsets)))
     for delta, ((topic, index), value) in zip(deltas, offsets.items()):  # noqa: B905  (there are more deltas)
-        offset, epoch, metadata, timestamp, expiry = value[:5]
-        if (
-            topic != last_topic
-            or metadata != last_metadata
-            or timestamp != last_timestamp
-            or expiry != last_expiry
-            or value.topic_id != last_id
-            or delta in _LONGER_DELTAS
-        ):
-            last_topic, last_metadata = topic, metadata
-            last_timestamp, last_expiry, last_id = timestamp, expiry, value.topic_id
+        if (rest := value[_REST:]) != last_rest or topic != last_topic or delta in _LONGER_DELTAS:
+            last_topic, last_rest = topic, rest
             first = offset_value(value, version)
             start, key, middle, pack, width, end_at = layout_of(
                 group_id, topic, first[:_OFFSET_AT], len(first), len(delta)
             )
             end = first[end_at:] + b"\0"  # no headers
-        parts += start, delta, key, pack(index, middle, offset, epoch)[:width], end
+        parts += start, delta, key, pack(index, middle, value.offset, value.leader_epoch)[:width], end
     # The sequence 0 is what Kafka's coordinator writes in batches of offsets.
     return _plain_batch(b"".join(parts), len(offsets), now_ms, 0, codec)
 

@@ -31,19 +31,23 @@ def waits_for_verification(broker: BrokerContext, produce: Produce, resume: Call
     routes = {route.tp: route for route in produce.transactional if route not in produce.failures}
 
     def proceed(guards: Guards, errors: Errors) -> None:
-        if not guards:
-            return  # nobody was asked
         produce.guards = {routes[tp]: guard for tp, guard in guards.items()}
         for tp, error in errors.items():
             shown = producer_error(error, version >= _KNOWS_ABORTABLE_VERSION, adds_partitions)
             text = None if shown is error else f"Unable to verify the partition has been added: {error.name}"
             produce.fail(routes[tp], PartitionAppendResult(shown, error_message=text))
-        resume(produce)
+        if is_waiting:
+            resume(produce)
 
+    is_waiting = False
     questions: list[Question] = []
     batches = {tp: produce.transactional[route] for tp, route in routes.items()}
     get_log = broker.replica_manager.partitions.get_log
     verify_batches(questions.append, get_log, transactional_id, batches, proceed, adds_partitions)
     for question in questions:
-        (broker.partition_adder.add if adds_partitions else broker.transaction_verifier.verify)(question)
-    return bool(questions)
+        if not adds_partitions and broker.txn_coordinator._confirms(question):
+            broker.transaction_verifier._confirm(question)  # this broker is the coordinator, so it sends no request
+        else:
+            is_waiting = True
+            (broker.partition_adder.add if adds_partitions else broker.transaction_verifier.verify)(question)
+    return is_waiting

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from odradek.broker.requests.produce_topics import TOPIC_ID_BYTES, TOPIC_IDS_VERSION
+from odradek.log.records._summary import split
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.protocol.messages.produce import ProduceRequest
 from odradek.network.protocol.primitives import decode_unsigned_varint
@@ -36,12 +37,31 @@ class TooManyEntriesError(Exception):
 
 def parse(frame: Any, at: int, version: int, max_entries: int) -> Parsed | None:
     """The request whose body begins at `at`, or None if the codec has to read it. Raises TooManyEntriesError."""
+    if version < FIRST_VERSION:
+        return None
+    parsed: Parsed | Literal[False] | None = _split(
+        frame, at, version >= _FLEXIBLE, version >= TOPIC_IDS_VERSION, max_entries
+    )
+    if parsed is False:
+        raise TooManyEntriesError
+    if parsed is not None and len(topics := parsed[3]) > 1 and len({key for key, _, _ in topics}) < len(topics):
+        return None
+    return parsed
+
+
+def split_in_python(
+    frame: Any, at: int, is_flexible: bool, has_ids: bool, max_entries: int
+) -> Parsed | Literal[False] | None:
+    """The twin of the C module's `split`: `parse`, but with False for too many entries, and topics may repeat."""
     try:
-        if version >= _FLEXIBLE:
-            return _parse_flexible(frame, at, version >= TOPIC_IDS_VERSION, max_entries)
-        return _parse_fixed(frame, at, max_entries) if version >= FIRST_VERSION else None
+        return _parse_flexible(frame, at, has_ids, max_entries) if is_flexible else _parse_fixed(frame, at, max_entries)
+    except TooManyEntriesError:
+        return False
     except (IndexError, struct.error, UnicodeDecodeError, ProtocolError):
         return None
+
+
+_split: Final = split or split_in_python
 
 
 def of_message(message: ProduceRequest, version: int) -> Parsed:
@@ -67,12 +87,13 @@ def _parse_fixed(frame: Any, at: int, left: int) -> Parsed | None:
         start, (length,) = at, _SHORT(frame, at)
         at += length + 6
         (count,) = _INT(frame, at - 4)
-        if length < 0:
+        if length < 0 or count < 0:
             return None
-        if (left := left - 1 - max(count, 0)) < 0:
+        name = str(frame[start + 2 : at - 4], "ascii")
+        if (left := left - 1 - count) < 0:
             raise TooManyEntriesError
         batches: dict[int, Any] = {}
-        topics.append((str(frame[start + 2 : at - 4], "ascii"), bytes(frame[start:at]), batches))
+        topics.append((name, bytes(frame[start:at]), batches))
         for _ in range(count):
             index, length = _INDEX_AND_LENGTH(frame, at)
             if length < 0:
@@ -81,7 +102,7 @@ def _parse_fixed(frame: Any, at: int, left: int) -> Parsed | None:
             batches[index] = frame[at - length : at]
         if len(batches) != count:
             return None
-    if at > len(frame) or (topic_count != 1 and not _are_distinct(topics, topic_count)):
+    if at > len(frame) or topic_count < 0:
         return None
     return transactional_id, acks, timeout_ms, topics
 
@@ -132,7 +153,7 @@ def _parse_flexible(frame: Any, at: int, has_ids: bool, left: int) -> Parsed | N
         if frame[at] or len(batches) != count - 1:
             return None
         at += 1
-    if frame[at] or (topic_count != 2 and not _are_distinct(topics, topic_count - 1)):
+    if frame[at] or not topic_count:
         return None
     return transactional_id, acks, timeout_ms, topics
 
@@ -143,10 +164,6 @@ def _two_byte_varint(frame: Any, at: int) -> tuple[int, int]:
     if not 0 < high < 0x80:
         raise ProtocolError("the length does not have two bytes")
     return frame[at] - 0x80 + (high << 7), at + 2
-
-
-def _are_distinct(topics: list[Topic], count: int) -> bool:
-    return len({key for key, _, _ in topics}) == count
 
 
 class SuccessLayout:

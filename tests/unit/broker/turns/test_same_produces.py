@@ -12,6 +12,7 @@ from odradek.network.protocol.header import RequestHeader, decode_response, enco
 from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.network.protocol.messages.produce import ProduceRequest
 from tests.support.kafka4 import KAFKA4
+from tests.support.native_walk import compiled
 from tests.support.polling import eventually
 from tests.unit.broker.turns.driven import driven_broker
 from tests.unit.broker.turns.producing import TOPICS, Producer, allow_writes, create_topic
@@ -53,6 +54,18 @@ def brokers(tmp_path_factory):
         prepare(one)
         prepare(other)
         yield one, other
+
+
+@pytest.fixture(scope="module")
+def native_split(tmp_path_factory):
+    return compiled(tmp_path_factory.mktemp("split")).split
+
+
+@pytest.fixture(params=["c", "python"])
+def split(request, monkeypatch):
+    chosen = request.getfixturevalue("native_split") if request.param == "c" else wire.split_in_python
+    monkeypatch.setattr(wire, "_split", chosen)
+    return chosen
 
 
 def response_after_replication(broker, client):
@@ -113,7 +126,7 @@ def test_generated_requests(brokers, seed):
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_the_parser_reads_what_the_codec_reads_or_leaves_it_to_the_codec(seed):
+def test_the_parser_reads_what_the_codec_reads_or_leaves_it_to_the_codec(seed, split):
     random = Random(seed)
     producer, parsed_count = Producer(random, 0, list(range(random.choice((3, 130))))), 0
     for _ in range(60):
@@ -128,6 +141,10 @@ def test_the_parser_reads_what_the_codec_reads_or_leaves_it_to_the_codec(seed):
                 at = random.choice((near_the_start, -random.randrange(1, 5), random.randrange(len(body))))
                 body[at] = random.choice((0, 1, 2, 0x7F, 0x80, 0x81, 0xFF))
             parsed = wire.parse(random.choice((bytes, memoryview))(b"head" + body), 4, version, 1 << 40)
+            if not attempt:  # both parsers take what clients send
+                flags = version >= ProduceRequest.FLEXIBLE_VERSION, version >= 13
+                for limit in (2, 1 << 40) if version >= wire.FIRST_VERSION else ():
+                    assert split(intact, 0, *flags, limit) == wire.split_in_python(intact, 0, *flags, limit)
             if parsed is None:
                 continue
             parsed_count += 1

@@ -138,13 +138,13 @@ def test_the_python_walk_is_chosen_with_a_reason(monkeypatch, switch, error, cau
     def load(name):
         if error:
             raise error
-        return SimpleNamespace(summarize=len, scan=abs)
+        return SimpleNamespace(summarize=len, scan=abs, split=max)
 
     monkeypatch.setenv("ODRADEK_NO_EXTENSIONS", switch)
     monkeypatch.setattr(_summary, "import_module", load)
-    chosen, scan, notice = _summary._select()
+    chosen, scan, split, notice = _summary._select()
     if cause is None:
-        assert (chosen, scan, notice) == (len, abs, None)
+        assert (chosen, scan, split, notice) == (len, abs, max, None)
     else:
-        assert (chosen, scan) == (_python_walk.summarize, _python_scan.scan)
+        assert (chosen, scan, split) == (_python_walk.summarize, _python_scan.scan, None)
         assert cause in notice

@@ -11,8 +11,11 @@ from odradek.log.records import _python_scan, _traits
 from odradek.log.records._append_types import TRAITS, AppendOrigin
 from odradek.log.records._batch_checks import HEADER_FAULTS, apply_rules, concerns_of
 from odradek.log.records._budget import Budget
+from odradek.log.records.batch import HEADER_SIZE
+from odradek.log.records.compression import Codec
 from tests.support.native_walk import compiled
 from tests.support.record_bytes import drawn_batch, scanned
+from tests.support.wire import batch
 
 NOW = 1_700_000_000_000
 FOUND_BY_A_SCAN = [1 << bit for bit in (3, 4, 5, *range(8, 25))]
@@ -44,6 +47,18 @@ def test_both_scans_give_the_same_results(native, seed):
     assert set(seen) == {"error", *FOUND_BY_A_SCAN}
 
 
+@pytest.mark.parametrize("codec", [Codec.SNAPPY, Codec.LZ4])
+@pytest.mark.parametrize("value", [b"a" * 300, random.Random(0).randbytes(100), bytes(4080), bytes(4100)], ids=len)
+def test_both_scans_agree_on_a_small_block_with_any_byte_changed_or_missing(native, codec, value):
+    intact = bytes(batch([value], codec=codec))
+    assert not scanned(native, intact, 1 << 20, 0)[0] & HEADER_FAULTS
+    for at in range(HEADER_SIZE, len(intact)):
+        for changed in (b"", b"\0", bytes([intact[at] ^ 0x80]), bytes([intact[at] ^ 1])):
+            data = bytearray(intact[:at] + changed + intact[at + 1 :])
+            data[8:12] = (len(data) - 12).to_bytes(4)
+            assert scanned(native, data, 1 << 20, 0) == scanned(_python_scan.scan, data, 1 << 20, 0), (at, changed)
+
+
 def test_the_records_of_a_batch_with_a_trait_to_stop_at_are_not_expanded(native):
     rng = random.Random(0)
     for _ in range(100):
@@ -56,10 +71,10 @@ def test_no_rule_changes_or_refuses_a_batch_that_does_not_concern_its_topic(nati
     rng, concerns, unconcerned = random.Random(1), concerns_of(config), 0
     for _ in range(700):
         try:
-            batch = native(drawn_batch(rng, NOW), config.max_message_bytes, HEADER_FAULTS, Budget(NOW))
+            found = native(drawn_batch(rng, NOW), config.max_message_bytes, HEADER_FAULTS, Budget(NOW))
         except LogError:
             continue
-        if not batch[TRAITS] & concerns:
+        if not found[TRAITS] & concerns:
             unconcerned += 1
-            assert apply_rules(batch, AppendOrigin.CLIENT, config, Budget(NOW)) is batch
+            assert apply_rules(found, AppendOrigin.CLIENT, config, Budget(NOW)) is found
     assert (unconcerned > 0) == (config in CONFIGS[:4])
