@@ -127,7 +127,7 @@ _QUICK = ("--quick", "--targets", "odradek")
 _THREE = ("--brokers", "3", "--spare", "20")
 _SHORT = ("--warm-up", "15", "--spare", "5")
 _ONCE = ("--rounds", "1")
-MATRIX = Part("matrix", "benchmarks.matrix", ("--latency", "--limit", "900"), ("--latency", *_QUICK), _of_matrix, 450)
+MATRIX = Part("matrix", "benchmarks.matrix", ("--latency", "--limit", "2400"), ("--latency", *_QUICK), _of_matrix, 999)
 PARTS = (
     MATRIX,
     Part("bystanders", "benchmarks.bystander", (), _QUICK, of_rounds, 85),

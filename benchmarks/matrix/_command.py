@@ -1,7 +1,7 @@
 """Odradek beside Apache Kafka on a matrix of realistic workloads. docs/performance/README.md describes the method.
 
-    python -m benchmarks.matrix                          the fixed cells, about eight minutes
-    python -m benchmarks.matrix --seed 7 --cells 10      other cells, under four minutes
+    python -m benchmarks.matrix                          the fixed cells, about 17 minutes
+    python -m benchmarks.matrix --seed 7 --cells 10      other cells, about eight minutes
     python -m benchmarks.matrix --tree ../previous       another source tree as a further target
     python -m benchmarks.matrix --targets odradek --only produce-lz4-10x3-c20 --rounds 1 --seconds 20
                                                          one cell without Kafka, long enough for a profiler
@@ -106,7 +106,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--seconds", type=float, help=f"the length of a window ({Plan.seconds:g})")
     add("--rounds", type=_positive, help=f"for every target ({Plan.rounds}, and {Plan.pure_rounds} for pure)")
     add("--warm-up", type=float, help=f"Kafka's minimum shared warm-up in seconds ({Plan.jvm_s:g})")
-    add("--spare", type=float, help=f"seconds a cell for longer warm-ups and repeated rounds ({Plan.spare_s:g})")
+    add("--spare", type=float, help=f"seconds a cell for repeated rounds ({Plan.spare_s:g})")
     add("--limit", type=float, default=float("inf"), help="start no cell after this many seconds")
     add("--latency", action="store_true", help="also measure end-to-end latency on the warm single brokers")
     add("--quick", action="store_true", help="one short round without warm-up, to see that everything runs")
@@ -125,6 +125,7 @@ def _plan(options: argparse.Namespace) -> Plan:
         plan = replace(plan, rounds=options.rounds, pure_rounds=options.rounds)
     if options.warm_up is not None:
         plan = replace(plan, jvm_s=options.warm_up, jvm_each_s=min(Plan.jvm_each_s, options.warm_up))
+        plan = replace(plan, settle_s=min(Plan.settle_s, 1.5 * options.warm_up))
     return plan if options.spare is None else replace(plan, spare_s=options.spare)
 
 

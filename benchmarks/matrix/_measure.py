@@ -37,11 +37,13 @@ class Plan:
     rounds: int = 3
     pure_rounds: int = 2
     jvm_s: float = 40.0
-    """The minimum warm-up of a cluster of JVMs, on all its cells in rotation."""
+    """The minimum warm-up of each JVM of a cluster, on all its cells in rotation."""
     jvm_each_s: float = 2.5
     """The JVMs' warm-up just before each cell. The shared warm-up is at least as long for each cell."""
+    settle_s: float = 60.0
+    """How much longer that may go on while the JVMs still compile."""
     spare_s: float = 1.0
-    """For each cell, pooled: for longer warm-ups and for rounds that a busy machine has spoiled."""
+    """For each cell, pooled: for rounds that a busy machine has spoiled."""
 
 
 @contextmanager
@@ -160,7 +162,7 @@ class Matrix:
         plan = self._plan
         if not target.is_jvm or not plan.jvm_s:
             return
-        total = max(plan.jvm_s * (7 + len(target.brokers.pids)) / 8, plan.jvm_each_s * len(cells))
+        total = max(plan.jvm_s * len(target.brokers.pids), plan.jvm_each_s * len(cells))
         log(f"warming {target.name} for {total:.0f} s")
         target.set_compiler_niceness(-5)
         began, visits = time.monotonic(), [*cells, *cells]
@@ -201,9 +203,12 @@ class Matrix:
         if run.target.is_jvm and plan.jvm_each_s:
             while (left := until - time.monotonic()) > 0.2:
                 last = run.window(min(left, 1))
-            for _ in range(4):
-                if last.compiler_share > COMPILING and self._spend(1):
-                    last = run.window(1)
+            # One calm window proves little: a JVM compiles in bursts.
+            until, shares = time.monotonic() + plan.settle_s, [last.compiler_share]
+            run.target.set_compiler_niceness(-5)
+            while max(shares[-3:]) > COMPILING * 0.8 and time.monotonic() < until:
+                shares.append(run.window(1).compiler_share)
+            run.target.set_compiler_niceness(0)
 
     def _spend(self, seconds: float) -> bool:
         if self._spare_s < seconds:

@@ -17,6 +17,7 @@ import struct
 import threading
 from collections.abc import Callable, Iterator
 from functools import lru_cache
+from importlib import import_module
 from typing import Protocol
 
 import cramjam
@@ -43,9 +44,9 @@ from odradek.log.records._codec_readers import (
 from odradek.log.records.batch import Buffer
 
 try:
-    from zlib_ng import zlib_ng as _zlib
+    _zlib = import_module("zlib_ng.zlib_ng")
 except ImportError:  # Spark's executors do not need it
-    import zlib as _zlib  # type: ignore[no-redef]
+    _zlib = import_module("zlib")
 
 QUICK_LIMIT = 1024 * 1024
 # A quick caller gets so many pieces, and one more for each so many bytes of output.
