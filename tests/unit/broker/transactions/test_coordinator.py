@@ -1,7 +1,11 @@
 """What the transaction APIs do."""
 
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+
 import pytest
 
+from odradek.broker.coordinator.batch_verification import Question
 from odradek.broker.transactions.coordinator import (
     ExpectedProducer,
     InitResult,
@@ -103,6 +107,19 @@ def test_verification_knows_only_partitions_of_the_open_transaction(cluster: Clu
     assert cluster.coordinator.verify_partitions("tx", stale, [T0]) == {T0: ErrorCode.PRODUCER_FENCED}
     other = ExpectedProducer(5, 0)
     assert cluster.coordinator.verify_partitions("tx", other, [T0]) == {T0: ErrorCode.INVALID_PRODUCER_ID_MAPPING}
+
+
+def test_the_coordinator_confirms_at_once_only_what_it_would_verify(cluster: Cluster) -> None:
+    producer = cluster.begin(T0)
+    question = Question("tx", producer.producer_id, producer.producer_epoch, [T0], print)
+    confirms = cluster.coordinator._confirms
+    assert confirms(question)
+    for other in ({"partitions": [T0, T1]}, {"producer_epoch": 9}, {"producer_id": 5}, {"transactional_id": "other"}):
+        assert not confirms(replace(question, **other))
+    with cluster.coordinator.store.lookup("tx")[1].lock, ThreadPoolExecutor(1) as other_thread:
+        assert not other_thread.submit(confirms, question).result(30)
+    assert cluster.end(producer, commit=True) is ErrorCode.NONE
+    assert not confirms(question)
 
 
 @pytest.mark.parametrize("timeout_ms", [0, -1, 900_001])
