@@ -58,7 +58,7 @@ def _prepare(connection: Connection, seconds: float) -> int:
     counts = {}
     for name, shape in _STORED.items():
         request = produce_request(name, data := batch(*shape))
-        counts[name] = int((6 * seconds + 2) * _DEFAULT_RATE / (len(data) + 2048))
+        counts[name] = int((6 * seconds + 2) * _DEFAULT_RATE / (len(data) + 4096))
         for _ in range(counts[name]):
             check(connection.call(request, 7))
     return counts["large"] * _RECORDS_A_BATCH

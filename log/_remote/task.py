@@ -18,7 +18,8 @@ from odradek.log._remote.sweep import Grace, delete_keys, displaced_retention_ms
 from odradek.log._remote.upload import Upload
 from odradek.log._remote.writer import Leadership, ManifestWriter
 from odradek.log.config import LogConfig
-from odradek.log.errors import LogError
+from odradek.log.errors import CorruptRecordError, LogError
+from odradek.log.partition._damage import suspect
 from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.timer.chance import Chance
 
@@ -170,7 +171,11 @@ class LeaderTask:
             _, upload, snapshot = self._unfinished
             position = upload.size
             while position < closed.records.size:
-                size = upload.add(closed.read(position))
+                try:
+                    size = upload.add(closed.read(position))
+                except CorruptRecordError:
+                    suspect(log, closed.end_offset - 1)
+                    raise
                 position += size
                 self._count("RemoteCopyBytesPerSec", size)
                 yield size

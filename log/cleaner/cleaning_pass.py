@@ -92,6 +92,8 @@ class Cleaner:
             # The check lets a truncation or deletion that came meanwhile win.
             replace_segments(log, [target], [old for old in found if old is not None], self._on_step, self._check)
         except BaseException:
+            for segment in filter(None, map(log.local.segments.get, bases)):
+                segment.is_being_replaced = False  # the next scrub seals it again
             target.close_handles()
             if target.path.endswith(CLEANED_SUFFIX):
                 target.delete_files()

@@ -229,17 +229,29 @@ class FileRecords(MovableFile):
         after the first batch. Raises `CorruptRecordError`.
         """
         file = self.open()
+        return watched(self._check_order, file.fd, start, until, end, offsets, stop, epoch_at)  # once, not each read
+
+    def _check_order(
+        self,
+        fd: int,
+        start: int,
+        until: int,
+        end: int,
+        offsets: builtins.range,
+        stop: int,
+        epoch_at: Callable[[int], int | None] | None,
+    ) -> tuple[int, bool]:
         position, chunk_start, chunk, size = start, start, b"", 0
+        header, lowest, highest = _UNCHECKED_FIELDS.size, offsets.start, offsets.stop
         following, current, has_gap, fields = -1, -1, False, _UNCHECKED_FIELDS.unpack_from
         while position < end and following < stop:
             at = position - chunk_start
-            if at + _UNCHECKED_FIELDS.size > len(chunk):
-                wanted = _UNCHECKED_FIELDS.size if size > _SCAN_BYTES or not size else _ORDER_BYTES
-                chunk, chunk_start, at = watched(os.pread, file.fd, wanted, position), position, 0
-                chunk = chunk.ljust(_UNCHECKED_FIELDS.size, b"\0")  # the smallest message is shorter
+            if at + header > len(chunk):
+                chunk = os.pread(fd, _ORDER_BYTES if 0 < size <= _SCAN_BYTES else header, position)
+                chunk, chunk_start, at = chunk.ljust(header, b"\0"), position, 0  # the smallest message is shorter
             offset, length, epoch, magic, delta = fields(chunk, at)
             size, last = length + LOG_OVERHEAD, offset + delta if magic == 2 else offset
-            is_in_order = following <= offset <= last and offsets.start <= last < offsets.stop
+            is_in_order = following <= offset <= last and lowest <= last < highest
             if length < MIN_RECORD_SIZE or position + size > end or magic > 2 or not is_in_order:
                 raise CorruptRecordError(f"{self.path} is damaged at position {position}")
             if magic == 2 and epoch != current and epoch_at is not None:

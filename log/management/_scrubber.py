@@ -34,7 +34,7 @@ logger = logging.getLogger("log.scrubber")
 POSITION_FILE = ".odradek_scrub"
 _STEP_BYTES = 1 << 18
 # Small batches and segments count as larger, so that the rate also bounds the processor time.
-_BATCH_BYTES = 2048
+_BATCH_BYTES = 4096
 _SEGMENT_BYTES = 1 << 17
 _REST_FACTOR = 9
 _MIN_REST_MS, _MAX_REST_MS = 30_000, 86_400_000

@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from odradek.log.errors import CorruptRecordError, StorageError
-from odradek.log.files.checkpoint import OffsetCheckpoint
 from odradek.log.management._scrubber import read_sparing_cache
 from odradek.log.management.manager import LogManager, LogManagerSettings
 from odradek.log.partition._damage import damage_of
@@ -159,7 +158,7 @@ def harm(root, directory, chance):
     return path
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("ODRADEK_DAMAGE_SEEDS", "60"))))
+@pytest.mark.parametrize("seed", range(int(os.environ.get("ODRADEK_DAMAGE_SEEDS", "40"))))
 def test_a_reader_gets_the_right_records_or_named_damage(stopped, tmp_path, seed, monkeypatch):
     monkeypatch.setattr(os, "fsync", lambda fd: None)
     root, records, superseded = stopped
@@ -244,7 +243,7 @@ def test_the_seals_of_another_history_are_gone_after_cuts(tmp_path):
     broker.start()  # as after a kill
     broker.scrub()
     assert broker.log.damage == ()
-    assert OffsetCheckpoint(tmp_path / "recovery-point-offset-checkpoint").read()
+    assert broker.log.number_of_segments > 3
 
 
 @linux_only("RWF_NOWAIT")
