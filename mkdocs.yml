@@ -99,6 +99,7 @@ nav:
           - Rolling restart and upgrade: operations/rolling-restart.md
           - Upgrading: operations/upgrading.md
           - Replacing a broker or its data: operations/replacing-a-broker.md
+          - A disk that hangs: operations/hung-disks.md
           - Replacing a disk: operations/replacing-a-disk.md
           - Adding and removing brokers: operations/growing-and-shrinking.md
           - Reassigning partitions: operations/moving-partitions.md

@@ -25,6 +25,7 @@ from odradek.broker.assembly._cluster import (
 )
 from odradek.broker.assembly._coordinators import start_coordinators, start_shares
 from odradek.broker.assembly._security import secure_listeners, start_authorization
+from odradek.broker.assembly._stalls import watch_disks
 from odradek.broker.assembly._storage import check_deletions, make_log_manager, make_storage, start_conversions
 from odradek.broker.assembly.features import apply_features, finalize_initial_features, refuse_old_protocol
 from odradek.broker.assembly.group_lag import GroupLagSampler
@@ -182,6 +183,7 @@ class BrokerServer:
         started.add("background scheduler", scheduler.shutdown)
 
         context.start_gate.close(scheduler)
+        watch_disks(context, self.dispatcher, self.socket_server, self.health)
         self.socket_server.start()
         started.add("socket server", self.socket_server.shutdown)
         self.state = BrokerState.RUNNING
@@ -380,6 +382,7 @@ class BrokerServer:
             return WATCH_MS
         if not self._started and hasattr(self, "session") and not self.session.is_connected:
             self.session.close()  # or the start would wait for as long as ZooKeeper is unreachable
+        self.watchdog._has_stalled_disk = hasattr(self, "log_manager") and bool(self.log_manager.env.disks.stalled)
         if self.watchdog.is_stop_overdue():
             logger.critical("exiting without a clean shutdown: a stuck thread keeps the broker from stopping")
             _halt()

@@ -37,6 +37,7 @@ class Watchdog:
         self._previous: Mapping[str, object] = {}
         self._unchanged_ms: dict[str, int] = {}
         self._stopping_ms = 0
+        self._has_stalled_disk = False
 
     def check(self) -> None:
         current = self.progress()
@@ -56,9 +57,9 @@ class Watchdog:
     def is_stop_overdue(self) -> bool:
         """Called after each check once a stop was requested: whether the stop has used up its grace period.
 
-        That begins when a thread is found stuck, and continues even if the stop has since abandoned the thread.
+        That begins when a thread is found stuck or a disk stalled, and continues even if the stop has since gone on.
         """
-        if self.stuck or self._stopping_ms:
+        if self.stuck or self._has_stalled_disk or self._stopping_ms:
             self._stopping_ms += WATCH_MS
         return self._stopping_ms > STOP_GRACE_MS
 

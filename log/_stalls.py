@@ -281,6 +281,10 @@ class DiskWatch:
         """The directory that has yet to do an attempt with this key."""
         return self._late.get(key, (None,))[0]
 
+    @property
+    def late_count(self) -> int:
+        return len(self._late)
+
     def late_keys(self, directory: str) -> list[Hashable]:
         with self._changed:
             return [key for key, (path, _) in self._late.items() if path == directory]

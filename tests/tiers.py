@@ -64,6 +64,8 @@ SYSTEM_OR_LONG = {
     "cluster/": LONG,
     "cluster/test_consume_protocols.py": SYSTEM,
     "cluster/test_features.py": SYSTEM,
+    "cluster/test_hung_disks.py::test_requests_of_the_same_turn": SYSTEM,
+    "cluster/test_hung_disks.py::test_a_leaders_disk_hangs[2]": SYSTEM,
     "cluster/test_lost_data.py::test_all_are_killed_and_the_empty_one_returns_first": SYSTEM,
     "cluster/test_plans_during_reassignment.py": SYSTEM,
     "cluster/test_pytest_markers.py": SYSTEM,

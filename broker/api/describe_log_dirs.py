@@ -16,6 +16,7 @@ from odradek.broker.replication._compaction import held_back
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import CLUSTER_NAME, Operation, ResourceType
+from odradek.log._stalls import DiskWatch
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._damage import damage_of
 from odradek.log.partition.partition_log import PartitionLog
@@ -31,6 +32,7 @@ from odradek.network.protocol.messages.describe_log_dirs import (
     DescribeLogDirsResult,
     DescribeLogDirsTopic,
 )
+from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     from odradek.broker._tiering.shared import Tiering
@@ -51,28 +53,17 @@ def handle(call: Call[DescribeLogDirsRequest]) -> DescribeLogDirsResponse:
     if asked is not None:
         wanted = {TopicPartition(topic.topic, index) for topic in asked for index in topic.partitions}
     manager = broker.replica_manager
-    live = {os.path.realpath(directory) for directory in manager.log_manager.live_log_dirs}
+    live, disks = manager.log_manager.live_log_dirs, manager.log_manager.env.disks
     by_directory: dict[str, list[PartitionLog]] = {}
     for log in manager.log_manager.all_logs():
-        by_directory.setdefault(os.path.realpath(os.path.dirname(log.directory)), []).append(log)
+        by_directory.setdefault(log.parent_dir, []).append(log)
     tiering = broker.tiering if call.request.include_tiers else None
     results = []
     for directory in broker.config.log_dirs:
-        path = os.path.realpath(directory)
-        if path not in live:
-            results.append(
-                DescribeLogDirsResult(error_code=ErrorCode.KAFKA_STORAGE_ERROR, log_dir=os.path.abspath(directory))
-            )
-            continue
-        result = DescribeLogDirsResult(log_dir=os.path.abspath(directory))
-        result.topics = _topics(manager, by_directory.get(path, []), wanted, tiering)
-        try:
-            space = os.statvfs(path)
-            result.total_bytes = space.f_blocks * space.f_frsize
-            result.usable_bytes = space.f_bavail * space.f_frsize
-        except OSError:
-            result.error_code = ErrorCode.KAFKA_STORAGE_ERROR
-            result.topics = []
+        path = os.path.abspath(directory)
+        result = _space(disks, path) if path in live else _failed(path, ErrorCode.KAFKA_STORAGE_ERROR)
+        if not result.error_code:
+            result.topics = _topics(manager, by_directory.get(path, []), wanted, tiering)
         results.append(result)
     response = DescribeLogDirsResponse(results=results)
     if tiering is not None:
@@ -103,6 +94,23 @@ def _add_damage(response: DescribeLogDirsResponse, logs: LogManager) -> None:
             )
             for d in damage_of(log)
         ]
+
+
+def _space(disks: DiskWatch, path: str) -> DescribeLogDirsResult:
+    """A directory that hangs has REQUEST_TIMED_OUT."""
+    found: list[os.statvfs_result] = []
+    try:
+        if not (disks.responds(path) and disks.attempt(path, lambda: found.append(watched(os.statvfs, path)), ())):
+            return _failed(path, ErrorCode.REQUEST_TIMED_OUT)
+    except OSError:
+        return _failed(path, ErrorCode.KAFKA_STORAGE_ERROR)
+    (space,) = found
+    total, usable = space.f_blocks * space.f_frsize, space.f_bavail * space.f_frsize
+    return DescribeLogDirsResult(log_dir=path, total_bytes=total, usable_bytes=usable)
+
+
+def _failed(path: str, code: ErrorCode) -> DescribeLogDirsResult:
+    return DescribeLogDirsResult(error_code=code, log_dir=path)
 
 
 def _topics(

@@ -7,10 +7,12 @@ Versions: 1 throttle time; 2 a throttled client waits by itself (KIP-219); 3 ins
 from __future__ import annotations
 
 from odradek.broker.groups.classic import requests
-from odradek.broker.requests.group_checks import require_group, require_static_members
+from odradek.broker.groups.classic.group import ClassicGroup
+from odradek.broker.requests.group_checks import _busy_group, require_group, require_static_members
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation
 from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 
 
@@ -19,6 +21,13 @@ def handle(call: Call[HeartbeatRequest]) -> HeartbeatResponse:
     request = call.request
     require_static_members(call, request.group_instance_id)
     require_group(call, Operation.READ, request.group_id)
+    group = _busy_group(call.broker, request.group_id)
+    if isinstance(group, ClassicGroup) and not call.broker.replica_manager._disks.is_free(group.lock):
+        # A write of the group hangs with its lock. The session's timer needs the lock too, and will find this.
+        if (member := group.members.get(request.member_id)) is None:
+            return HeartbeatResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        member.extended_to_ms = group.monotonic_ms() + member.session_timeout_ms
+        return HeartbeatResponse()
     error = call.broker.group_coordinator.heartbeat(
         requests.HeartbeatRequest(request.group_id, request.generation_id, request.member_id, request.group_instance_id)
     )

@@ -97,10 +97,12 @@ def workers_check(workers: Workers) -> Check:
 
 
 def log_dirs_check(manager: LogManager) -> Check:
-    """Whether all log directories are online."""
+    """Whether all log directories are online, and none is stalled."""
 
     def check() -> str | None:
-        offline = manager.offline_log_dirs
-        return f"offline: {', '.join(offline)}" if offline else None
+        offline, disks = manager.offline_log_dirs, manager.env.disks
+        problems = [f"offline: {', '.join(offline)}"] if offline else []
+        problems += [f"stalled: {path}: {disks.describe(path)}" for path in sorted(disks.stalled)]
+        return "; ".join(problems) or None
 
     return check

@@ -28,6 +28,7 @@ from odradek.broker.replication.replica_traffic import ReplicaTraffic
 from odradek.broker.replication.throttle import ReplicationThrottles
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log.management.manager import LogManager
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import Connection
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import Metrics
@@ -84,7 +85,8 @@ def make_replica_manager(
     partitions = Partitions(metadata_cache.contains)
     replica_metrics = ReplicaMetrics(metrics, partitions.has_topic)
     traffic = ReplicaTraffic(partitions, ReplicationThrottles(config, clock, metrics), replica_metrics)
-    report = Reporter(config.broker_id, broker_epoch, channel).report
+    reporter = Reporter(config.broker_id, broker_epoch, channel)
+    report = reporter.report
     set_aside = metrics.meter("kafka.server", "ReplicaManager", "RecordsSetAsidePerSec").mark
     side = FollowerSide(
         partitions, traffic, config.version, delayed.fetch.check_and_complete, rebuilds, report, set_aside
@@ -110,7 +112,14 @@ def make_replica_manager(
     )
     peers = manager._peers = Peers(config, metadata_cache, partial(_connect, config, clock, wrap))
     log_manager.env.removable_below = partial(removable_below, partitions, peers)
+    manager._reporter = reporter
+    manager.fetchers._directory_number = partial(_directory_number, log_manager)
     return manager
+
+
+def _directory_number(logs: LogManager, tp: TopicPartition) -> int:
+    log = logs.get_log(tp)
+    return 0 if log is None else logs.log_dirs.index(log.parent_dir)
 
 
 def _connect(config: KafkaConfig, clock: Clock, wrap: SocketWrapper | None, node: Node) -> Connection:

@@ -106,7 +106,9 @@ class Standby(Generic[M]):
 
     def let_rest(self, cached: M, partition: Partition, replica_id: int) -> None:
         """Look at it no more until something happens, if its follower has everything and knows it."""
-        with partition.lock:
+        if not partition.lock.acquire(blocking=False):  # it is busy, or its disk is
+            return
+        try:
             replica = partition.remote_replicas.get(replica_id)
             if replica is not None and may_rest(partition, replica, cached):
                 if replica.rest is not cached:
@@ -114,6 +116,8 @@ class Standby(Generic[M]):
                     replica.end_rest(partition.topic_partition)
                 replica.rest = cached
                 self.active.pop(cached, None)
+        finally:
+            partition.lock.release()
 
     def is_due_at(self, now_ms: int) -> bool:
         """Whether the last sweep is long ago then."""
@@ -137,10 +141,14 @@ class Standby(Generic[M]):
             resting[tp.topic] += 1
             partition = slots.get(tp)
             if isinstance(partition, Partition):
-                with partition.lock:
+                if not partition.lock.acquire(blocking=False):  # left to the next sweep
+                    continue
+                try:
                     replica = partition.remote_replicas.get(replica_id)
                     if replica is not None and replica.rest is each and may_rest(partition, replica, each):
                         continue
+                finally:
+                    partition.lock.release()
             self.active[each] = None
         self.swept = resting.total()
         reads, self.reads = self.reads, 0

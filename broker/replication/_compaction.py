@@ -21,7 +21,7 @@ from odradek.network.protocol._replica_tags import HeldPartition, Holding
 def holding_of(logs: LogManager, tp: TopicPartition) -> Holding:
     """What this broker tells another replica."""
     log = logs.get_log(tp)
-    if log is None:
+    if log is None or not logs.env.disks.responds(log.parent_dir):
         return Holding()
     clean_offset = -1 if logs.cleaner is None else max(log.log_start_offset, logs.first_dirty_offset(log))
     return Holding(clean_offset=clean_offset)

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.broker.replication import partition_reads
 from odradek.broker.replication.partition import Partition
-from odradek.broker.replication.results import FetchEntry, FetchParams, LogReadResult
+from odradek.broker.replication.results import FetchEntry, FetchParams, FetchPartitionData, LogReadResult
 from odradek.log.partition.fetch_data import FetchIsolation
+from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -63,7 +64,11 @@ def read_entries(
         earlier = _NO_RESULTS
     results = []
     moved: list[TopicPartition] = []
+    disks = manager.partitions._disks
     for (tp, data), result in zip(entries, earlier):  # noqa: B905
+        if disks.is_holding and manager.partitions._held_in(tp) is not None:
+            results.append((tp, _held(manager.partitions, tp, params, data)))
+            continue
         partition = slots.get(tp)
         # A look without the lock: a change that it misses counts as made after the read.
         if (
@@ -109,6 +114,19 @@ def read_entries(
         except Exception:
             logger.exception("checking the operations that wait for %s failed", tp)
     return results
+
+
+def _held(partitions: Partitions, tp: TopicPartition, params: FetchParams, data: FetchPartitionData) -> LogReadResult:
+    """For a partition whose directory does not respond, without its lock: a consumer finds no records yet.
+
+    A follower gets an error and asks again: it would take the high watermark for a sign that its log is the leader's.
+    """
+    partition = partitions.get(tp)
+    log = None if partition is None else partition.leader_log()
+    if log is None or params.replica_id >= 0 or partitions._disks.late_in(tp) is not None:
+        return LogReadResult(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    place = LogOffsetMetadata(data.fetch_offset)
+    return LogReadResult(ErrorCode.NONE, None, place, log.high_watermark, log.last_stable_offset, log.log_start_offset)
 
 
 def _failure(manager: Replicas, tp: TopicPartition, error: Exception) -> LogReadResult:

@@ -5,13 +5,15 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import partial
 
 from odradek.broker.replication.isr.alter_partition import Channel
 from odradek.broker.replication.partition import Partition
 from odradek.log.errors import StorageError
 from odradek.log.partition._inspection import stored_epoch
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.network.protocol._replica_tags import Doubt, Report, Reports, TopicMinIsr, tags_of
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import Doubt, Report, Reports, StalledReplica, TopicMinIsr, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.alter_partition import AlterPartitionRequest
 
@@ -72,7 +74,21 @@ class Reporter:
         self._channel = channel
         self._lock = threading.Lock()
         self._due: dict[Partition, None] = {}
+        self._made: list[Reports] = []
+        self._stalled: list[TopicPartition] = []
         self._in_flight = False
+
+    def forward(self, reports: Reports) -> None:
+        """Send reports that have missed their response."""
+        with self._lock:
+            self._made.append(reports)
+        self._maybe_send()
+
+    def resign(self, stalled: list[TopicPartition]) -> None:
+        """Does not block. Replaces the partitions of an earlier call that has not been sent."""
+        with self._lock:
+            self._stalled = stalled
+        self._maybe_send()
 
     def report(self, partition: Partition) -> None:
         """Does not block. Nothing is sent to a controller that does not act on it."""
@@ -83,14 +99,26 @@ class Reporter:
 
     def _maybe_send(self) -> None:
         with self._lock:
-            if self._in_flight or not self._due:
+            if self._in_flight or not (self._due or self._made or self._stalled):
                 return
-            due, self._due, self._in_flight = self._due, {}, True
-        self._channel.send(ApiKey.ALTER_PARTITION, lambda _: self._request(due), lambda _: self._on_response())
+            request = partial(self._request, self._due, self._made, self._stalled)
+            self._due, self._made, self._stalled, self._in_flight = {}, [], [], True
+        self._channel.send(ApiKey.ALTER_PARTITION, lambda _: request(), lambda _: self._on_response())
 
-    def _request(self, due: Iterable[Partition]) -> AlterPartitionRequest:
-        epoch = self._broker_epoch()
-        reports = reports_of(epoch, [(partition, partition.leader_epoch) for partition in due])
+    def _request(
+        self, due: Iterable[Partition], made: list[Reports], stalled: list[TopicPartition]
+    ) -> AlterPartitionRequest:
+        epoch, free = self._broker_epoch(), []
+        for partition in due:
+            if partition._is_free():
+                free.append((partition, partition.leader_epoch))
+            else:  # the channel must stay free for the resignation
+                partition._when_free(partial(self.report, partition))
+        reports = reports_of(epoch, free)
+        for earlier in made:
+            if earlier.broker_epoch == epoch:
+                reports.replicas[:0], reports.topics[:0] = earlier.replicas, earlier.topics
+        reports.stalled = [StalledReplica(topic=topic, partition=number) for topic, number in stalled]
         return AlterPartitionRequest(broker_id=self._broker_id, broker_epoch=epoch, unknown_tags=tags_of(reports))
 
     def _on_response(self) -> None:

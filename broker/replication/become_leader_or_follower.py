@@ -1,14 +1,20 @@
 """LeaderAndIsr and StopReplica: the controller tells this broker which partitions it leads, follows or drops.
 
-Order within one LeaderAndIsr: sort the partitions by what must be done, all leaders, then all followers, then fetchers,
-then the coordinators' hooks; all under the replica state change lock. An error of one partition, whatever its kind,
-is that partition's result and does not affect the others.
+A request is applied under the replica state change lock, one log directory after the other, each by its own thread. The
+response does not wait for one that hangs: its partitions report no error, and serve nobody until it has caught up.
+
+Order within a directory: sort the partitions by what must be done, all leaders, then all followers, then fetchers,
+then the coordinators' hooks. An error of one partition, whatever its kind, is that partition's result and does not
+affect the others.
 """
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
+from functools import partial
+from operator import itemgetter
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from odradek.broker.cluster.metadata_cache import NO_LEADER
@@ -21,7 +27,7 @@ from odradek.broker.replication.partitions import OFFLINE, OfflineSlot
 from odradek.broker.replication.replica_manager import ReplicaManager
 from odradek.log.errors import StorageError
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Doubt, Guidance, carried, is_tagged, tags_of
+from odradek.network.protocol._replica_tags import Doubt, Guidance, Reports, carried, is_tagged, tags_of
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.protocol.messages.leader_and_isr import (
     LeaderAndIsrPartitionError,
@@ -53,6 +59,22 @@ class _Change(NamedTuple):
     partition: Partition
     state: LeaderAndIsrPartitionState
     topic_id: bytes
+
+
+_Told = tuple[bytes, TopicPartition, LeaderAndIsrPartitionState]
+
+
+@dataclass(slots=True)
+class _Part:
+    """What a LeaderAndIsr request has for one log directory, and what came of it."""
+
+    states: list[_Told]
+    takes_reports: bool
+    reports: Reports
+    errors: dict[tuple[bytes, TopicPartition], ErrorCode] = field(default_factory=dict)
+    leaders: list[Partition] = field(default_factory=list)
+    newly_led: list[Partition] = field(default_factory=list)
+    is_alone: bool = False
 
 
 class ControllersRequest(Protocol):
@@ -94,37 +116,83 @@ class RoleChanges:
                 return leader_and_isr_error(request, version, ErrorCode.STALE_CONTROLLER_EPOCH)
             manager.controller_epoch = request.controller_epoch
             manager.start_high_watermark_checkpoints()
-            errors: dict[tuple[bytes, TopicPartition], ErrorCode] = {}
-            leaders: list[_Change] = []
-            followers: list[_Change] = []
-            asked: list[tuple[Partition, int]] = []
-            for topic_id, tp, state in leader_and_isr_states(request, version):
-                try:
-                    change = self._classify(tp, topic_id, state, errors)
-                    if (partition := manager.partitions.get(tp)) is not None:
-                        if takes_reports and len(state.replicas) > 1:
-                            asked.append((partition, state.leader_epoch))
-                        self._take_guidance(partition, state, takes_reports)
-                except Exception as error:
-                    errors[(topic_id, tp)] = self._take_out(tp, error)
-                    continue
-                if change is not None:
-                    (leaders if self._leads(change) else followers).append(change)
-            new_leaders, newly = self._make_leaders(leaders, errors)
-            new_followers = self._make_followers(followers, errors, takes_reports)
-            manager.log_dir_moves.go_on(change.partition for change in [*leaders, *followers])
-            manager.fetchers.shutdown_idle_threads()
-            on_leadership_change(new_leaders, new_followers)
-            reports = reports_of(request.broker_epoch, asked)
-        manager.expect_followers(newly)
-        for partition in new_leaders:
-            _release_eligible(partition)
-        if takes_reports and any(_is_alone(change.state) for change in (*leaders, *followers)):
-            manager._checkpoint_soon()
+            manager._takes_reports = takes_reports
+            told = list(leader_and_isr_states(request, version))
+            errors = {(topic_id, tp): ErrorCode.NONE for topic_id, tp, _ in told}
+            reports, applied = Reports(broker_epoch=request.broker_epoch), []
+            for directory, states in self._by_directory(told).items():
+                part = _Part(states, takes_reports, Reports(broker_epoch=request.broker_epoch))
+                work, keys = partial(self._apply, part, on_leadership_change), [tp for _, tp, _ in states]
+                if manager._disks.attempt(directory, work, keys, partial(self._finish_late, part)):
+                    applied.append(part)
+                else:
+                    self._fence(tp for _, tp, state in states if state.leader != manager.broker_id)
+        for part in applied:
+            self._finish(part)
+            errors.update(part.errors)
+            reports.replicas += part.reports.replicas
+            reports.topics += part.reports.topics
         response = _leader_and_isr_response(errors, version)
         if takes_reports:
             response.unknown_tags = tags_of(reports)
         return response
+
+    def _by_directory(self, told: list[_Told]) -> dict[str, list[_Told]]:
+        """By the directory that has each log, or is to get it."""
+        manager = self._manager
+        wanted = [
+            (state.leader != manager.broker_id, tp) for _, tp, state in told if manager.broker_id in state.replicas
+        ]
+        places = manager.log_manager.place(tp for _, tp in sorted(wanted, key=itemgetter(0)))  # leaders come first
+        found: dict[str, list[_Told]] = {}
+        for each in told:
+            found.setdefault(places.get(each[1]) or manager.log_manager.directory_of(each[1]) or "", []).append(each)
+        return found
+
+    def _apply(self, part: _Part, on_leadership_change: LeadershipChange) -> None:
+        manager, errors, takes_reports = self._manager, part.errors, part.takes_reports
+        leaders: list[_Change] = []
+        followers: list[_Change] = []
+        asked: list[tuple[Partition, int]] = []
+        for topic_id, tp, state in part.states:
+            try:
+                change = self._classify(tp, topic_id, state, errors)
+                if (partition := manager.partitions.get(tp)) is not None:
+                    if takes_reports and len(state.replicas) > 1:
+                        asked.append((partition, state.leader_epoch))
+                    self._take_guidance(partition, state, takes_reports)
+            except Exception as error:
+                errors[(topic_id, tp)] = self._take_out(tp, error)
+                continue
+            if change is not None:
+                (leaders if self._leads(change) else followers).append(change)
+        part.leaders, part.newly_led = self._make_leaders(leaders, errors)
+        new_followers = self._make_followers(followers, errors, takes_reports)
+        manager.log_dir_moves.go_on(change.partition for change in [*leaders, *followers])
+        manager.fetchers.shutdown_idle_threads()
+        on_leadership_change(part.leaders, new_followers)
+        part.reports = reports_of(part.reports.broker_epoch, asked)
+        part.is_alone = takes_reports and any(_is_alone(change.state) for change in (*leaders, *followers))
+
+    def _finish(self, part: _Part) -> None:
+        """What follows without the state change lock."""
+        self._manager.expect_followers(part.newly_led)
+        for partition in part.leaders:
+            _release_eligible(partition)
+        if part.is_alone:
+            self._manager._checkpoint_soon()
+
+    def _finish_late(self, part: _Part) -> None:
+        """The controller has had its response. It learns of a storage error when the directory is reported."""
+        self._finish(part)
+        if part.reports.replicas and self._manager._reporter is not None:
+            self._manager._reporter.forward(part.reports)
+
+    def _fence(self, partitions: Iterable[TopicPartition]) -> None:
+        """This broker leads them no more, though their directory has yet to tell them."""
+        for tp in partitions:
+            if (partition := self._manager.partitions.get(tp)) is not None:
+                partition._resignations += 1
 
     def _take_guidance(self, partition: Partition, state: LeaderAndIsrPartitionState, takes_reports: bool) -> None:
         """Also in a leader epoch that is known: another controller may be telling it."""
@@ -293,23 +361,17 @@ class RoleChanges:
                 return StopReplicaResponse(error_code=ErrorCode.STALE_CONTROLLER_EPOCH)
             manager.controller_epoch = request.controller_epoch
             errors: dict[TopicPartition, ErrorCode] = {}
-            accepted: dict[TopicPartition, tuple[int, bool]] = {}
-            for tp, leader_epoch, delete in stop_replica_states(request, version):
-                slot = manager.partitions.slots.get(tp)
-                if slot is OFFLINE:
-                    errors[tp] = ErrorCode.KAFKA_STORAGE_ERROR
-                elif isinstance(slot, Partition) and not (
-                    leader_epoch in (EPOCH_DURING_DELETE, NO_EPOCH) or leader_epoch >= slot.leader_epoch
-                ):
-                    errors[tp] = ErrorCode.FENCED_LEADER_EPOCH
+            by_directory: dict[str, list[tuple[TopicPartition, int, bool]]] = {}
+            for state in stop_replica_states(request, version):
+                errors[state[0]] = ErrorCode.NONE
+                by_directory.setdefault(manager.log_manager.directory_of(state[0]) or "", []).append(state)
+            for directory, states in by_directory.items():
+                found: dict[TopicPartition, ErrorCode] = {}
+                keys = [tp for tp, _, _ in states]
+                if manager._disks.attempt(directory, partial(self._stop_all, states, found, on_stopped), keys):
+                    errors.update(found)
                 else:
-                    errors[tp] = ErrorCode.NONE
-                    accepted[tp] = (leader_epoch, delete)
-            self._stop(accepted, errors)
-            for tp, (leader_epoch, delete) in accepted.items():
-                if delete and errors[tp] is ErrorCode.NONE:
-                    on_stopped(tp, leader_epoch)
-            self._stop_idle_fetchers()
+                    self._fence(keys)
             return StopReplicaResponse(
                 error_code=ErrorCode.NONE,
                 partition_errors=[
@@ -317,6 +379,30 @@ class RoleChanges:
                     for tp, code in errors.items()
                 ],
             )
+
+    def _stop_all(
+        self,
+        states: list[tuple[TopicPartition, int, bool]],
+        errors: dict[TopicPartition, ErrorCode],
+        on_stopped: Callable[[TopicPartition, int], None],
+    ) -> None:
+        accepted: dict[TopicPartition, tuple[int, bool]] = {}
+        for tp, leader_epoch, delete in states:
+            slot = self._manager.partitions.slots.get(tp)
+            if slot is OFFLINE:
+                errors[tp] = ErrorCode.KAFKA_STORAGE_ERROR
+            elif isinstance(slot, Partition) and not (
+                leader_epoch in (EPOCH_DURING_DELETE, NO_EPOCH) or leader_epoch >= slot.leader_epoch
+            ):
+                errors[tp] = ErrorCode.FENCED_LEADER_EPOCH
+            else:
+                errors[tp] = ErrorCode.NONE
+                accepted[tp] = (leader_epoch, delete)
+        self._stop(accepted, errors)
+        for tp, (leader_epoch, delete) in accepted.items():
+            if delete and errors[tp] is ErrorCode.NONE:
+                on_stopped(tp, leader_epoch)
+        self._stop_idle_fetchers()
 
     def _stop(self, accepted: dict[TopicPartition, tuple[int, bool]], errors: dict[TopicPartition, ErrorCode]) -> None:
         manager = self._manager

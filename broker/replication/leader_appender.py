@@ -80,7 +80,8 @@ class LeaderAppender:
                 self._partitions._refuse_held(tp, run.origin)
             moved = partition._append_run(run)
             is_replicated = moved and partition.has_enough_replicas(run.end_offset) == _REPLICATED
-            if partition._resignations != resignations:  # a late write is never acknowledged
+            # A late write is never acknowledged. A coordinator's waits for the replicas, which have a new leader.
+            if partition._resignations != resignations and run.origin is AppendOrigin.CLIENT:
                 raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         except Exception as error:
             run.fail(error)

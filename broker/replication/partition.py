@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -139,6 +139,19 @@ class Partition:
         if self.log is None or (require_leader and not self.is_leader):
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return self.log
+
+    def _is_free(self) -> bool:
+        """Wait for its locks; False if a call that a disk does not answer keeps one."""
+        log = self.log
+        return log is None or log.env.disks.is_free(self.lock, log.lock)
+
+    def _when_free(self, work: Callable[[], None]) -> None:
+        """For threads that serve all log directories: do `work` here, or elsewhere once the disk has answered."""
+        log = self.log
+        if log is None:
+            work()
+        else:
+            log.env.disks.when_free(work, self.lock, log.lock)
 
     # ------------------------------------------------------------------ role changes
 

@@ -2,6 +2,8 @@
 
 A slot is missing, online (a `Partition`) or offline (its log directory has failed). `state_change_lock` serialises
 everything that changes slots: LeaderAndIsr, StopReplica, UpdateMetadata, directory failures. Reading needs no lock.
+Its holder has each log directory's thread make the changes there (`DiskWatch.attempt`). Those of a directory that does
+not respond are made later, in order, without the lock.
 """
 
 from __future__ import annotations
@@ -73,6 +75,12 @@ class Partitions:
         logs = () if partition is None else (partition.log, partition.future_log)
         return next((log.parent_dir for log in logs if log is not None and log.parent_dir in disks.held), None)
 
+    def _usable(self, tp: TopicPartition) -> Partition:
+        """`get_or_raise` for a request that will take the partition's lock, and is better repeated than kept."""
+        if self._disks.is_holding and self._held_in(tp) is not None:
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"the log directory of {tp} does not respond")
+        return self.get_or_raise(tp)
+
     def _refuse_held(self, tp: TopicPartition, origin: AppendOrigin) -> None:
         """Before an append, if `_disks.is_holding`. Raises KAFKA_STORAGE_ERROR or NOT_LEADER_OR_FOLLOWER.
 
@@ -81,7 +89,7 @@ class Partitions:
         directory = self._held_in(tp)
         if directory is None:
             return
-        if self._disks.late_in(tp) is not None:
+        if self._disks.late_in(tp) is not None or not ((partition := self.get(tp)) and partition.is_leader):
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         if origin is not AppendOrigin.CLIENT or directory in self._disks.stalled:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"log directory {directory} does not respond")

@@ -15,6 +15,8 @@ from odradek.broker.replication._append_refusals import refusal_of
 from odradek.broker.replication._fetch_reads import read_entries
 from odradek.broker.replication._peers import Peers
 from odradek.broker.replication._remote_tier import AwaitedRead, RemoteTier, remote_tier_of
+from odradek.broker.replication._reports import Reporter
+from odradek.broker.replication._stalls import StalledReplicas
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.awaited_followers import AwaitedFollowers, FollowerKey
 from odradek.broker.replication.follower.fetcher_manager import FetcherManager
@@ -118,6 +120,10 @@ class ReplicaManager:
         self._action_queue = action_queue
         self.appender = LeaderAppender(partitions, delayed, replica_metrics, self._action_queue)
         self._checkpointing = False
+        self._reporter: Reporter | None = None
+        self._takes_reports = False
+        """Whether the controller does."""
+        self._stalled = StalledReplicas(partitions, metadata_cache, delayed, scheduler, clock, self._resign)
         self.log_dir_moves = LogDirMoves(config, partitions, log_manager, delayed.check_all, clock, metrics, workers)
         metrics.gauges_together("kafka.server", "ReplicaManager", COUNTS, partial(counts, partitions))
 
@@ -135,19 +141,30 @@ class ReplicaManager:
         if not self._checkpointing:
             self._checkpointing = True
             period = self.config.get_int("replica.high.watermark.checkpoint.interval.ms")
-            self._scheduler.schedule("highwatermark-checkpoint", self.checkpoint_high_watermarks, 0, period)
+            for path in self.log_manager.live_log_dirs:
+                self._scheduler.schedule("highwatermark-checkpoint", partial(self._checkpoint, path), 0, period)
 
     def checkpoint_high_watermarks(self) -> None:
-        self.high_watermarks.write(self.partitions.online())
-        self.doubts.store_losses()
+        for path in self.log_manager.live_log_dirs:
+            self._checkpoint(path)
+
+    def _checkpoint(self, path: str) -> None:
+        self.high_watermarks._write_in([path], self.partitions.online())
+        self.doubts.store_losses(path)
 
     def _checkpoint_soon(self) -> None:
         """A partition is down to one replica or none. Only its high watermark will show a later loss of records."""
-        self._scheduler.schedule_once("highwatermark-checkpoint", self.checkpoint_high_watermarks)
+        for path in self.log_manager.live_log_dirs:
+            self.log_manager.env.schedule_in(path, "highwatermark-checkpoint", partial(self._checkpoint, path))
+
+    def _resign(self, stalled: list[TopicPartition]) -> None:
+        if self._reporter is not None and self._takes_reports:
+            self._reporter.resign(stalled)
 
     def shutdown(self) -> None:
         """Stop fetching, drop waiting operations, write the last checkpoint."""
         self.is_shutting_down = True
+        self._disks.drain()
         if self._peers is not None:
             self._peers.close()
         self.fetchers.shutdown()
@@ -159,6 +176,8 @@ class ReplicaManager:
     def maybe_shrink_isrs(self) -> None:
         """The periodic look at every partition: members of the ISR, and others that only time has made too slow."""
         for partition in self.partitions.online():
+            if not partition._is_free():
+                continue
             maybe_shrink_isr(partition)
             _release_eligible(partition)
             _check_front(partition)
@@ -171,13 +190,12 @@ class ReplicaManager:
             if partition is None or known is None or known.leader_epoch != partition.leader_epoch:
                 continue
             if (is_listed := self.broker_id in known.isr) != partition._completeness.is_listed:
-                with partition.lock:
-                    partition._completeness.note_isr(is_listed=is_listed)
+                partition._when_free(partial(_note_isr, partition, known.leader_epoch, is_listed))
 
     def on_brokers_gone(self) -> None:
         """Brokers have left the metadata: those that were not in an ISR hold no high watermark back any more."""
         for partition in self.partitions.leaders():
-            partition.recheck_high_watermark()
+            partition._when_free(partition.recheck_high_watermark)
 
     # ------------------------------------------------------------------ partitions
 
@@ -235,25 +253,36 @@ class ReplicaManager:
 
     def handle_log_dir_failure(self, directory: str) -> None:
         """Take the partitions of a failed directory offline; they stay so until the broker restarts."""
-        with self.partitions.state_change_lock:
-            failed = []
-            for partition in self.partitions.online():
-                # One look at both logs: they may be about to change places.
-                with partition.lock:
-                    log, future = partition.log, partition.future_log
-                    if log is not None and log.parent_dir == directory:
-                        failed.append(partition.topic_partition)
-                        partition.clear()
-                    elif future is not None and future.parent_dir == directory:
-                        future_log.give_up(partition, self.log_manager, delete=False)
-            self.log_dir_moves.stop(failed)
-            self.fetchers.remove(failed)
+        failed: list[TopicPartition] = []
+
+        def wake_waiting() -> None:
+            logger.error("%d partitions are offline because log directory %s failed", len(failed), directory)
             for tp in failed:
-                self.mark_offline(tp)
-            self.log_manager.handle_log_dir_failure(directory)
-        logger.error("%d partitions are offline because log directory %s failed", len(failed), directory)
+                self.delayed.check_produce_and_fetch(tp)
+
+        with self.partitions.state_change_lock:
+            is_done = self._disks.attempt(directory, partial(self._take_offline, directory, failed), (), wake_waiting)
+        if is_done:
+            wake_waiting()
+
+    def _take_offline(self, directory: str, failed: list[TopicPartition]) -> None:
+        for partition in self.partitions.online():
+            log = partition.log
+            if partition.future_log is None and (log is None or log.parent_dir != directory) and partition.log is log:
+                continue  # without its lock, which another directory may keep
+            # One look at both logs: they may be about to change places.
+            with partition.lock:
+                log, future = partition.log, partition.future_log
+                if log is not None and log.parent_dir == directory:
+                    failed.append(partition.topic_partition)
+                    partition.clear()
+                elif future is not None and future.parent_dir == directory:
+                    future_log.give_up(partition, self.log_manager, delete=False)
+        self.log_dir_moves.stop(failed)
+        self.fetchers.remove(failed)
         for tp in failed:
-            self.delayed.check_produce_and_fetch(tp)
+            self.mark_offline(tp)
+        self.log_manager.handle_log_dir_failure(directory)
 
     def on_topic_config(self, topic: str, overrides: Mapping[str, str]) -> None:
         """The overrides of a topic changed (the log manager knows already)."""
@@ -261,10 +290,13 @@ class ReplicaManager:
         for number in range(self.metadata_cache.partition_count(topic) or 0):
             partition = self.partitions.get(TopicPartition(topic, number))
             if partition is not None:
-                partition.recheck_high_watermark()  # a lower min.insync.replicas sets it free
-                _release_eligible(partition)
-                if partition.is_leader:
-                    self.report(partition)  # with min.insync.replicas, by which the controller keeps eligible replicas
+                partition._when_free(partial(self._on_min_isr, partition))
+
+    def _on_min_isr(self, partition: Partition) -> None:
+        partition.recheck_high_watermark()  # a lower min.insync.replicas sets it free
+        _release_eligible(partition)
+        if partition.is_leader:
+            self.report(partition)  # with min.insync.replicas, by which the controller keeps eligible replicas
 
     def on_broker_config(self) -> None:
         """Dynamic configs of this broker changed."""
@@ -422,7 +454,7 @@ class ReplicaManager:
                     raise ApiError(
                         ErrorCode.INVALID_TOPIC_EXCEPTION, f"Cannot delete records of internal topic {tp.topic}"
                     )
-                asked, low = partition_reads.delete_records(self.partitions.get_or_raise(tp), requested)
+                asked, low = partition_reads.delete_records(self.partitions._usable(tp), requested)
             except Exception as error:
                 code, _ = error_of(error)
                 if code is ErrorCode.UNKNOWN_SERVER_ERROR:
@@ -436,3 +468,9 @@ class ReplicaManager:
             self.delayed.delete_records.try_complete_else_watch(operation, list(offsets))
         else:
             callback(results)
+
+
+def _note_isr(partition: Partition, leader_epoch: int, is_listed: bool) -> None:
+    with partition.lock:
+        if partition.leader_epoch == leader_epoch:
+            partition._completeness.note_isr(is_listed=is_listed)

@@ -15,9 +15,11 @@ from typing import Any
 
 from odradek.broker.cluster.features import NEEDS_KAFKA4
 from odradek.broker.requests._failures import fail_call, refuse_malformed
+from odradek.broker.requests._stall_gate import StallGate
 from odradek.broker.requests.broker_requests import is_from_broker
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.registry import HANDLERS, ApiHandler, Call
+from odradek.log._stalls import DiskWatch
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.refusal import refusal, unserved
 from odradek.network.server.request import Request
@@ -39,6 +41,9 @@ class Dispatcher:
         """Something else where more has to be known or done of every call than its handler does."""
         self._run_actions = broker.action_queue.run
         self._actions = broker.action_queue.actions
+        self._disks: DiskWatch | None = None
+        self._stall_gate: StallGate
+        """Set together with `_disks`."""
 
     def serve(self, handlers: Mapping[int, ApiHandler]) -> None:
         """Serve and advertise this table from now on."""
@@ -67,6 +72,8 @@ class Dispatcher:
                 request.close_connection()
                 return
             request.connection.provisional = None
+        if self._disks is not None and self._disks.is_holding and self._stall_gate.takes(call):
+            return
         if handler.needs_brokers and self._broker.start_gate.holds(lambda: self._serve(call, handler)):
             return
         self._serve(call, handler)

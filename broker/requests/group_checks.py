@@ -114,14 +114,16 @@ def _is_group_busy(broker: BrokerContext, group_id: str) -> bool:
 
     The result is a hint: the lock may be taken right afterwards.
     """
+    return _busy_group(broker, group_id) is not None
+
+
+def _busy_group(broker: BrokerContext, group_id: str) -> object | None:
     owned = broker.group_coordinator.owned
     group = owned.served(owned.partition_of(group_id), group_id)
-    if group is None:
-        return False
-    if not group.lock.acquire(blocking=False):
-        return True
+    if group is None or not group.lock.acquire(blocking=False):
+        return group
     group.lock.release()
-    return False
+    return None
 
 
 def _group_operations(call: Call[Any], group_id: str) -> int:

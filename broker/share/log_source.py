@@ -89,6 +89,9 @@ class LogSource:
 
     def bounds(self, committed: bool) -> Bounds:
         partition = self._partition
+        log = partition.log
+        if log is not None and log.env.disks.is_holding and not log.env.disks.responds(log.parent_dir):
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "the log directory does not respond")
         with partition.lock:
             log = partition.local_log(NO_EPOCH, require_leader=True)
             end = log.last_stable_offset if committed else log.high_watermark

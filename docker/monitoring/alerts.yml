@@ -30,6 +30,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has damaged records that no copy has repaired"
           description: '`odradek cluster health` names the offsets. See "Storage recovery" in the manual.'
+      - alert: OdradekLogDirectoryStalled
+        expr: kafka_log_logmanager_stalledlogdirectorycount > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "A log directory of {{ $labels.instance }} does not respond"
+          description: The broker's /health/ready names the call that hangs. See "A disk that hangs" in the manual.
   - name: odradek-registry
     rules:
       - alert: SchemaRegistryDown

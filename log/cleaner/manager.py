@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from itertools import islice
 
 from odradek.log.cleaner.cleanable import LogToClean, cleanable_offsets, is_candidate, log_to_clean
 from odradek.log.errors import LogCleaningAbortedError, LogError, StorageError
@@ -38,7 +39,8 @@ class SelectionFacts:
 class CleanerManager:
     """Keeps cleaner threads off each other and off logs that are being cut, moved or deleted. Safe from any thread.
 
-    `logs` gives all current logs. `on_io_error(log_dir, message)` is told of checkpoint files that fail.
+    `logs` gives all current logs. `on_io_error(log_dir, message)` is told of checkpoint files that fail. No disk is
+    used under `_changed`, which the work on all log directories needs.
     """
 
     def __init__(
@@ -55,19 +57,24 @@ class CleanerManager:
         self._states: dict[TopicPartition, State] = {}
         self._uncleanable: dict[str, set[TopicPartition]] = {}
         self._checkpoints: dict[str, OffsetCheckpoint] = {}
+        self._position_locks: dict[str, threading.RLock] = {}
         self.facts = SelectionFacts(last_run_ms=clock.wall_ms())
 
     # ---- positions
 
     def checkpoint_of(self, log_dir: str) -> OffsetCheckpoint:
         """The cleaner's checkpoint file of a log directory; created empty when first used."""
-        with self._changed:
+        with self._positions_of(log_dir):
             found = self._checkpoints.get(log_dir)
             if found is None:
                 found = OffsetCheckpoint(os.path.join(log_dir, CLEANER_CHECKPOINT), log_dir)
                 found.create_if_absent()
                 self._checkpoints[log_dir] = found
             return found
+
+    def _positions_of(self, log_dir: str) -> threading.RLock:
+        with self._changed:
+            return self._position_locks.setdefault(log_dir, threading.RLock())
 
     def positions(self, log_dir: str) -> dict[TopicPartition, int]:
         """Up to where the logs of a directory are clean; none if it fails, which is reported.
@@ -82,7 +89,7 @@ class CleanerManager:
 
     def update_position(self, log_dir: str, tp: TopicPartition, offset: int | None) -> None:
         """Stores a position, or removes it (None). Positions of partitions that are gone are dropped."""
-        with self._changed:
+        with self._positions_of(log_dir):
             try:
                 checkpoint = self.checkpoint_of(log_dir)
                 stored = checkpoint.read_intact()
@@ -97,17 +104,17 @@ class CleanerManager:
 
     def maybe_truncate_position(self, log_dir: str, tp: TopicPartition, offset: int) -> None:
         """A truncation to a segment that begins at `offset`: nothing above it is clean any more."""
-        with self._changed:
+        with self._positions_of(log_dir):
             position = self.positions(log_dir).get(tp)
             if position is not None and position > offset:
                 self.update_position(log_dir, tp, offset)
 
     def move_position(self, tp: TopicPartition, source: str, target: str) -> None:
         """A log has moved between directories."""
+        position = self.positions(source).get(tp)
+        self.update_position(source, tp, None)
+        self.update_position(target, tp, position)
         with self._changed:
-            position = self.positions(source).get(tp)
-            self.update_position(source, tp, None)
-            self.update_position(target, tp, position)
             if tp in self._uncleanable.get(source, ()):
                 self._uncleanable[source].discard(tp)
                 self._uncleanable.setdefault(target, set()).add(tp)
@@ -215,7 +222,7 @@ class CleanerManager:
     def uncleanable_bytes(self, log_dir: str) -> int:
         """The bytes of their dirty parts."""
         tps = self._uncleanable.get(log_dir)
-        if not tps:
+        if not tps or any(log_dir in log.env.disks.slow for log in islice(self._logs(), 1)):
             return 0
         now, positions = self._clock.wall_ms(), self.positions(log_dir)
         total = 0
@@ -233,51 +240,66 @@ class CleanerManager:
         `skipped` are topics, by name and id.
         """
         now = self._clock.wall_ms()
+        self.facts = SelectionFacts(last_run_ms=now)
+        logs = [log for log in self._logs() if _is_compacted(log) and not log.is_future]
+        positions = {path: self.positions(path) for path in sorted({log.parent_dir for log in logs})}
+        candidates = []
+        for log in logs:
+            if (log.topic_partition.topic, log.topic_id) not in skipped:
+                target = self._grab(log, positions[log.parent_dir], now)
+                if target is not None:
+                    self.done_cleaning(log, None)
+                    candidates.append(target)
+        # Only one log is in progress at a time, so the choice may have been cut or taken since.
+        for best in sorted(candidates, key=lambda each: -each.dirty_ratio):
+            if (target := self._grab(best.log, None, now)) is not None:
+                return target
+        return None
+
+    def _grab(self, log: PartitionLog, positions: dict[TopicPartition, int] | None, now: int) -> LogToClean | None:
+        """The log, now in progress, if it is free and due. Without `positions`, those stored now count."""
+        tp = log.topic_partition
         with self._changed:
-            self.facts = SelectionFacts(last_run_ms=now)
-            logs = [log for log in self._logs() if log.config.compact and not log.is_future and not log.offline]
-            positions = {path: self.positions(path) for path in sorted({log.parent_dir for log in logs})}
-            best: LogToClean | None = None
-            for log in logs:
-                tp = log.topic_partition
-                if tp in self._states or self.is_uncleanable(log) or (tp.topic, log.topic_id) in skipped:
-                    continue
-                if log.gap_offset is not None or damage_of(log):
-                    continue  # merging segments would hide the gap from the next recovery, or the loss from a repair
-                try:
-                    offsets = cleanable_offsets(log, positions[log.parent_dir].get(tp), now)
-                    if offsets.reset_checkpoint:
-                        self.update_position(log.parent_dir, tp, offsets.first_dirty_offset)
-                    target = log_to_clean(log, offsets, now)
-                except OSError as error:
-                    # A segment that retention has just taken away, or a failing disk that an append will notice.
-                    if self._failures.is_new(tp, of_error(error)):
-                        logger.warning("%s: cannot check whether the log needs cleaning: %s", tp, error)
-                    continue
-                self.facts.max_dirty_ratio = max(self.facts.max_dirty_ratio, target.dirty_ratio)
-                self.facts.max_compaction_delay_ms = max(self.facts.max_compaction_delay_ms, target.compaction_delay_ms)
-                if is_candidate(target) and (best is None or target.dirty_ratio > best.dirty_ratio):
-                    best = target
-            if best is not None:
-                self._states[best.topic_partition] = IN_PROGRESS
-            return best
+            if tp in self._states or self.is_uncleanable(log) or log.offline:
+                return None
+            if log.gap_offset is not None or damage_of(log):
+                return None  # merging segments would hide the gap from the next recovery, or the loss from a repair
+            self._states[tp] = IN_PROGRESS
+        found = None
+        try:
+            position = (self.positions(log.parent_dir) if positions is None else positions).get(tp)
+            offsets = cleanable_offsets(log, position, now)
+            if (offsets.reset_checkpoint or positions is None) and log not in self._logs():
+                return None  # deleted or moved since the logs were listed
+            if offsets.reset_checkpoint:
+                self.update_position(log.parent_dir, tp, offsets.first_dirty_offset)
+            target = log_to_clean(log, offsets, now)
+            self.facts.max_dirty_ratio = max(self.facts.max_dirty_ratio, target.dirty_ratio)
+            self.facts.max_compaction_delay_ms = max(self.facts.max_compaction_delay_ms, target.compaction_delay_ms)
+            found = target if is_candidate(target) else None
+        except OSError as error:
+            # A segment that retention has just taken away, or a failing disk that an append will notice.
+            if self._failures.is_new(tp, of_error(error)):
+                logger.warning("%s: cannot check whether the log needs cleaning: %s", tp, error)
+        finally:
+            if found is None:
+                self.done_cleaning(log, None)
+        return found
 
     def done_cleaning(self, log: PartitionLog, end_offset: int | None) -> None:
         """The cleaning has ended; `end_offset` is stored as the position unless it was cancelled or failed (None)."""
         tp = log.topic_partition
-        with self._changed:
-            if end_offset is not None and self._states.get(tp) == IN_PROGRESS:
+        try:
+            if end_offset is not None and self.state_of(tp) == IN_PROGRESS:
                 self.update_position(log.parent_dir, tp, end_offset)
-            self._leave(tp)
+        finally:
+            with self._changed:
+                self._leave(tp)
 
     def grab_deletable(self) -> list[PartitionLog]:
         """Logs whose old segments a cleaner thread must look after, now in progress."""
         with self._changed:
-            found = [
-                log
-                for log in self._logs()
-                if log.config.compact and log.topic_partition not in self._states and not log.offline
-            ]
+            found = [log for log in self._logs() if _is_compacted(log) and log.topic_partition not in self._states]
             for log in found:
                 self._states[log.topic_partition] = IN_PROGRESS
             return found
@@ -294,3 +316,8 @@ class CleanerManager:
             # Whoever cancelled the work waits for this.
             self._states[tp] = 1
         self._changed.notify_all()
+
+
+def _is_compacted(log: PartitionLog) -> bool:
+    """And in a directory that responds."""
+    return log.config.compact and not log.offline and log.env.disks.responds(log.parent_dir)

@@ -239,7 +239,7 @@ def _last(sums: list[int]) -> int:
 
 
 def _last_offset_at(file: OpenFile, position: int) -> int:
-    offset: int = ENTRY.unpack(os.pread(file.fd, ENTRY_SIZE, position).ljust(ENTRY_SIZE, b"\0"))[3]
+    offset: int = ENTRY.unpack(watched(os.pread, file.fd, ENTRY_SIZE, position).ljust(ENTRY_SIZE, b"\0"))[3]
     return offset
 
 

@@ -259,15 +259,20 @@ def read_sparing_cache(fd: int, size: int, position: int) -> bytes:
     """`os.pread` that leaves the page cache as it was: what it had to read from the disk is dropped again."""
     if not hasattr(os, "posix_fadvise"):  # macOS
         return watched(os.pread, fd, size, position)
-    os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)  # no readahead, which would pass for somebody else's pages
+    # No readahead, which would pass for somebody else's pages.
+    watched(os.posix_fadvise, fd, 0, 0, os.POSIX_FADV_RANDOM)
     try:
-        was_cached = os.preadv(fd, [bytearray(1)], position + size - 1, os.RWF_NOWAIT) > 0
+        was_cached = watched(os.preadv, fd, [bytearray(1)], position + size - 1, os.RWF_NOWAIT) > 0
     except OSError as error:
         was_cached = not isinstance(error, BlockingIOError)  # some file systems cannot tell
     data = watched(os.pread, fd, size, position)
     if not was_cached:
         start = position - position % mmap.PAGESIZE  # only whole pages are dropped
-        os.posix_fadvise(
-            fd, start, position + size - start + -(position + size) % mmap.PAGESIZE, os.POSIX_FADV_DONTNEED
+        watched(
+            os.posix_fadvise,
+            fd,
+            start,
+            position + size - start + -(position + size) % mmap.PAGESIZE,
+            os.POSIX_FADV_DONTNEED,
         )
     return data

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections import deque
+from functools import partial
 from threading import Lock
 from typing import TYPE_CHECKING
 
@@ -55,13 +56,17 @@ class DeletionQueue:
                     wait = self._wait_ms() if self._queue else self.delay_ms
                     break
                 log, _ = self._queue.popleft()
-            try:
-                log.delete()
-                logger.info("%s: deleted the log in %s", log.topic_partition, log.directory)
-            except StorageError:
-                logger.exception("%s: could not delete %s", log.topic_partition, log.directory)
+            self._env.disks.run(log.parent_dir, partial(_delete, log))
         if not self._stopped:
             self._env.scheduler.schedule_once("kafka-delete-logs", self.run, max(1, wait))
 
     def _wait_ms(self) -> int:
         return self._queue[0][1] + self.delay_ms - self._env.clock.wall_ms()
+
+
+def _delete(log: PartitionLog) -> None:
+    try:
+        log.delete()
+        logger.info("%s: deleted the log in %s", log.topic_partition, log.directory)
+    except StorageError:
+        logger.exception("%s: could not delete %s", log.topic_partition, log.directory)

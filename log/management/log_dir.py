@@ -6,6 +6,7 @@ import fcntl
 import json
 import logging
 import os
+import threading
 
 from odradek.log.errors import LogError
 from odradek.log.files.checkpoint import (
@@ -41,6 +42,7 @@ class LogDir:
         self.had_clean_shutdown = False
         self.loading_finished = False
         self._lock_fd = -1
+        self._recovery_points_lock = threading.Lock()
 
     def prepare(self) -> None:
         """Create the directory if it is missing, and the checkpoint files as empty ones."""

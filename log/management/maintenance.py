@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -44,37 +43,34 @@ class LogMaintenance:
         self._settings = settings
         self._report_failure = report_failure
         self._cleaner = cleaner
-        self._recovery_points_lock = threading.Lock()
         self._failures = News(env.clock)
 
     def schedule(self) -> None:
-        """Start the background tasks with Kafka's intervals."""
-        settings, schedule = self._settings, self._env.scheduler.schedule
-        delay = settings.initial_task_delay_ms
-        schedule("kafka-log-retention", self.cleanup_logs, delay, settings.retention_check_ms)
-        if settings.flush_check_ms < MAX_INT64:
-            schedule("kafka-log-flusher", self.flush_dirty_logs, delay, settings.flush_check_ms)
-        schedule(
-            "kafka-recovery-point-checkpoint",
-            self.checkpoint_recovery_points,
-            delay,
-            settings.recovery_point_checkpoint_ms,
-        )
-        schedule(
-            "kafka-log-start-offset-checkpoint",
-            self.checkpoint_log_start_offsets,
-            delay,
-            settings.log_start_offset_checkpoint_ms,
-        )
-        # `log.initial.task.delay.ms` does not apply to this one.
-        expiration_ms = settings.producer_expiration_check_ms
-        schedule("producer-id-expiration", self.remove_expired_producers, expiration_ms, expiration_ms)
+        """Start the background tasks with Kafka's intervals. Each directory has its own, since one may hang."""
+        settings = self._settings
+        delay, expiration_ms = settings.initial_task_delay_ms, settings.producer_expiration_check_ms
+        tasks: list[tuple[str, Callable[[str], None], int, int]] = [
+            ("kafka-log-retention", self.cleanup_logs, delay, settings.retention_check_ms),
+            ("kafka-log-flusher", self.flush_dirty_logs, delay, settings.flush_check_ms),
+            ("kafka-recovery-point-checkpoint", self.checkpoint_recovery_points, delay,
+             settings.recovery_point_checkpoint_ms),
+            ("kafka-log-start-offset-checkpoint", self.checkpoint_log_start_offsets, delay,
+             settings.log_start_offset_checkpoint_ms),
+            # `log.initial.task.delay.ms` does not apply to this one.
+            ("producer-id-expiration", self.remove_expired_producers, expiration_ms, expiration_ms),
+        ]  # fmt: skip
+        for name, task, delay_ms, period_ms in tasks:
+            for log_dir in self._live_dirs() if period_ms < MAX_INT64 else ():
+                self._env.scheduler.schedule(name, partial(task, log_dir.path), delay_ms, period_ms)
 
     # ---- logs
 
-    def cleanup_logs(self) -> None:
-        """Apply retention to every log that the cleaner does not look after."""
-        for log in self._table.all():
+    def _logs(self, path: str | None) -> list[PartitionLog]:
+        return self._table.all() if path is None else self._table.in_dir(path)
+
+    def cleanup_logs(self, path: str | None = None) -> None:
+        """Apply retention to every log that the cleaner does not look after, of one directory or of all."""
+        for log in self._logs(path):
             if not log.config.compact:
                 self._clean_up(log)
 
@@ -89,15 +85,15 @@ class LogMaintenance:
             if cleaner is not None:
                 cleaner.resume(tp)
 
-    def flush_dirty_logs(self) -> None:
+    def flush_dirty_logs(self, path: str | None = None) -> None:
         """Flush every log that was last flushed longer than its `flush.ms` ago."""
         now = self._env.clock.wall_ms()
-        for log in self._table.all():
+        for log in self._logs(path):
             if now - log.last_flushed_ms >= log.config.flush_ms:
                 self._guarded(log, "flushing", log.flush)
 
-    def remove_expired_producers(self) -> None:
-        for log in self._table.all():
+    def remove_expired_producers(self, path: str | None = None) -> None:
+        for log in self._logs(path):
             self._guarded(log, "expiring producers", log.remove_expired_producers)
 
     def _guarded(self, log: PartitionLog, name: str, work: Callable[[], object]) -> None:
@@ -120,7 +116,7 @@ class LogMaintenance:
         for log_dir, logs in self._by_dir(path):
             checkpoint = log_dir.recovery_points
             # Locked, or a slower thread could replace newer recovery points with those that it read earlier.
-            with self._writing(log_dir.path, checkpoint), self._recovery_points_lock:
+            with self._writing(log_dir.path, checkpoint), log_dir._recovery_points_lock:
                 checkpoint.write({log.topic_partition: log.recovery_point for log in logs})
 
     def checkpoint_log_start_offsets(self, path: str | None = None) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import partial
@@ -261,6 +261,7 @@ class LogManager:
                 log_dir.unlock()
             except OSError:
                 logger.exception("%s: could not release the lock", log_dir.path)
+        self.env.disks.shutdown()
 
     def _close_logs(self, log_dir: str) -> bool:
         """Flush and close all logs of a directory; False if one failed."""
@@ -366,7 +367,7 @@ class LogManager:
             raise
 
     def _get_or_create(self, tp: TopicPartition, is_new: bool, is_future: bool, topic_id: bytes | None) -> PartitionLog:
-        with self._table.lock:
+        with self._table._creation_of(tp):
             log = self.get_log(tp, is_future)
             if log is None:
                 log = self._create_log(tp, is_new=is_new, is_future=is_future, topic_id=topic_id)
@@ -377,10 +378,10 @@ class LogManager:
     def _create_log(self, tp: TopicPartition, *, is_new: bool, is_future: bool, topic_id: bytes | None) -> PartitionLog:
         if not is_new and self.offline_log_dirs:
             raise StorageError(f"cannot create a log for {tp}: log directories {self.offline_log_dirs} are offline")
-        preferred = self.moves.preferred_dir(tp)
+        preferred, place = self.moves.preferred_dir(tp), self._table._places.pop(tp, None)
         if is_future:
             self.moves.check_future(tp)
-        candidates = [preferred] if preferred in self.live_log_dirs else self._dirs_by_load()
+        candidates = [preferred] if preferred in self.live_log_dirs else self._dirs_by_load(place)
         name = renamed_dir_name(tp, DirectoryKind.FUTURE, self.env.chance) if is_future else current_dir_name(tp)
         failure: Exception | None = None
         for parent in candidates:
@@ -399,16 +400,37 @@ class LogManager:
                 failure = error
                 self.report_failure(parent, f"creating a log for {tp}: {error}")
                 continue
-            self._table.add(log)
+            with self._table.lock:
+                self._table.add(log)
+                if (config := self._configs.get(tp.topic)) is not log.config:  # it has changed meanwhile
+                    log.update_config(config)
             self.moves.satisfied(tp)
             self._metrics.add_log(log)
             logger.info("%s: created the log in %s", tp, log.directory)
             return log
         raise StorageError(f"no log directory can hold {tp}: {failure or 'all are offline'}")
 
-    def _dirs_by_load(self) -> list[str]:
-        """Live directories, the one with the fewest logs first."""
-        return sorted(self.live_log_dirs, key=self._table.count_in)
+    def _dirs_by_load(self, first: str | None) -> list[str]:
+        """Live directories: after `first`, the one with the fewest logs."""
+        return sorted(self.live_log_dirs, key=lambda path: (path != first, self._table.count_in(path)))
+
+    def directory_of(self, tp: TopicPartition) -> str | None:
+        """The log directory that has the partition, or has yet to do something about it."""
+        log = self.get_log(tp) or self.get_log(tp, is_future=True)
+        return self.env.disks.late_in(tp) or (None if log is None else log.parent_dir)
+
+    def place(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, str]:
+        """Choose where those without a log get theirs, without touching a disk. Those that respond come first."""
+        counts = {path: self._table.count_in(path) for path in self.live_log_dirs}
+        usable = [path for path in counts if self.env.disks.responds(path)] or list(counts)
+        places = {}
+        for tp in partitions if counts else ():
+            if self.directory_of(tp) is None:
+                preferred = self.moves.preferred_dir(tp)
+                path = places[tp] = preferred if preferred in counts else min(usable, key=counts.__getitem__)
+                counts[path] += 1
+        self._table._places.update(places)
+        return places
 
     def first_dirty_offset(self, log: PartitionLog) -> int:
         """Below it, compaction may have left gaps."""
@@ -468,6 +490,7 @@ class LogManager:
 
         A stray's directory is kept. Returns the log, None if there is none. Raises `StorageError`.
         """
+        self._table._places.pop(tp, None)
         log = self._table.pop(tp, is_future)
         if log is None:
             return None
@@ -506,7 +529,7 @@ class LogManager:
 
     def update_topic_config(self, topic: str, overrides: Mapping[str, str]) -> None:
         """Use new overrides for all logs of `topic`."""
-        # Under the lock, so that no log is being made with the overrides from before.
+        # Under the lock, so that no log is added with the overrides from before.
         with self._table.lock:
             config = self._configs.update(topic, overrides)
             logs = self.logs_by_topic(topic)
@@ -523,10 +546,17 @@ class LogManager:
             self._update_config(log, self._configs.get(log.topic_partition.topic))
 
     def _update_config(self, log: PartitionLog, config: LogConfig) -> None:
+        if not self.env.disks.is_free(log.lock):
+            self.env.disks.when_free(partial(self._refresh_config, log), log.lock)
+            return
         ends_compaction = log.config.compact and not config.compact
         log.update_config(config)
         if ends_compaction and self.cleaner is not None and not log.is_future:
             self.cleaner.manager.abort(log.topic_partition)
+
+    def _refresh_config(self, log: PartitionLog) -> None:
+        if self.get_log(log.topic_partition, log.is_future) is log:
+            self._update_config(log, self._configs.get(log.topic_partition.topic))
 
     def update_producer_config(self, *, expiration_ms: int, verification: bool) -> None:
         """`producer.id.expiration.ms` and `transaction.partition.verification.enable`, for all logs at once."""

@@ -232,7 +232,7 @@ def discard_snapshots(log: PartitionLog, offsets: Iterable[int]) -> None:
             for path in marked:
                 log.producers.delete_marked_snapshot(path)
 
-    log.env.scheduler.schedule_once("delete-producer-snapshot", delete, log.config.file_delete_delay_ms)
+    log.env.schedule_in(log.parent_dir, "delete-producer-snapshot", delete, log.config.file_delete_delay_ms)
 
 
 # ---- a log that is being loaded

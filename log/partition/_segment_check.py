@@ -124,7 +124,9 @@ class SegmentCheck:
 
     def _content(self, suffix: str) -> bytes | None:
         try:
-            return with_spare(Path(offset_file(self._directory, self.base_offset, suffix)).read_bytes)
+            return with_spare(
+                lambda: watched(Path.read_bytes, Path(offset_file(self._directory, self.base_offset, suffix)))
+            )
         except (FileNotFoundError, IsADirectoryError):
             return None
 

@@ -35,10 +35,13 @@ class LogDurability(LogBase):
     def _on_leader_epochs_changed(self) -> None:
         self.active_segment._close_window()
         if self.leader_epoch_cache.is_urgent:
-            self.env.writes.soon("leader-epoch-cache-flush", self.store_leader_epochs)
+            self.env.writes.soon("leader-epoch-cache-flush", self._in_directory(self.store_leader_epochs))
         else:
             # Recovery finds this epoch again, so the write can wait until the appends that came with it are done.
-            self.env.writes.later(self.store_leader_epochs)
+            self.env.writes.later(self._in_directory(self.store_leader_epochs))
+
+    def _in_directory(self, write: Callable[[], None]) -> Callable[[], None]:
+        return partial(self.env.disks.run, self.parent_dir, write)
 
     def store_leader_epochs(self) -> None:
         """Have the file say what the leader epochs are, until something that rests on them makes it durable."""
@@ -82,7 +85,7 @@ class LogDurability(LogBase):
             self.topic_id = topic_id
             self.metadata_dirty = True
             self._note_change()
-        self.env.writes.soon("flush-metadata-file", self.maybe_flush_metadata_file)
+        self.env.writes.soon("flush-metadata-file", self._in_directory(self.maybe_flush_metadata_file))
 
     def maybe_flush_metadata_file(self) -> None:
         """Write partition.metadata if it is due; called at the latest before the first append."""

@@ -10,6 +10,7 @@ import logging
 import os
 import shutil
 from collections.abc import Callable, Sequence
+from functools import partial
 from threading import RLock
 from typing import TYPE_CHECKING
 
@@ -94,6 +95,10 @@ class LogEnvironment:
         self.removable_below: Callable[[TopicPartition], int] = lambda _: MAX_INT64
         """Asked before a cleaning: the other replicas still need the tombstones and markers from this offset on. It
         may wait too."""
+
+    def schedule_in(self, log_dir: str, name: str, work: Callable[[], None], delay_ms: int = 0) -> None:
+        """Have background work done in a log directory. A slow one does not use up the scheduler's threads."""
+        self.scheduler.schedule_once(name, partial(self.disks.run, log_dir, work), delay_ms)
 
     def jitter_ms(self, config: LogConfig) -> int:
         """How much earlier than `segment.ms` a new segment rolls, drawn once per segment."""
@@ -465,7 +470,7 @@ class LocalLog:
             except OSError as error:
                 self.io_error(f"deleting segments of {self.topic_partition}", error)
 
-        self.env.scheduler.schedule_once("delete-file", delete, self.config.file_delete_delay_ms)
+        self.env.schedule_in(self.parent_dir, "delete-file", delete, self.config.file_delete_delay_ms)
 
     def io_error(self, message: str, error: OSError) -> None:
         """Report a failing disk."""

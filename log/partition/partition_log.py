@@ -145,7 +145,7 @@ class PartitionLog(LogOffsets, LogDurability):
                 self.flush_up_to(base)
                 seal_segment(self, closed)
 
-        self.env.scheduler.schedule_once("flush-log", flush)
+        self.env.schedule_in(self.parent_dir, "flush-log", flush)
         return segment
 
     # ---- reading
@@ -254,7 +254,7 @@ class PartitionLog(LogOffsets, LogDurability):
 
     def has_late_transaction(self) -> bool:
         """Whether a transaction has been open for longer than any may."""
-        if not self.producers.has_unstable:
+        if not self.producers.has_unstable or not self.env.disks.is_free(self.lock):
             return False
         with self.lock:
             return self.producers.has_late_transaction(self.env.clock.wall_ms())

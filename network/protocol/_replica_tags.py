@@ -87,11 +87,18 @@ class TopicMinIsr(Struct):
     min_isr: int = int32()
 
 
+class StalledReplica(Struct):
+    topic: str = string()
+    partition: int = int32()
+
+
 class Reports(Message, flexible=0):
     broker_epoch: int = int64()
     replicas: list[Report] = array(Report)
     topics: list[TopicMinIsr] = array(TopicMinIsr)
     """`min.insync.replicas` as this broker applies it."""
+    stalled: list[StalledReplica] = array(StalledReplica, tag=0)
+    """Their disk does not respond. Each leaves its ISR if another member is online, which then leads."""
 
 
 class Standing(Message, flexible=0):

@@ -67,6 +67,7 @@ class Disk:
     used: int | None
     usable_bytes: int | None
     error: bool
+    hangs: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,7 +252,9 @@ def findings(picture: Picture, limits: Limits) -> list[Finding]:
         tell(Severity.WARNING, f"compaction is held back by the absent replicas of {who}", sorted(held))
     for disk in picture.disks:
         where = f"{disk.directory} of broker {disk.broker}"
-        if disk.error:
+        if disk.hangs:
+            tell(Severity.CRITICAL, f"log directory {where} does not respond")
+        elif disk.error:
             tell(Severity.CRITICAL, f"log directory {where} has failed")
         elif disk.used is not None and disk.used >= limits.disk_warning:
             severity = Severity.CRITICAL if disk.used >= limits.disk_critical else Severity.WARNING
@@ -284,7 +287,8 @@ def _disks(client: ClusterClient, broker: int) -> list[Disk]:
         known = result.total_bytes > 0 and result.usable_bytes >= 0
         used = round(100 * (1 - result.usable_bytes / result.total_bytes)) if known else None
         usable = result.usable_bytes if known else None
-        found.append(Disk(broker, result.log_dir, used, usable, bool(result.error_code)))
+        hangs = result.error_code == ErrorCode.REQUEST_TIMED_OUT
+        found.append(Disk(broker, result.log_dir, used, usable, bool(result.error_code), hangs))
     return found
 
 

@@ -9,10 +9,10 @@ import socket
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from odradek.network.client.cluster_client import ClusterClient
-from odradek.network.protocol.errors import ApiError
+from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from tests.campaign.churn_load import ChurnLoad
 from tests.campaign.clocks import WallClocks
@@ -25,6 +25,7 @@ from tests.campaign.workloads import QUEUES
 from tests.campaign.zookeeper import ZooKeeper
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster
+from tests.support.disks import FailingDisk
 from tests.support.replication import wait_in_sync
 
 GAP_S = 0.45
@@ -41,6 +42,8 @@ class Tools:
     network: Network | None
     clocks: WallClocks | None
     disks: SmallDisks | None
+    hanging: dict[int, FailingDisk] = field(default_factory=dict)
+    """The first log directory of each of Odradek's brokers."""
 
 
 class Faults:
@@ -83,6 +86,8 @@ class Faults:
             kinds.append((2, self._clock))
         if tools.disks is not None:
             kinds.append((1, self._disk))
+        if tools.hanging:
+            kinds.append((3, self._hang))
         self._kinds = [kind for weight, kind in kinds for _ in range(weight)]
 
     def strike(self, seconds: float, at_rest: Callable[[], None]) -> None:
@@ -119,7 +124,9 @@ class Faults:
             wait_in_sync(self._cluster, topic)
 
     def close(self) -> None:
-        """Its threads end; faults stay as they are."""
+        """Its threads end; faults stay as they are, except that disks respond."""
+        for disk in self._tools.hanging.values():
+            disk.recover()
         self.orders.close()
         self._starter.shutdown(cancel_futures=True)
 
@@ -419,6 +426,19 @@ class Faults:
             wait_in_sync(self._cluster, topic)
         self._is_wiped = False
 
+    def _hang(self) -> bool:
+        """Some calls on one log directory hang, for a moment or until its partitions have moved."""
+        broker = self._to_take_away([each for each in self._cluster.brokers if each.broker_id in self._tools.hanging])
+        calls = self._rng.choice((FailingDisk.EVERYTHING, FailingDisk.EVERYTHING, "write", "sync", "read send", "name"))
+        once, seconds = self._rng.random() < 0.3, self._some(0.3, 7)
+
+        def steps(disk: FailingDisk) -> Fault:
+            disk.hang(calls, once=once)
+            yield seconds
+            disk.recover()
+
+        return broker is not None and self._begin("hung disk", broker, steps(self._tools.hanging[broker.broker_id]))
+
     def _disk(self) -> bool:
         """One of two log directories is full, and goes offline; then there is room, and the broker starts anew.
 
@@ -458,4 +478,4 @@ def _has_offline(broker: Broker) -> bool:
             answer = one.call_broker(broker.broker_id, DescribeLogDirsRequest(topics=None), 1_500)
     except (ApiError, OSError):
         return False
-    return any(result.error_code for result in answer.results)
+    return any(result.error_code == ErrorCode.KAFKA_STORAGE_ERROR for result in answer.results)

@@ -20,6 +20,7 @@ from tests.campaign.share_load import SHARE_SETTINGS, ShareLoad
 from tests.campaign.workloads import BANKS, ONCE, PARTITIONS, QUEUES, Workloads
 from tests.campaign.zookeeper import ZooKeeper
 from tests.support.cluster import HOST, Cluster, Kind
+from tests.support.disks import FailingDisk
 
 SETTINGS = {
     "zookeeper.session.timeout.ms": "4000",
@@ -84,7 +85,7 @@ def left_out() -> list[str]:
     """What is not tried here, and why."""
     reasons = [
         ("cut and slow links, full disks", isolation.missing()),
-        ("clock jumps", clocks.missing()),
+        ("clock jumps, hung disks", clocks.missing()),
         ("the Java client", java_client.missing()),
     ]
     return [f"without {what}: {why}" for what, why in reasons if why]
@@ -111,8 +112,13 @@ def run(directory: Path, seed: int, seconds: float, kinds: list[Kind] | None = N
             if disks:
                 broker.settings["log.dirs"] += f",{disks.paths[broker.broker_id] / 'data'}"
         jumping = None if clocks.missing() else WallClocks(directory, cluster.brokers)
+        hanging = {}
+        for broker in cluster.brokers:
+            if broker.kind == "odradek" and not clocks.missing():
+                broker.settings["odradek.disk.stall.timeout.ms"] = "3000"
+                hanging[broker.broker_id] = FailingDisk(broker.data, broker.environment)
         try:
-            return _under_faults(cluster, zookeeper, Tools(network, jumping, disks), seed, seconds, directory)
+            return _under_faults(cluster, zookeeper, Tools(network, jumping, disks, hanging), seed, seconds, directory)
         finally:
             cluster.stop()
     finally:

@@ -45,23 +45,39 @@ def fill(path: Path, leave: int = 0) -> Path:
 
 
 class FailingDisk:
-    """A log directory of a broker that has not started yet. Reads keep working, as they do from the page cache."""
+    """A log directory of a broker that has not started yet."""
+
+    EVERYTHING = "write sync read send open close stat name"
 
     def __init__(self, path: Path, environment: dict[str, str]) -> None:
         self._path = path
         path.parent.mkdir(parents=True, exist_ok=True)
         library, source = path.with_suffix(".so"), Path(__file__).with_name("native") / "failing_disk.c"
-        subprocess.run([require("cc", "gcc"), "-shared", "-fPIC", "-o", library, source], check=True, timeout=120)
-        environment |= {"LD_PRELOAD": str(library), "FAILING_DISK": str(path)}
+        subprocess.run(
+            [require("cc", "gcc"), "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True, timeout=120
+        )
+        preloaded = f"{environment.get('LD_PRELOAD', '')} {library}".strip()
+        environment |= {"LD_PRELOAD": preloaded, "FAILING_DISK": str(path)}
 
-    def hang(self) -> None:
-        """Writes and syncs wait."""
-        self._path.with_suffix(".hangs").touch()
+    def hang(self, calls: str = "write sync", *, once: bool = False) -> None:
+        """Calls of these kinds wait (see the library), or only the first of them."""
+        self._path.with_suffix(".hanging").unlink(missing_ok=True)
+        order = self._path.with_suffix(".order")
+        order.write_text(calls + " once" * once)
+        order.rename(self._path.with_suffix(".hangs"))
+
+    @property
+    def is_hanging(self) -> bool:
+        """Whether a call has had to wait since `hang`."""
+        return self._path.with_suffix(".hanging").exists()
+
+    def recover(self) -> None:
+        self._path.with_suffix(".hangs").unlink(missing_ok=True)
 
     def fail(self) -> None:
         """Writes and syncs give EIO, also those that have been waiting."""
         self._path.with_suffix(".fails").touch()
-        self._path.with_suffix(".hangs").unlink(missing_ok=True)
+        self.recover()
 
     def replace(self) -> None:
         """An empty disk that works."""

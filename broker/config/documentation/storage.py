@@ -41,7 +41,7 @@ KEYS: dict[str, str] = {
     "directories, in seconds.",
     "producer.id.expiration.ms": "Time without a write after which a producer ID expires, in ms.",
     "producer.id.expiration.check.interval.ms": "How often expired producer IDs are removed, in ms.",
-    "num.replica.fetchers": "Number of fetcher threads that replicate from each source broker.",
+    "num.replica.fetchers": "Number of fetcher threads that replicate from each source broker into each log directory.",
     "replica.fetch.backoff.ms": "How long a replica fetcher waits after an error, in ms.",
     "replica.fetch.max.bytes": "Maximum number of bytes that a follower fetches per partition. The first batch is "
     "returned even if it is larger.",

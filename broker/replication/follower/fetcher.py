@@ -117,6 +117,9 @@ class ReplicaFetcher:
         self._truncates_on_fetch = side.version.truncates_on_fetch
         self._lock = threading.RLock()
         self._states = FetchStates()
+        self._given: set[TopicPartition] = set()
+        """Those of `_states`, and some that have failed. `_has_any` looks without the lock, in one step."""
+        self._was_answered = False
         self._wanted = Wanted(self._states, self._item, lambda: self._traffic.throttles.follower.is_exceeded())
         self._lags = FetcherLagMetrics(metrics, name, self._states)
         self._moved_high_watermarks: list[TopicPartition] = []
@@ -159,6 +162,7 @@ class ReplicaFetcher:
         """Take partitions over; one that is held in the same leader epoch stays as it is."""
         self._failed.remove(states)
         with self._lock:
+            self._given.update(states)
             for tp, initial in states.items():
                 held = self._states.get(tp)
                 if held is not None and held.current_leader_epoch == initial.current_leader_epoch:
@@ -188,7 +192,15 @@ class ReplicaFetcher:
         with self._lock:
             removed = {tp: self._states.pop(tp) for tp in partitions if tp in self._states}
             self._lags.remove(removed)
+            self._given.difference_update(removed)
         return removed
+
+    def _has_any(self, partitions: Iterable[TopicPartition]) -> bool:
+        return not self._given.isdisjoint(partitions)
+
+    def _await_appends(self) -> None:
+        with self._lock:
+            pass
 
     def update_topic_ids(self, topic_ids: Mapping[TopicPartition, bytes | None]) -> None:
         with self._lock:
@@ -313,8 +325,8 @@ class ReplicaFetcher:
         if not state.is_ready(now_ms) or self._traffic.rests(tp, state):
             return None
         log = self._partitions.log_of(*tp)
-        if log is None:
-            return None
+        if log is None or ((stalled := log.env.disks.stalled) and log.parent_dir in stalled):
+            return None  # a stalled replica must not join the ISR again
         item = (
             state.topic_id,
             state.fetch_offset,
@@ -334,11 +346,15 @@ class ReplicaFetcher:
         try:
             answers = self._leader.fetch(wanted, self._wanted.take_changes())
         except (OSError, ApiError, ProtocolError) as error:
+            was_answered, self._was_answered = self._was_answered, False
+            if was_answered and isinstance(error, OSError) and not self._worker.is_stopping:
+                return True  # a leader closes a connection that one of its disks blocks, and serves the next at once
             self._log_failure("fetching", error)
             with self._lock:
                 for tp in list(self._states):
                     self._delay(tp)
             return False
+        self._was_answered = True
         self._failures.is_over("fetching")
         self._on_request()
         with self._lock:

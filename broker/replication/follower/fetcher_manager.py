@@ -1,10 +1,11 @@
-"""Which fetcher a partition belongs to: one thread for each leader and index below `num.replica.fetchers`."""
+"""Which fetcher a partition belongs to: one thread for each leader, log directory and index below
+`num.replica.fetchers`. A directory that hangs thus stops only its own fetchers."""
 
 from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from odradek.broker.cluster.metadata_cache import Node
@@ -39,6 +40,8 @@ class FetcherManager:
         self._make = make
         self._failed = failed
         self._metrics = metrics
+        self._directory_number: Callable[[TopicPartition], int] = lambda tp: 0
+        # Nobody waits under it for a fetcher that is appending. The gauges are lock-free: `list` copies in one step.
         self._lock = threading.RLock()
         self._fetchers: dict[FetcherId, tuple[Node, ReplicaFetcher]] = {}
         group, type_ = "kafka.server", "ReplicaFetcherManager"
@@ -51,14 +54,23 @@ class FetcherManager:
     def add(self, states: Mapping[TopicPartition, InitialFetchState]) -> None:
         """Start fetching; a fetcher whose leader has moved to another address is replaced."""
         groups: dict[tuple[FetcherId, Node], dict[TopicPartition, InitialFetchState]] = {}
+        for fetcher_id in {self._id_of(tp, state) for tp, state in states.items()}:
+            if (held := self._fetchers.get(fetcher_id)) is not None:
+                held[1]._await_appends()
         with self._lock:
             for tp, state in states.items():
-                key = (FetcherId(state.leader.id, fetcher_index(tp, self._num_fetchers)), state.leader)
-                groups.setdefault(key, {})[tp] = state
+                groups.setdefault((self._id_of(tp, state), state.leader), {})[tp] = state
             for (fetcher_id, node), partitions in groups.items():
                 self._fetcher(fetcher_id, node).add(partitions)
         if states:
             logger.info("fetching %d partitions from %s", len(states), sorted({s.leader.id for s in states.values()}))
+
+    def _id_of(self, tp: TopicPartition, state: InitialFetchState) -> FetcherId:
+        count = self._num_fetchers
+        return FetcherId(state.leader.id, self._directory_number(tp) * count + fetcher_index(tp, count))
+
+    def _holders(self, partitions: Collection[TopicPartition]) -> list[ReplicaFetcher]:
+        return [fetcher for _, fetcher in list(self._fetchers.values()) if fetcher._has_any(partitions)]
 
     def _fetcher(self, fetcher_id: FetcherId, node: Node) -> ReplicaFetcher:
         held = self._fetchers.get(fetcher_id)
@@ -78,21 +90,22 @@ class FetcherManager:
         removed: dict[TopicPartition, PartitionFetchState] = {}
         if not wanted:
             return removed
+        for fetcher in self._holders(wanted):
+            fetcher._await_appends()
         with self._lock:
-            for _, fetcher in self._fetchers.values():
+            for fetcher in self._holders(wanted):
                 removed.update(fetcher.remove(wanted))
         self._failed.remove(wanted)
         return removed
 
     def update_topic_ids(self, topic_ids: Mapping[TopicPartition, bytes | None]) -> None:
         with self._lock:
-            for _, fetcher in self._fetchers.values():
+            for fetcher in self._holders(topic_ids):
                 fetcher.update_topic_ids(topic_ids)
 
     def census(self) -> list[tuple[int, int, int, int]]:
         """Of each fetcher: its leader, its number among those to it, its partitions, and the largest lag in records."""
-        with self._lock:
-            fetchers = list(self._fetchers.items())
+        fetchers = list(self._fetchers.items())
         return [(key.leader_id, key.number, fetcher.count, fetcher.max_lag) for key, (_, fetcher) in fetchers]
 
     def shutdown_idle_threads(self) -> None:
@@ -104,9 +117,11 @@ class FetcherManager:
 
     def resize(self, num_fetchers: int) -> None:
         """Use another number of fetchers a leader: everything is taken back and added again."""
+        if num_fetchers == self._num_fetchers:
+            return
+        for _, fetcher in list(self._fetchers.values()):
+            fetcher._await_appends()
         with self._lock:
-            if num_fetchers == self._num_fetchers:
-                return
             logger.info("num.replica.fetchers changed from %d to %d", self._num_fetchers, num_fetchers)
             self._num_fetchers = num_fetchers
             again: dict[TopicPartition, InitialFetchState] = {}
@@ -125,15 +140,12 @@ class FetcherManager:
             fetcher.shutdown()
 
     def _largest_lag(self) -> float:
-        with self._lock:
-            return float(max((fetcher.max_lag for _, fetcher in self._fetchers.values()), default=0))
+        return float(max((fetcher.max_lag for _, fetcher in list(self._fetchers.values())), default=0))
 
     def _lowest_fetch_rate(self) -> float:
-        with self._lock:
-            fetchers = list(self._fetchers.values())
+        fetchers = list(self._fetchers.values())
         meters = [fetcher_meter(self._metrics, "RequestsPerSec", fetcher.name, node) for node, fetcher in fetchers]
         return min((meter.rates[0] for meter in meters), default=0.0)
 
     def _dead(self) -> int:
-        with self._lock:
-            return sum(fetcher.is_dead for _, fetcher in self._fetchers.values())
+        return sum(fetcher.is_dead for _, fetcher in list(self._fetchers.values()))

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from functools import partial
 
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, event_of
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
@@ -135,15 +136,19 @@ def _check_front(partition: Partition) -> None:
 
 
 def _out_of_sync(partition: Partition, log: PartitionLog) -> set[int]:
-    environment = partition.environment
+    """Time in which this broker's disk has kept the followers waiting does not count against them."""
+    environment, disks, directory = partition.environment, log.env.disks, log.parent_dir
+    if not disks.responds(directory):
+        return set()
     now = environment.clock.wall_ms()
+    lag_ms = environment.lag_time_max_ms + disks.lost_ms(directory, environment.lag_time_max_ms)
     end = log.log_end_offset
     out = set()
     for member in partition.isr_state.isr:
         if member == environment.broker_id:
             continue
         replica = partition.remote_replicas.get(member)
-        if replica is None or not replica.is_caught_up(end, now, environment.lag_time_max_ms):
+        if replica is None or not replica.is_caught_up(end, now, lag_ms):
             out.add(member)
     return out
 
@@ -181,7 +186,7 @@ def _submit(partition: Partition, pending: IsrState) -> None:
         partition.topic_id,
         proposal,
         partition.controller_epoch,
-        lambda answer: _on_answer(partition, pending, answer),
+        lambda answer: partition._when_free(partial(_on_answer, partition, pending, answer)),
     )
 
 

@@ -32,7 +32,7 @@ class Doubts:
         self._logs = logs
         self._partitions = partitions
         self._pending: dict[TopicPartition, Completeness] = {}
-        self._storing = threading.Lock()
+        self._storing = {path: threading.Lock() for path in logs.log_dirs}
         self._stored_losses: dict[str, set[TopicPartition]] = {}
 
     def load(
@@ -58,7 +58,8 @@ class Doubts:
                 own.inherited_start = log.log_start_offset
             if own.doubt and _is_replicated(snapshot, tp):
                 own.gaps = self._gaps_of(log, has_shrunk=was is not None and log.size < was.size)
-        self.store_losses()
+        for path in logs.live_log_dirs:
+            self.store_losses(path)
         _log_doubts({tp: own.doubt for tp, own in self._pending.items() if _is_replicated(snapshot, tp)})
 
     def _gaps_of(self, log: PartitionLog, *, has_shrunk: bool) -> tuple[range, ...]:
@@ -75,23 +76,22 @@ class Doubts:
         """Under the state change lock, when the partition gets its slot or is deleted."""
         return self._pending.pop(tp, None) or Completeness()
 
-    def store_losses(self) -> None:
-        """Keep the known losses in every log directory: after a crash, a new log would look merely unsure."""
-        with self._storing:
+    def store_losses(self, path: str) -> None:
+        """Every log directory keeps all known losses: after a crash, a new log would look merely unsure."""
+        with self._storing[path]:
             with self._partitions.state_change_lock:
                 known = {
                     **self._pending,
                     **{each.topic_partition: each._completeness for each in self._partitions.online()},
                 }
             lost = {tp for tp, own in known.items() if own.doubt is Doubt.LOST}
-            for path in self._logs.live_log_dirs:
-                if self._stored_losses.get(path, lost) == lost:
-                    continue
-                try:
-                    write_losses(path, lost)
-                    self._stored_losses[path] = lost
-                except OSError as error:
-                    self._logs.report_failure(path, f"recording which logs have lost records: {error}")
+            if self._stored_losses.get(path, lost) == lost or path not in self._logs.live_log_dirs:
+                return
+            try:
+                write_losses(path, lost)
+                self._stored_losses[path] = lost
+            except OSError as error:
+                self._logs.report_failure(path, f"recording which logs have lost records: {error}")
 
     def store(self, broker_epoch: int, directory: str, closed: Iterable[PartitionLog]) -> None:
         """At the clean stop of a log directory. Raises `OSError`."""

@@ -44,9 +44,10 @@ class HighWatermarkCheckpoints:
 
     def write(self, partitions: Iterable[Partition]) -> None:
         """Write the high watermarks of all online partitions, each to the directory its log is in."""
-        by_directory: dict[str, dict[TopicPartition, int]] = {
-            directory: {} for directory in self._log_manager.high_watermark_checkpoints
-        }
+        self._write_in(self._log_manager.high_watermark_checkpoints, partitions)
+
+    def _write_in(self, directories: Iterable[str], partitions: Iterable[Partition]) -> None:
+        by_directory: dict[str, dict[TopicPartition, int]] = {directory: {} for directory in directories}
         for partition in partitions:
             for log in (partition.log, partition.future_log):
                 if log is not None:

@@ -10,6 +10,7 @@ import logging
 import os
 import threading
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication.follower.fetcher_manager import fetcher_index
@@ -184,7 +185,7 @@ class LogDirMoves:
         with self._partitions.state_change_lock:
             for tp, path in wanted.items():
                 try:
-                    self._alter_one(tp, os.path.abspath(path))
+                    self._attempt(tp, os.path.abspath(path))
                     results[tp] = ErrorCode.NONE
                 except Exception as error:
                     code, message = error_of(error)
@@ -196,6 +197,15 @@ class LogDirMoves:
                     unavailable = code is ErrorCode.NOT_LEADER_OR_FOLLOWER
                     results[tp] = ErrorCode.REPLICA_NOT_AVAILABLE if unavailable else code
         return results
+
+    def _attempt(self, tp: TopicPartition, path: str) -> None:
+        disks, source = self._log_manager.env.disks, self._log_manager.directory_of(tp) or ""
+        if not (
+            disks.responds(source)
+            and disks.responds(path)
+            and disks.attempt(source, partial(self._alter_one, tp, path), [tp])
+        ):
+            raise ApiError(ErrorCode.REQUEST_TIMED_OUT, "a log directory does not respond")
 
     def _alter_one(self, tp: TopicPartition, path: str) -> None:
         logs = self._log_manager

@@ -84,10 +84,15 @@ class DelayedFetch(DelayedOperation):
         params = self._params
         if self._ends_when_awaited and self._replicas.awaited.is_awaited(params.replica_id):
             return self.force_complete()
-        slots, isolation, only_leader = self._replicas.partitions.slots, params.isolation, params.only_leader
+        partitions = self._replicas.partitions
+        slots, isolation, only_leader = partitions.slots, params.isolation, params.only_leader
         places = zip(self._entries, self._positions)  # noqa: B905  (slow with the keyword)
         for (tp, data), start in places if self._standby is None else chain(places, self._woken(self._standby)):
             if start is None or start.message_offset < 0:
+                continue
+            if partitions._disks.is_holding and partitions._held_in(tp) is not None:
+                if partitions._disks.late_in(tp) is not None:
+                    return self.force_complete()  # its role has changed
                 continue
             slot = slots.get(tp)
             # A look without the lock: who changes any of this looks at the operation afterwards.

@@ -7,6 +7,7 @@ and the encoding; they arrived together, so they have one deadline.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
@@ -57,6 +58,8 @@ def serve(
                 not checks
                 or broker.authorizer.authorize(connection, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
             )
+            if is_broker:
+                connection.patience_ms = asked.max_wait_ms
             context = sessions.context(
                 asked.version, session_id, epoch, is_broker, asked.wanted, asked.forgotten, resolve, asked.replica_id,
                 asked.replica_epoch,
@@ -87,8 +90,17 @@ def serve(
         except Exception as error:
             fail_request(request, broker, error)
     share_ns = (_now_ns(requests) - began_ns) // len(requests) if has_quotas else None
+    is_apart = shares and broker.replica_manager._disks.has_several
     for read in reads:
-        read.start(share_ns)
+        if is_apart:  # a read that hangs then keeps no other waiting
+            read.members[0].request.continue_in_turn(partial(_start, broker, read, share_ns))
+        else:
+            read.start(share_ns)
+
+
+def _start(broker: BrokerContext, read: Read, share_ns: int | None) -> None:
+    read.start(share_ns)
+    broker.action_queue.run()
 
 
 def _now_ns(requests: Sequence[tuple[Request, Parsed]]) -> int:

@@ -99,6 +99,8 @@ class SimBroker:
         self.server: BrokerServer | None = None
         self.session: SimSession | None = None
         self.failed: Exception | None = None
+        self.hangs = 0
+        """How many hangs its disks have now."""
 
     @property
     def up(self) -> bool:

@@ -34,6 +34,10 @@ def _path_of(fd: int) -> str:
     return os.readlink(f"/proc/self/fd/{fd}") if sys.platform == "linux" else str(path_of(fd))
 
 
+def path_of_file(file: Any) -> str:
+    return _path_of(file) if isinstance(file, int) else os.fspath(file)
+
+
 class Disk:
     """Takes the place of the calls that change files and names below `root`, and of `os.fsync`, while it is installed.
 
@@ -62,7 +66,7 @@ class Disk:
 
     def _call(self, name: str, file: Any, *rest: Any, **named: Any) -> Any:
         if self.before_call is not None:
-            self.before_call(f"{name} {_path_of(file) if isinstance(file, int) else file}")
+            self.before_call(f"{name} {path_of_file(file)}")
         return getattr(self, name)(file, *rest, **named)
 
     # -- contents ------------------------------------------------------------------------------------------------------

@@ -17,7 +17,7 @@ from odradek.broker.assembly.handlers import import_handlers
 from odradek.log.errors import LogError, StorageError
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
-from tests.simulation.real import churn, shares
+from tests.simulation.real import churn, hangs, shares
 from tests.simulation.real.absences import Absences
 from tests.simulation.real.administrators import TOPICS, Admin, DiskMover, Operator
 from tests.simulation.real.brokers import Cluster, SimBroker, state_of_group
@@ -75,6 +75,8 @@ class Plan:
     has_replays: bool = True
     has_losses: bool = False
     """Whether brokers lose flushed data: see `losses.py`."""
+    has_hangs: bool = False
+    """Whether disks hang: see `hangs.py`."""
 
 
 ONE_BROKER = Plan(
@@ -119,6 +121,7 @@ class Outcome:
     """See `Replays.counts`."""
     losses: Counter[str] = field(default_factory=Counter)
     """The preludes and damages that happened."""
+    hangs: Counter[str] = field(default_factory=Counter)
 
 
 class Run:
@@ -137,6 +140,7 @@ class Run:
         self.shares: shares.ShareScenario | None = None
         self.churn: churn.ChurnScenario | None = None
         self.losses: Losses | None = None
+        self.hangs: hangs.Hangs | None = None
 
     def go(self) -> None:
         cluster, rng = self.cluster, Random(f"{self.cluster.seed} run")
@@ -161,6 +165,10 @@ class Run:
         if self.plan.has_losses:
             self.losses, self.znodes.has_losses = Losses(cluster, self.znodes), True
             repertoire = self.losses.repertoire
+        if self.plan.has_hangs:
+            cluster.config = hangs.CONFIG | cluster.config
+            self.hangs = hangs.Hangs(cluster, self.history)
+            repertoire = self.hangs.repertoire
         self.faults = Faults(cluster, self.znodes, self.plan.faults, self.plan.only, repertoire)
         cluster.start()
         admin = Admin(cluster, "admin", self.history)
@@ -183,6 +191,8 @@ class Run:
             self.faults.first(LOSS)
         while cluster.runtime.now_ms() < end:
             self.faults.next()
+        if self.hangs is not None:
+            self.hangs.wait_over()
         self._rest()
 
     def _start_clients(self) -> None:
@@ -419,5 +429,5 @@ def _run(seed: int, plan: Plan) -> Outcome:
         cluster.runtime.switches, cluster.net.frames, cluster.net.inline_requests, cluster.net.queued_requests, failure,
         cluster.net.grouped_requests, Counter() if one.shares is None else one.shares.counts,
         Counter() if one.churn is None else one.churn.counts, one.replays.counts,
-        Counter() if one.losses is None else one.losses.counts,
+        Counter() if one.losses is None else one.losses.counts, Counter() if one.hangs is None else one.hangs.counts,
     )  # fmt: skip

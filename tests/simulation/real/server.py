@@ -114,6 +114,12 @@ class SimServer:
         self._pool._relieve(hold)
         self._processor._relieve(hold)
 
+    def current_work(self) -> dict[str, int]:
+        """For each part that has work, a number that changes when it gets on."""
+        baton = self._processor._writer._baton
+        found = {"event loop": baton.absences} if baton.away else {}
+        return found if self._channel.is_empty() else {**found, "handler pool": self._pool._spares.taken}
+
     def start(self) -> None:
         self._pool.start()
         self._processor.start()

@@ -54,7 +54,7 @@ class Repertoire(NamedTuple):
 
 
 def is_healthy(broker: SimBroker) -> bool:
-    return broker.serving and not broker.process.paused
+    return broker.serving and not broker.process.paused and not broker.hangs
 
 
 class Stories:

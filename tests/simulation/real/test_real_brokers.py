@@ -49,6 +49,10 @@ def test_one_broker_that_syncs_every_record_survives_the_loss_of_power() -> None
     assert acknowledged(lines) > 200, lines
 
 
+def test_brokers_go_on_while_their_disks_hang() -> None:
+    assert "hung calls: " in simulate("1", "--hangs", "--only", "hang", "--seconds", "5")
+
+
 def test_short_requests_run_inline_and_the_others_on_the_handler_pool() -> None:
     outcome = run(0, Plan(duration_ms=6_000, faults=frozenset()))
     assert outcome.problem is None

@@ -39,6 +39,9 @@ class Lock:
         while self.owner is not None:
             if not blocking:
                 return False
+            if me is _OUTSIDE or (self.owner is not _OUTSIDE and not self.owner.process.alive):
+                self.count += 1  # a check of the simulation, or the closing of a dead broker's files
+                return True
             token = object()
             self.waiters.append((me, token))
             if not runtime().block(None if timeout < 0 else timeout * 1000, token):

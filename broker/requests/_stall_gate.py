@@ -1,0 +1,162 @@
+"""Keeps requests for a held log directory from the handler threads, which they would use up.
+
+| request | waits here | and then gets |
+|---|---|---|
+| Produce | until the directory is stalled | KAFKA_STORAGE_ERROR for its partitions there |
+| of a coordinator | for a second: the heartbeats of its connection wait behind it | COORDINATOR_NOT_AVAILABLE |
+
+Neither waits for a partition that another broker leads by now. Reads do not pass here: they leave such partitions out,
+or fail them one by one.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable
+from typing import Any, Final, NamedTuple
+
+from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
+from odradek.broker.requests._failures import fail_call
+from odradek.broker.requests.context import BrokerContext
+from odradek.broker.requests.group_checks import _is_group_busy
+from odradek.broker.requests.registry import Call
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.network.server.request import Request
+
+MAX_WAITING_BYTES: Final = 64 << 20
+"""Of all waiting requests. One that does not fit is refused at once."""
+_COORDINATOR_WAIT_NS: Final = 1_000_000_000
+_MOST_VERSIONS_WITH_ONE_ID: Final = {ApiKey.OFFSET_FETCH: 7, ApiKey.ADD_PARTITIONS_TO_TXN: 3}
+
+Named = Callable[[Call[Any]], Iterable[TopicPartition]]
+
+
+def _produced(call: Call[Any]) -> Iterable[TopicPartition]:
+    names = call.broker.metadata_cache.snapshot.topic_names
+    for topic in call.request.topic_data:
+        name = topic.name or names.get(topic.topic_id, "")
+        yield from (TopicPartition(name, each.index) for each in topic.partition_data)
+
+
+def _of_groups(call: Call[Any], group_ids: Iterable[str]) -> Iterable[TopicPartition]:
+    """For requests that need not write: only a group whose lock is taken, or whose coordinator is moving."""
+    broker = call.broker
+    for group_id in group_ids:
+        tp = TopicPartition(OFFSETS_TOPIC, broker.group_coordinator.partition_for(group_id))
+        if _has_moved(broker, tp) or (call.header.api_key != ApiKey.HEARTBEAT and _is_group_busy(broker, group_id)):
+            yield tp
+
+
+def _of_group(call: Call[Any]) -> Iterable[TopicPartition]:
+    if _has_many(call):
+        return _of_groups(call, [each.group_id for each in call.request.groups])
+    return _of_groups(call, [call.request.group_id])
+
+
+def _of_writing_group(call: Call[Any]) -> Iterable[TopicPartition]:
+    return [TopicPartition(OFFSETS_TOPIC, call.broker.group_coordinator.partition_for(call.request.group_id))]
+
+
+def _of_transaction(call: Call[Any]) -> Iterable[TopicPartition]:
+    request = call.request
+    if _has_many(call):  # a broker verifies the transactions of many producers, and must not wait for one
+        return ()
+    is_old = call.header.api_key == ApiKey.ADD_PARTITIONS_TO_TXN
+    name = request.v3_and_below_transactional_id if is_old else request.transactional_id
+    return [TopicPartition(TRANSACTION_TOPIC, call.broker.txn_coordinator.store.partition_of(name))] if name else ()
+
+
+def _has_many(call: Call[Any]) -> bool:
+    return call.version > _MOST_VERSIONS_WITH_ONE_ID.get(ApiKey(call.header.api_key), call.version)
+
+
+_NAMED: Final[dict[int, Named]] = {
+    ApiKey.PRODUCE: _produced,
+    **dict.fromkeys((ApiKey.OFFSET_COMMIT, ApiKey.TXN_OFFSET_COMMIT, ApiKey.SYNC_GROUP), _of_writing_group),
+    **dict.fromkeys((ApiKey.HEARTBEAT, ApiKey.JOIN_GROUP, ApiKey.LEAVE_GROUP, ApiKey.OFFSET_FETCH), _of_group),
+    **dict.fromkeys((ApiKey.CONSUMER_GROUP_HEARTBEAT, ApiKey.SHARE_GROUP_HEARTBEAT, ApiKey.OFFSET_DELETE), _of_group),
+    ApiKey.DESCRIBE_GROUPS: lambda call: _of_groups(call, call.request.groups),
+    ApiKey.CONSUMER_GROUP_DESCRIBE: lambda call: _of_groups(call, call.request.group_ids),
+    **dict.fromkeys((ApiKey.INIT_PRODUCER_ID, ApiKey.ADD_PARTITIONS_TO_TXN), _of_transaction),
+    **dict.fromkeys((ApiKey.ADD_OFFSETS_TO_TXN, ApiKey.END_TXN), _of_transaction),
+}
+
+
+def _has_moved(broker: BrokerContext, tp: TopicPartition) -> bool:
+    known = broker.metadata_cache.partition_state(*tp)
+    return known is None or known.leader != broker.broker_id
+
+
+class _Waiting(NamedTuple):
+    request: Request
+    partitions: list[TopicPartition]
+
+
+class StallGate:
+    """`on_check` listens to the `DiskWatch`. Thread-safe."""
+
+    def __init__(self, broker: BrokerContext) -> None:
+        self._broker = broker
+        self._partitions = broker.replica_manager.partitions
+        self._lock = threading.Lock()
+        self._waiting: list[_Waiting] = []
+        self._bytes = 0
+
+    def __len__(self) -> int:
+        return len(self._waiting)
+
+    def takes(self, call: Call[Any]) -> bool:
+        """Whether the call has been refused, or waits and will be dispatched again."""
+        request, named = call.raw, _NAMED.get(call.header.api_key)
+        held = [] if named is None else [tp for tp in named(call) if self._partitions._held_in(tp) is not None]
+        if not held:
+            return False
+        waiting = _Waiting(request, held)
+        must_wait = self._must_wait(waiting)
+        if must_wait and self._add(waiting):
+            if not self._partitions._disks.is_holding:  # the last check may be over
+                self.on_check()
+            return True
+        has_moved = all(_has_moved(self._broker, tp) for tp in held)
+        if call.header.api_key != ApiKey.PRODUCE:
+            code = ErrorCode.NOT_COORDINATOR if has_moved else ErrorCode.COORDINATOR_NOT_AVAILABLE
+        elif must_wait or call.request.transactional_id:  # a verification would need the log's lock
+            code = ErrorCode.NOT_LEADER_OR_FOLLOWER if has_moved else ErrorCode.KAFKA_STORAGE_ERROR
+        else:
+            return False  # the append refuses these partitions and takes the others
+        fail_call(call, ApiError(code))
+        return True
+
+    def _add(self, waiting: _Waiting) -> bool:
+        with self._lock:
+            if self._waiting and self._bytes + waiting.request.size > MAX_WAITING_BYTES:
+                return False
+            self._bytes += waiting.request.size
+            self._waiting.append(waiting)
+            return True
+
+    def _must_wait(self, waiting: _Waiting) -> bool:
+        request, partitions = waiting.request, self._partitions
+        if request.header.api_key != ApiKey.PRODUCE and (
+            request.responder.now_ns() - request.received_ns >= _COORDINATOR_WAIT_NS
+        ):
+            return False
+        return any(
+            (directory := partitions._held_in(tp)) is not None
+            and directory not in partitions._disks.stalled
+            and not _has_moved(self._broker, tp)
+            for tp in waiting.partitions
+        )
+
+    def on_check(self) -> None:
+        """Dispatch again what need not wait any longer."""
+        over: list[_Waiting] = []
+        with self._lock:
+            everything, self._waiting = self._waiting, []
+            for each in everything:
+                (self._waiting if self._must_wait(each) else over).append(each)
+            self._bytes -= sum(each.request.size for each in over)
+        for each in over:
+            each.request.dispatch_again()

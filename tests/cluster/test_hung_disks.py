@@ -1,0 +1,382 @@
+"""A log directory whose system calls hang stops neither the other directories nor the cluster.
+
+The calls hang until a test ends them, so whatever is served before that did not wait for them.
+"""
+
+import contextlib
+import json
+import re
+from pathlib import Path
+from urllib.error import HTTPError
+from urllib.request import urlopen
+
+import pytest
+
+from odradek.dev.processes import free_ports
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
+from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
+from odradek.network.protocol.messages.heartbeat import HeartbeatRequest
+from odradek.network.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
+from odradek.network.protocol.messages.offset_commit import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+)
+from odradek.network.protocol.messages.sync_group import SyncGroupRequest
+from tests.support import wire
+from tests.support.cluster import HOST, Cluster
+from tests.support.commands import run
+from tests.support.disks import FailingDisk
+from tests.support.platforms import linux_only
+from tests.support.polling import eventually
+from tests.support.replication import IdempotentLoad, log_content, read_back, seen_partitions, wait_in_sync
+
+pytestmark = linux_only("the library that makes calls hang is preloaded")
+
+STALL_MS = 4_000
+SESSION_MS = 3_000
+SETTINGS = {
+    "auto.leader.rebalance.enable": "false",
+    "group.initial.rebalance.delay.ms": "0",
+    "group.min.session.timeout.ms": str(SESSION_MS),
+    "replica.lag.time.max.ms": "3000",
+    "odradek.disk.stall.timeout.ms": str(STALL_MS),
+}
+NEVER_STALLED = {"odradek.disk.stall.timeout.ms": "600000"}
+
+
+class Site(Cluster):
+    """Broker 0 is the controller. The first log directory of `victim` is the `disk`."""
+
+    def __init__(self, directory, zookeeper, brokers, victim, directories, settings):
+        own = {"odradek.http.port": str(free_ports(1)[0])}
+        super().__init__(["odradek"] * brokers, directory, zookeeper, SETTINGS | settings, {victim: own})
+        self.victim = self.brokers[victim]
+        self.disk = FailingDisk(self.victim.data, self.victim.environment)
+        if directories == 2:
+            self.victim.settings["log.dirs"] += f",{self.victim.directory / 'other'}"
+
+    def topic_in(self, directory, replicas=None, **options):
+        """A topic of one partition that the victim keeps in its first or second log directory."""
+        while True:
+            topic = self.create_topic(None, [replicas or (self.victim.broker_id,)], **options)
+            if self.victim.replica(topic, 0).parent == self.victim.log_dirs[directory]:
+                assert not write(self.brokers[(replicas or (self.victim.broker_id,))[0]], topic).error_code
+                return topic
+
+    def get(self, path):
+        try:
+            with urlopen(f"http://{HOST}:{self.victim.settings['odradek.http.port']}{path}", timeout=30) as page:
+                return page.status, page.read().decode()
+        except HTTPError as error:
+            with error:
+                return error.code, error.read().decode()
+
+    def metric(self, name):
+        return float(re.search(rf"^kafka_log_logmanager_{name} (\S+)", self.get("/metrics")[1], re.M)[1])
+
+    def wait_hanging(self):
+        eventually(lambda: self.disk.is_hanging, "a call that hangs")
+
+    def threads(self):
+        return len(list(Path(f"/proc/{self.victim.process.pid}/task").iterdir()))
+
+
+@pytest.fixture
+def site(tmp_path, chroot):
+    with contextlib.ExitStack() as stack:
+
+        def start(brokers=1, victim=0, directories=2, settings=None):
+            cluster = Site(tmp_path, chroot, brokers, victim, directories, settings or {})
+            stack.callback(cluster.kill)
+            for group in (cluster.brokers[:1], cluster.brokers[1:]):
+                for broker in group:
+                    broker.start()
+                cluster.wait_ready()
+            cluster.connect = lambda: stack.enter_context(wire.connected(cluster.victim))
+            return cluster
+
+        yield start
+
+
+def write(broker, topic, acks=-1):
+    return wire.produce(broker, topic, wire.batch([b"v"]), acks=acks)
+
+
+def send(connection, topic, value=b"v", acks=1):
+    connection.send_request(wire.produce_request(topic, wire.batch([value]), acks=acks), wire.PRODUCE_VERSION)
+
+
+def outcome(connection):
+    return connection.receive_response().responses[0].partition_responses[0]
+
+
+def values(broker, topic):
+    return [bytes(record.value) for record in wire.records_of(wire.fetch(broker, topic, 0))]
+
+
+class Member:
+    """The only member of a classic group whose offsets are in the hanging directory."""
+
+    def __init__(self, cluster):
+        self._broker = broker = cluster.victim
+        eventually(lambda: not wire.call(broker, FindCoordinatorRequest(key="g"), 1).error_code, "the offsets topic")
+        cluster.wait_topic("__consumer_offsets", 6)
+        # The partition of a group with a name of one character is its code modulo the number of partitions.
+        self.group = next(
+            name for name in "abcdef" if broker.replica("__consumer_offsets", ord(name) % 6).parent == broker.data
+        )
+        join = JoinGroupRequest(
+            group_id=self.group,
+            session_timeout_ms=SESSION_MS,
+            rebalance_timeout_ms=30_000,
+            protocol_type="test",
+            protocols=[JoinGroupRequestProtocol(name="p", metadata=b"")],
+        )
+        joined = eventually(lambda: not (found := wire.call(broker, join, 3)).error_code and found, "the join")
+        self._id = {"group_id": self.group, "generation_id": joined.generation_id, "member_id": joined.member_id}
+        assert not wire.call(broker, SyncGroupRequest(**self._id), 2).error_code
+
+    def stay(self):
+        """For longer than its session."""
+        for _ in range(SESSION_MS // 250 + 2):
+            assert wire.call(self._broker, HeartbeatRequest(**self._id), 2).error_code == ErrorCode.NONE
+            wire.pause(0.25)
+
+    def commit(self, connection, topic):
+        offsets = [OffsetCommitRequestTopic(name=topic, partitions=[OffsetCommitRequestPartition(committed_offset=1)])]
+        group, generation, member = self._id.values()
+        connection.send_request(
+            OffsetCommitRequest(
+                group_id=group, generation_id_or_member_epoch=generation, member_id=member, topics=offsets
+            ),
+            7,
+        )
+
+
+def committed(connection):
+    return connection.receive_response().topics[0].partitions[0].error_code
+
+
+@pytest.mark.parametrize("call", ["write", "read", "commit"])
+def test_one_call_hangs_beside_another_directory_and_a_group(site, call):
+    cluster = site(settings=NEVER_STALLED)
+    broker, slow, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
+    stuck, member = cluster.connect(), Member(cluster)
+    cluster.disk.hang("read" if call == "read" else "write", once=True)
+    if call == "write":
+        send(stuck, slow)
+    elif call == "read":
+        stuck.send_request(wire.fetch_request(slow, 0), wire.FETCH_VERSION)
+    else:
+        member.commit(stuck, slow)
+    cluster.wait_hanging()
+
+    assert not write(broker, healthy).error_code
+    assert values(broker, healthy) == [b"v"] * 2
+    member.stay()
+    other = cluster.connect()
+    member.commit(other, slow)
+    assert committed(other) == ErrorCode.COORDINATOR_NOT_AVAILABLE  # so that its heartbeats can go on
+
+    cluster.disk.recover()
+    if call == "write":
+        assert outcome(stuck).base_offset == 1
+    elif call == "read":
+        assert len(wire.records_of(stuck.receive_response().responses[0].partitions[0])) == 1
+    else:
+        assert committed(stuck) == ErrorCode.NONE
+    assert not write(broker, slow).error_code
+    member.stay()
+
+
+def test_requests_of_the_same_turn_are_served_and_those_that_wait_keep_their_order(site):
+    cluster = site(settings=NEVER_STALLED)
+    broker, slow, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
+    waiting, others = [cluster.connect() for _ in range(60)], [cluster.connect() for _ in range(10)]
+    for connection in (*waiting, *others):
+        connection.call(wire.ASK_VERSIONS, 3)
+    threads = cluster.threads()
+    broker.pause()  # so that one turn reads them all
+    cluster.disk.hang(FailingDisk.EVERYTHING)
+    for number, connection in enumerate(waiting):
+        for step in range(3):
+            send(connection, slow, b"%d %d" % (number, step))
+        if number % 6 == 0:
+            send(others[number // 6], healthy)
+    broker.resume()
+
+    assert sorted(outcome(connection).base_offset for connection in others) == list(range(1, 11))
+    late = [cluster.connect() for _ in range(100)]
+    for connection in late:
+        send(connection, slow, b"late")
+    eventually(lambda: cluster.metric("requestswaitingforlogdirectory") >= 100, "the requests to wait")
+    assert not write(broker, healthy).error_code
+    assert cluster.threads() < threads + 20
+
+    cluster.disk.recover()
+    assert not any(outcome(connection).error_code for connection in [*waiting * 3, *late])
+    stored = values(broker, slow)
+    assert len(stored) == 1 + 180 + 100
+    for number in range(60):
+        assert [each for each in stored if each.startswith(b"%d " % number)] == [
+            b"%d %d" % (number, step) for step in range(3)
+        ]
+
+
+def test_a_response_hangs_in_sendfile(site):
+    cluster = site(settings=NEVER_STALLED)
+    broker, slow, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
+    large = bytes(range(256)) * 2_000
+    assert not wire.produce(broker, slow, wire.batch([large])).error_code
+    stuck = cluster.connect()
+    cluster.disk.hang("send")
+    stuck.send_request(wire.fetch_request(slow, 1), wire.FETCH_VERSION)
+    stuck.send_request(wire.ASK_VERSIONS, 3)
+    cluster.wait_hanging()
+    assert not write(broker, healthy).error_code
+    assert wire.records_of(wire.fetch(broker, slow, 1)) == []
+    cluster.disk.recover()
+    assert [bytes(each.value) for each in wire.records_of(stuck.receive_response().responses[0].partitions[0])] == [
+        large
+    ]
+    assert stuck.receive_response().api_keys
+
+
+def test_flushes_hang_on_every_handler_thread(site):
+    cluster = site(settings=NEVER_STALLED)
+    configs = {"flush.messages": "1"}
+    broker, slow, healthy = cluster.victim, cluster.topic_in(0, configs=configs), cluster.topic_in(1, configs=configs)
+    waiting = [cluster.connect() for _ in range(80)]
+    cluster.disk.hang("sync")
+    for connection in waiting:
+        send(connection, slow)
+    cluster.wait_hanging()
+    assert not write(broker, healthy).error_code
+    cluster.disk.recover()
+    assert sorted(outcome(connection).base_offset for connection in waiting) == list(range(1, 81))
+
+
+@pytest.mark.parametrize("calls", ["name", "stat", "open", "close"])
+def test_topics_are_created_and_deleted_while_a_directory_hangs(site, calls):
+    cluster = site(settings=NEVER_STALLED)
+    broker, doomed, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
+    cluster.disk.hang(calls)
+    wide = CreatableTopic(name="wide", num_partitions=4, replication_factor=1)
+    assert not wire.call(broker, CreateTopicsRequest(topics=[wide], timeout_ms=20_000), 5).topics[0].error_code
+    assert cluster.disk.is_hanging
+    assert not write(broker, cluster.create_topic()).error_code
+    cluster.delete_topic(doomed)
+    cluster.delete_topic(healthy)
+    directories = wire.call(broker, DescribeLogDirsRequest(topics=None), 4).results
+    assert [each.error_code for each in directories] == [ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NONE]
+
+    cluster.disk.recover()
+    for partition in range(4):
+        assert not wire.produce(broker, "wide", wire.batch([b"v"]), partition=partition).error_code
+    eventually(lambda: not (broker.data / f"{doomed}-0").exists(), "the deletion")
+    assert write(broker, cluster.create_topic(doomed)).base_offset == 0
+
+
+def test_the_only_copy_stays_and_health_says_why(site):
+    cluster = site(directories=1)
+    broker, topic, stuck = cluster.victim, cluster.topic_in(0), cluster.connect()
+    cluster.disk.hang(FailingDisk.EVERYTHING)
+    send(stuck, topic, b"slow")
+    eventually(lambda: cluster.get("/health/ready")[0] == 503, "a broker that is not ready")
+    problem = json.loads(cluster.get("/health/ready")[1])["checks"]["log directories"]
+    assert re.fullmatch(rf"stalled: {broker.data}: \w+ of {broker.data}/\S+ has lasted \d+ ms", problem)
+    assert cluster.get("/health/live")[0] == 200
+    assert cluster.metric("stalledlogdirectorycount") == 1
+    health = run("cluster", "health", "--bootstrap-server", broker.address)
+    assert f"log directory {broker.data} of broker 0 does not respond" in health.out
+    assert write(broker, topic).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert seen_partitions(broker, topic)[0] == (0, {0}, {0})
+
+    cluster.disk.recover()
+    assert outcome(stuck).base_offset == 1
+    eventually(lambda: cluster.get("/health/ready")[0] == 200, "a broker that is ready")
+    assert write(broker, topic).base_offset == 2
+
+
+def test_the_controllers_disk_hangs(site):
+    cluster = site(brokers=3, directories=1)
+    own, other = cluster.topic_in(0), cluster.topic_in(0, (1, 2, 0), min_isr=2)
+    cluster.disk.hang(FailingDisk.EVERYTHING)
+    send(cluster.connect(), own)
+    cluster.wait_hanging()
+    assert not write(cluster.brokers[1], other).error_code
+    eventually(lambda: seen_partitions(cluster.victim, other)[0][2] == {1, 2}, "the controller to know the ISR")
+    assert not write(cluster.brokers[2], cluster.create_topic(None, [(2, 1)])).error_code
+    cluster.disk.recover()
+    wait_in_sync(cluster, other)
+
+
+@pytest.mark.parametrize("directories", [1, 2])
+def test_a_leaders_disk_hangs(site, directories):
+    cluster = site(brokers=3, victim=1, directories=directories)
+    leader, watcher = cluster.victim, cluster.brokers[0]
+    topic = cluster.topic_in(0, (1, 2, 0), min_isr=2)
+    healthy = cluster.topic_in(1, (1, 2, 0), min_isr=3) if directories == 2 else None
+    stuck = cluster.connect()
+    cluster.disk.hang()
+    send(stuck, topic, b"late", acks=1)
+
+    def has_moved():
+        assert healthy is None or not write(leader, healthy).error_code
+        found, _, isr = seen_partitions(watcher, topic)[0]
+        assert {0, 2} <= isr
+        return found == 2 and isr == {0, 2}
+
+    eventually(has_moved, "another leader")
+    eventually(lambda: not write(cluster.brokers[2], topic).error_code, "a write to the new leader")
+    eventually(lambda: write(leader, topic).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER, "the old one to know")
+    assert cluster.get("/health/ready")[0] == 503
+    assert healthy is None or seen_partitions(watcher, healthy)[0] == (1, {0, 1, 2}, {0, 1, 2})
+
+    cluster.disk.recover()
+    assert outcome(stuck).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    wait_in_sync(cluster, topic)
+    assert b"late" not in log_content(leader, topic, 0)
+    cluster.elect(topic, 0)
+    assert not write(leader, topic).error_code
+
+
+@pytest.mark.parametrize("calls", ["read send", FailingDisk.EVERYTHING])
+def test_a_disk_hangs_under_load(site, calls):
+    """The victim leads and follows partitions in both directories."""
+    cluster = site(brokers=3, victim=1)
+    topic = cluster.create_topic(None, [(1, 2, 0), (1, 0, 2), (0, 1, 2), (0, 2, 1)] * 2, min_isr=2)
+    healthy = [cluster.topic_in(1, replicas, min_isr=3) for replicas in ((1, 2, 0), (0, 1, 2))]
+    on_disk = [number for number in range(8) if cluster.victim.replica(topic, number).parent == cluster.victim.data]
+    load = IdempotentLoad(cluster.bootstrap, topic, 8)
+    try:
+        load.wait_progress(20)
+        cluster.disk.hang(calls)
+
+        def has_left():
+            assert not write(cluster.brokers[1], healthy[0]).error_code
+            assert not write(cluster.brokers[0], healthy[1]).error_code
+            seen = seen_partitions(cluster.brokers[0], topic)
+            return all(seen[number][2] == {0, 2} for number in on_disk)
+
+        eventually(has_left, "the victim to leave the ISRs")
+        cluster.disk.recover()
+        wait_in_sync(cluster, topic)
+        load.wait_progress(20)
+    finally:
+        cluster.disk.recover()
+        load.finish()
+    load.check(read_back(cluster, topic, 8))
+
+
+def test_a_broker_with_a_stalled_disk_obeys_sigterm(site):
+    cluster = site()
+    topic = cluster.topic_in(0)
+    cluster.disk.hang()
+    send(cluster.connect(), topic)
+    cluster.wait_hanging()
+    assert cluster.victim.stop() == 1
+    assert not (cluster.victim.data / ".kafka_cleanshutdown").exists()

@@ -1,0 +1,103 @@
+"""Disks whose calls hang, beside the other faults; and the promise that a broker goes on meanwhile."""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections import Counter
+from collections.abc import Callable
+from functools import partial
+from random import Random
+from typing import Any
+
+from tests.simulation.invariants import Invariant
+from tests.simulation.real import threads
+from tests.simulation.real.brokers import Cluster, SimBroker
+from tests.simulation.real.disk import path_of_file
+from tests.simulation.real.history import History
+from tests.simulation.real.stories import STORIES, Repertoire, is_healthy
+from tests.simulation.real.substitutes import product_modules
+
+HANG = "hang"
+CONFIG = {"odradek.disk.stall.timeout.ms": "1500"}
+CALLS = (None, None, None, ("pwrite",), ("pread", "preadv"), ("fsync",), ("open",), ("rename", "replace", "mkdir"))
+"""Which calls hang; None for all."""
+LONGEST_MS = 1_000
+"""For which an event loop or a handler pool may serve nobody."""
+
+
+class Hang:
+    def __init__(self, directory: str, calls: tuple[str, ...] | None, once: bool) -> None:
+        self.prefix, self.calls, self.once = directory + "/", calls, once
+        self.has_struck = False
+        self.over = threads.Event()
+
+
+class Hangs:
+    """Make it before the brokers start."""
+
+    def __init__(self, cluster: Cluster, history: History) -> None:
+        self.counts: Counter[str] = Counter()
+        self.repertoire = Repertoire(stories=(*STORIES, *[HANG] * 2 * len(STORIES)), own={HANG: self._begin})
+        self._cluster = cluster
+        self._history = history
+        self._hangs: list[Hang] = []
+        self._progress: dict[tuple[int, str], tuple[object, int]] = {}
+        self._stalled: set[str] = set()
+        # A thread may now wait under the locks of a log, so those must be simulated too.
+        for module in product_modules():
+            for name in ("Lock", "RLock"):
+                if getattr(module, name, None) is getattr(threading, name):
+                    cluster.patch(module, name, getattr(threads, name))
+        for name in ("pread", "preadv", "pwrite", "write", "fsync", "open", "rename", "replace", "mkdir", "unlink"):
+            cluster.patch(os, name, partial(self._call, name, getattr(os, name)))
+        cluster.runtime.watchers.append(self._check)
+
+    def _call(self, name: str, call: Callable[..., Any], file: Any, *rest: Any, **named: Any) -> Any:
+        task = self._cluster.runtime.current
+        for hang in self._hangs[:] if task is not None and hasattr(task.process, "broker") else ():
+            is_meant = (hang.calls is None or name in hang.calls) and not (hang.once and hang.has_struck)
+            if is_meant and task.process.alive and f"{path_of_file(file)}/".startswith(hang.prefix):
+                hang.has_struck = True
+                self.counts["hung calls"] += 1
+                hang.over.wait()
+        return call(file, *rest, **named)
+
+    def _begin(self, _: object, rng: Random) -> bool:
+        cluster = self._cluster
+        healthy = [each for each in cluster.brokers.values() if is_healthy(each)]
+        if not healthy:
+            return False
+        broker = rng.choice(healthy)
+        hang = Hang(rng.choice((broker.directory, *broker.log_dirs * 2)), rng.choice(CALLS), rng.random() < 0.3)
+        duration_ms = rng.choice((400, 1_200, 3_000, 5_000))
+        what = ("one call" if hang.once else "calls") + ("" if hang.calls is None else f" of {'/'.join(hang.calls)}")
+        cluster.note(f"{cluster.shown(hang.prefix)}: {what} will hang for {duration_ms} ms")
+        self._hangs.append(hang)
+        broker.hangs += 1
+        cluster.runtime.after(duration_ms, partial(self._end, broker, hang))
+        return True
+
+    def _end(self, broker: SimBroker, hang: Hang) -> None:
+        self._cluster.note(f"{self._cluster.shown(hang.prefix)} responds")
+        self._hangs.remove(hang)
+        broker.hangs -= 1
+        hang.over.set()
+
+    def wait_over(self) -> None:
+        self._cluster.runtime.run(lambda: not self._hangs, 10_000)
+
+    def _check(self) -> None:
+        now, before, self._progress = self._cluster.runtime.now_ms(), self._progress, {}
+        for broker in self._cluster.brokers.values() if self._hangs else ():
+            if not (broker.hangs and broker.serving and not broker.process.paused):
+                continue
+            stalled = broker.server.log_manager.env.disks.stalled
+            self.counts["stalls"] += len(stalled - self._stalled)
+            self._stalled = self._stalled.difference(broker.log_dirs) | stalled
+            for part, work in broker.server.socket_server.current_work().items():
+                earlier, since = before.get((broker.id, part), (None, now))
+                since = since if earlier == work else now
+                self._progress[broker.id, part] = work, since
+                if now - since > LONGEST_MS:
+                    self._history.broken(Invariant.CLIENTS_PROGRESS, f"the {part} of {broker.host} waits for a disk")
