@@ -94,6 +94,7 @@ nav:
       - Embedded ZooKeeper: operations/zookeeper.md
       - Storage recovery: operations/storage-recovery.md
       - Tiered storage: operations/tiered-storage.md
+      - Recovering tiered topics: operations/tiered-recovery.md
       - Runbooks:
           - Overview: operations/README.md
           - Rolling restart and upgrade: operations/rolling-restart.md

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import logging
+from dataclasses import replace
 
 from odradek.controller.core import ControllerCore
+from odradek.controller.leader_election_rules import Election
 from odradek.controller.reassignment import Reassignment
 from odradek.controller.states import PartitionReplica, PartitionStatus, ReplicaStatus
 from odradek.controller.zk.payloads import NO_LEADER, PartitionState
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Report, Reports
+from odradek.network.protocol._replica_tags import EpochWish, Report, Reports
 
 logger = logging.getLogger("controller.broker_changes")
 
@@ -34,6 +36,7 @@ def take_reports(core: ControllerCore, reassignment: Reassignment, broker: int, 
         if state.leader != NO_LEADER:
             leaving += _to_remove(core, partition, state, broker, report)
     _remove_from_isr(core, leaving)
+    _raise_epochs(core, broker, reports.epochs)
     results = core.partitions._elect_waiting(changed)
     elected = {partition for partition, result in results.items() if isinstance(result, PartitionState)}
     if unchanged := [partition for partition in changed if partition not in elected]:
@@ -58,6 +61,27 @@ def _relieve(core: ControllerCore, broker: int, stalled: list[TopicPartition]) -
         rule = core.partitions.handover_rule({broker, *context.shutting_down})
         core.partitions.change(led, PartitionStatus.ONLINE, rule)
         _remove_from_isr(core, [PartitionReplica(partition, broker) for partition in followed])
+
+
+def _raise_epochs(core: ControllerCore, broker: int, wishes: list[EpochWish]) -> None:
+    """Elect the same leaders again, in the epochs that they ask for."""
+    context, by_partition = core.context, {TopicPartition(each.topic, each.partition): each for each in wishes}
+
+    def is_granted(partition: TopicPartition, state: PartitionState | None) -> bool:
+        wish = by_partition[partition]
+        if state is None or context.is_queued_for_deletion(partition.topic):
+            return False
+        return state.leader == broker and state.leader_epoch == wish.leader_epoch < wish.wanted
+
+    def elect(partition: TopicPartition, state: PartitionState) -> Election:
+        if not is_granted(partition, state):
+            return Election(None)
+        wanted = by_partition[partition].wanted
+        logger.warning("Raising the leader epoch of %s to %d, past the one in the remote store", partition, wanted)
+        return Election(replace(state, leader_epoch=wanted), tuple(sorted(context.online_replicas(partition))))
+
+    granted = [each for each in by_partition if is_granted(each, context.leadership.get(each))]
+    core.partitions.change(granted, PartitionStatus.ONLINE, lambda states: {it: elect(it, states[it]) for it in states})
 
 
 def _to_remove(

@@ -14,7 +14,7 @@ from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.paths import DELETED_TOPIC_IDS
-from odradek.log._remote.layout import data_prefix, id_text, places, topics_with_data
+from odradek.log._remote.layout import INTENTS, data_prefix, id_text, places, topics_with_data
 from odradek.log._remote.remote_logs import RemoteLogs
 from odradek.log._remote.sweep import Grace, delete_keys
 from odradek.timer.clock import Clock
@@ -59,7 +59,8 @@ class DeletedTopics:
             return
         store, cluster_id = self._remote_logs.store, self._remote_logs.cluster_id
         manifests, with_data = places(store, cluster_id), topics_with_data(store, cluster_id)
-        with_manifests = {place.topic_id for place in manifests}
+        intents = places(store, cluster_id, kind=INTENTS)
+        with_manifests = {place.topic_id for place in (*manifests, *intents)}
         stored = [
             topic_id.hex()
             for topic_id in sorted(map(bytes.fromhex, recorded))
@@ -74,3 +75,4 @@ class DeletedTopics:
             logger.info("removing the deleted topic with id %s from the store", id_text(topic_id))
             yield from delete_keys(store, (each.manifest_key for each in manifests if each.topic_id == topic_id))
             yield from delete_keys(store, store.keys(data_prefix(cluster_id, topic_id)))
+            yield from delete_keys(store, (each.intent_key for each in intents if each.topic_id == topic_id))

@@ -14,6 +14,7 @@ from odradek.broker._tiering.jobs import JobPool
 from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.task_metrics import TaskMetrics
+from odradek.broker.replication._completeness import StoreWait
 from odradek.broker.replication.partition import Partition
 from odradek.log._remote.local_segments import roll_if_due
 from odradek.log._remote.manifest import Manifest
@@ -22,10 +23,13 @@ from odradek.log._remote.retention import apply_local_retention, apply_total_ret
 from odradek.log._remote.task import LeaderTask
 from odradek.log._remote.writer import Deposed, Leadership
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import Chance
 
 _AFTER_UPLOAD_MS = 1_000
 """How soon local retention follows an upload."""
+BRIEF_WAIT_MS = 3_000
+"""How long a new leader that knows of no loss refuses requests at most, while the store does not respond."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +45,8 @@ class Shared:
     chance: Chance
     describe: Callable[[str], tuple[int, Mapping[str, str]]]
     """A topic's partition count and configs."""
+    generation: Callable[[TopicPartition, int], int | None]
+    """See `Leadership.generation`."""
 
 
 class PartitionJobs:
@@ -53,6 +59,7 @@ class PartitionJobs:
         self._is_closed = False
         self._is_tiered: bool | None = None
         self._task: LeaderTask | None = None
+        self._leads_since_ms = 0
         self._copying = Retries(f"{partition.topic_partition}: the upload task", shared.settings)
         self._expiring = Retries(f"{partition.topic_partition}: the retention task", shared.settings)
 
@@ -65,6 +72,10 @@ class PartitionJobs:
             self.leadership = None if log is None else self._new_leadership(log, epoch)
         log = partition.log
         is_tiered = log is not None and log.config.remote_storage_enable
+        if (leadership := self.leadership) is not None and partition._is_withheld:
+            is_late = partition.environment.clock.monotonic_ms() - self._leads_since_ms >= BRIEF_WAIT_MS
+            if is_late or not is_tiered:
+                self._end_wait(leadership, StoreWait.BRIEF if is_tiered else StoreWait.UNTIL_COMPARED)
         if self.leadership is not before or is_tiered != self._is_tiered:
             self._is_tiered = is_tiered
             self._shared.copiers.schedule(self._copy)
@@ -79,23 +90,42 @@ class PartitionJobs:
         return self._copying.problem or self._expiring.problem
 
     def _new_leadership(self, log: PartitionLog, epoch: int) -> Leadership:
-        partition = self.partition
+        partition, own, tp = self.partition, self.partition._completeness, self.partition.topic_partition
+        self._leads_since_ms = partition.environment.clock.monotonic_ms()
 
         def holds() -> bool:
             return not self._is_closed and partition.leader_log() is log and partition.leader_epoch == epoch
 
-        def adopt(manifest: Manifest, snapshot: bytes) -> bool:
+        def adopt(manifest: Manifest, snapshot: bytes, end: int, salvages: bool) -> bool:
             with partition.lock:
-                if not holds() or log.log_start_offset != log.log_end_offset:
+                if not holds() or log.log_end_offset != end:
                     return False
-                start = max(log.log_start_offset, manifest.log_start_offset)
-                partition.start_after_remote(manifest.end_offset, start, manifest.epochs, snapshot)
+                start = max(log.recorded_start, manifest.log_start_offset)
+                partition.start_after_remote(manifest.end_offset, start, manifest.epochs, snapshot, salvages=salvages)
                 log.maybe_assign_epoch_start_offset(epoch, manifest.end_offset)
-                partition.leader_epoch_start_offset = manifest.end_offset
-            partition.environment.delayed.check_all(partition.topic_partition)
+                partition.leader_epoch_start_offset = own.led_from = manifest.end_offset
+            partition.environment.delayed.check_all(tp)
             return True
 
-        return Leadership(log, epoch, holds, adopt, partial(self._shared.describe, partition.topic_partition.topic))
+        def serve(is_ready: bool) -> None:
+            with partition.lock:
+                if holds():
+                    is_served = is_ready or not log.config.remote_storage_enable
+                    partition._await_store(StoreWait.NONE if is_served else StoreWait.UNTIL_COMPARED)
+
+        def ask_for_epoch(wanted: int) -> None:
+            with partition.lock:
+                own.wanted_epoch = wanted if holds() else -1
+            partition.environment.report(partition)
+
+        describe, generation = partial(self._shared.describe, tp.topic), partial(self._shared.generation, tp)
+        return Leadership(log, epoch, holds, adopt, describe, serve, ask_for_epoch, generation, own.unclean_epoch)
+
+    def _end_wait(self, leadership: Leadership, longest: StoreWait) -> None:
+        """Take requests without the store's word, unless the replica has to wait longer than `longest`."""
+        with self.partition.lock:
+            if leadership.holds() and self.partition._completeness.store_wait <= longest:
+                self.partition._await_store(StoreWait.NONE)
 
     def _copy(self) -> Iterator[float]:
         shared, leadership = self._shared, self.leadership
@@ -115,6 +145,8 @@ class PartitionJobs:
                 if not leadership.holds():
                     return
                 raise  # the store knows of a later leader, and this broker does not
+        if leadership is not None and self.partition._is_withheld:
+            self._end_wait(leadership, StoreWait.ONE_ATTEMPT)
         if self._task is not None and self._task.has_more:
             shared.copiers.schedule(self._copy)
             shared.expirers.schedule(self._expire, min(shared.settings().task_interval_ms, _AFTER_UPLOAD_MS))
@@ -122,7 +154,7 @@ class PartitionJobs:
             shared.copiers.schedule(self._copy, self._copying.delay_ms)
 
     def _expire(self) -> Iterator[float]:
-        shared, log, leadership = self._shared, self.partition.log, self.leadership
+        shared, log, task = self._shared, self.partition.log, self._task
         if self._is_closed:
             return
         if log is None or not log.config.remote_storage_enable:
@@ -132,9 +164,9 @@ class PartitionJobs:
             return
         with self._expiring.attempt():
             remote = shared.remote_logs.of(log)
-            if leadership is not None and leadership.holds() and roll_if_due(log):
+            if (leadership := self.leadership) is not None and leadership.holds() and roll_if_due(log):
                 shared.copiers.schedule(self._copy)
-            if leadership is not None and apply_total_retention(leadership, remote.manifest):
+            if task is not None and apply_total_retention(task.leadership, remote.manifest, task.settings.may_delete):
                 self.partition.environment.delayed.check_all(log.topic_partition)
                 shared.copiers.schedule(self._copy)
             yield 0

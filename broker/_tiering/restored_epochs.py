@@ -1,4 +1,4 @@
-"""Keeps leader epochs from going back when ZooKeeper is restored from a backup.
+"""Keeps leader epochs from going back when ZooKeeper is restored from a backup, and shows that its settings have.
 
 A leader in an earlier epoch would drop the later ones from its log's history. It would then take the remote segments of
 those epochs for another history, and cut them off.
@@ -10,17 +10,17 @@ import logging
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from odradek.controller.zk.access import UNFENCED
+from odradek.controller.zk import paths
+from odradek.controller.zk.access import UNFENCED, expect
 from odradek.controller.zk.client import ZkClient
-from odradek.controller.zk.ops import Code
+from odradek.controller.zk.ops import Code, Create
 from odradek.controller.zk.payloads import PartitionState
+from odradek.controller.zk.session import ZkError
+from odradek.log._remote.takeover import EPOCH_MARGIN
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 
 logger = logging.getLogger("broker.tiering")
-
-MARGIN = 1_000
-"""Other replicas may have seen later epochs, which must not be used again."""
 
 
 def raise_leader_epochs(zk: ZkClient, logs: Iterable[PartitionLog]) -> None:
@@ -37,9 +37,30 @@ def raise_leader_epochs(zk: ZkClient, logs: Iterable[PartitionLog]) -> None:
 
 def _raised_states(zk: ZkClient, logs: Mapping[TopicPartition, PartitionLog]) -> dict[TopicPartition, PartitionState]:
     raised = {
-        tp: replace(state, leader_epoch=latest + MARGIN)
+        tp: replace(state, leader_epoch=latest + EPOCH_MARGIN)
         for tp, state in zk.partition_states(sorted(logs)).items()
         if (latest := logs[tp].latest_epoch) is not None and latest > state.leader_epoch
     }
     ids = {name: znode.topic_id for name, znode in zk.topics(sorted({tp.topic for tp in raised})).items()}
     return {tp: state for tp, state in raised.items() if ids.get(tp.topic) == logs[tp].topic_id}
+
+
+def raise_generation(zk: ZkClient, tp: TopicPartition, lowest: int) -> int | None:
+    """See `Leadership.generation`. A missing or unreadable one counts as 0. Blocks while ZooKeeper is down."""
+    path = f"{paths.topic_partition(tp)}/settings_generation"  # every controller deletes it with the topic
+
+    def number(data: bytes | None) -> int:
+        return int(data) if data and data.isdigit() else 0
+
+    try:
+        zk.sync()
+        found = zk.read(path)
+        if (present := number(None if found is None else found[0])) >= lowest:
+            return present
+        if found is None:
+            expect(zk.fenced([Create(path, b"%d" % lowest)], UNFENCED)[0], path)
+        else:
+            zk.update(path, lambda data: b"%d" % max(number(data), lowest))
+    except ZkError:
+        return None
+    return lowest

@@ -7,11 +7,14 @@ from collections.abc import Callable, Iterator, Mapping
 from odradek.broker._tiering.copy_quota import CopyQuota
 from odradek.broker._tiering.jobs import JobPool
 from odradek.broker._tiering.partition_jobs import PartitionJobs, Shared
+from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.task_metrics import Figures, TaskMetrics, figures_of
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
+from odradek.log._remote.layout import manifests_prefix
 from odradek.log._remote.remote_logs import RemoteLogs
+from odradek.log.topic_partition import TopicPartition
 from odradek.timer.chance import Chance
 from odradek.timer.clock import Clock
 from odradek.timer.metrics import Metrics
@@ -30,6 +33,7 @@ class RemoteTasks:
         remote_logs: RemoteLogs,
         partitions: Partitions,
         describe: Callable[[str], tuple[int, Mapping[str, str]]],
+        generation: Callable[[TopicPartition, int], int | None],
         settings: Callable[[], TieringSettings],
         clock: Clock,
         chance: Chance,
@@ -41,16 +45,25 @@ class RemoteTasks:
         # Lock-free: the scanner replaces both in one step each.
         self._jobs: dict[Partition, PartitionJobs] = {}
         self._led: dict[str, list[PartitionJobs]] = {}
+        self._stored_topics: frozenset[str] = frozenset()
+        self._listing = Retries("the listing of the store's topics", settings)
         copiers = JobPool("remote-copier", settings().copier_threads, clock, workers)
         self.expirers = JobPool("remote-expiration", settings().expiration_threads, clock, workers)
         quota, task_metrics = CopyQuota(settings, clock, metrics), TaskMetrics(metrics, self._figures)
-        self._shared = Shared(remote_logs, settings, copiers, self.expirers, quota, task_metrics, chance, describe)
+        self._shared = Shared(
+            remote_logs, settings, copiers, self.expirers, quota, task_metrics, chance, describe, generation
+        )
         self._scanner = Worker("remote-scanner", self._scan, clock, workers=workers)
         self._workers = [*copiers.workers, *self.expirers.workers, self._scanner]
         idle = "RemoteLogManagerTasksAvgIdlePercent"
         metrics.gauge("kafka.log.remote", "RemoteLogManager", idle, lambda: copiers.idle_share)
 
+    def wake(self) -> None:
+        """A new leader waits for its job."""
+        self._scanner.wake()
+
     def start(self) -> None:
+        self.expirers.schedule(self._list_topics)
         for worker in self._workers:
             worker.start()
 
@@ -68,6 +81,15 @@ class RemoteTasks:
         """The last error of each partition whose jobs fail."""
         return [problem for jobs in self._jobs.values() if (problem := jobs.problem) is not None]
 
+    def _list_topics(self) -> Iterator[float]:
+        """Once: the configs of a topic with remote data may say nothing of that, as after ZooKeeper has gone back."""
+        logs = self._shared.remote_logs
+        with self._listing.attempt():
+            self._stored_topics = frozenset(logs.store.folders(manifests_prefix(logs.cluster_id)))
+        if self._listing.problem is not None:
+            self.expirers.schedule(self._list_topics, self._listing.delay_ms)
+        yield from ()
+
     def _scan(self) -> float:
         shared, before = self._shared, self._jobs
         current: dict[Partition, PartitionJobs] = {}
@@ -77,8 +99,8 @@ class RemoteTasks:
             log = partition.log
             if log is None or log.topic_id is None:
                 continue
-            # After a restart, only this config tells that a topic which is no longer tiered may have remote data.
-            if partition in before or log.config.remote_storage_enable or log.config.remote_log_delete_on_disable:
+            is_known = partition in before or partition._is_withheld or log.topic_partition.topic in self._stored_topics
+            if is_known or log.config.remote_storage_enable or log.config.remote_log_delete_on_disable:
                 jobs = current[partition] = before.get(partition) or PartitionJobs(partition, shared)
                 places.add(shared.remote_logs.place_of(log))
                 if partition.is_leader and log.config.remote_storage_enable:

@@ -12,10 +12,12 @@ from odradek.broker._tiering.probed_store import ProbedStore
 from odradek.broker._tiering.read_metrics import ReadMetrics
 from odradek.broker._tiering.reader_pool import ReaderPool
 from odradek.broker._tiering.remote_reads import RemoteReads
+from odradek.broker._tiering.restored_epochs import raise_generation
 from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.broker._tiering.shared import Tiering
 from odradek.broker._tiering.tasks import RemoteTasks
+from odradek.broker.assembly._bounded_reads import BoundedReads
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.config.keys import ConfigError
 from odradek.broker.http.health import Health
@@ -25,6 +27,7 @@ from odradek.log._remote.opening import SETTING, open_store
 from odradek.log._remote.probe import UnsuitableStore
 from odradek.log._remote.store import Store
 from odradek.log.files.properties_text import parse_properties
+from odradek.log.topic_partition import TopicPartition
 from odradek.network.config_providers import is_provider_key, resolve
 from odradek.timer.executor import ThreadExecutor
 from odradek.timer.purgatory import DelayedOperation, Purgatory
@@ -44,6 +47,7 @@ _OPTIONS = (
 _PURGATORY = "RemoteListOffsets"
 _CHECK_MS = 5_000
 """The least time between the checks of a store that works."""
+_ZOOKEEPER_MS = 5_000
 _STOP_MS = 1_000
 """A read that hangs in the store changes nothing, so a stop does not wait for its deadline."""
 
@@ -146,7 +150,15 @@ def start_remote_tasks(context: BrokerContext, tiering: Tiering, started: Starte
         yield from ()
 
     checks = Retries("the check of the remote store", settings)
-    tasks = RemoteTasks(logs, replicas.partitions, describe, settings, clock, chance, context.metrics, context.workers)
+
+    def generation(tp: TopicPartition, lowest: int) -> int | None:
+        return reads.result_of(partial(raise_generation, context.zk, tp, lowest))
+
+    metrics, workers = context.metrics, context.workers
+    reads = BoundedReads(ThreadExecutor("settings-generation", workers=workers), clock, _ZOOKEEPER_MS)
+    started.add("settings generations", reads.shutdown)
+    tasks = RemoteTasks(logs, replicas.partitions, describe, generation, settings, clock, chance, metrics, workers)
+    replicas.compare_with_store = tasks.wake
     deleted = DeletedTopics(logs, lambda: context.is_controller, context.zk, tasks.expirers, settings, clock)
     tasks.expirers.schedule(deleted.run)
     tasks.expirers.schedule(check_store)

@@ -6,6 +6,7 @@ records. It ends when the replica has left the ISR and joined it again, or has b
 
 from __future__ import annotations
 
+from enum import IntEnum
 from typing import NamedTuple
 
 from odradek.network.protocol._replica_tags import Doubt, Guidance
@@ -22,12 +23,24 @@ class Dispute(NamedTuple):
     offset: int
 
 
+class StoreWait(IntEnum):
+    """How long a new leader of a tiered partition refuses requests while it cannot compare its log with the store."""
+
+    NONE = 0
+    """It has made that comparison, or has followed a leader that had."""
+    ONE_ATTEMPT = 1
+    """Its log is that of a clean stop. Only a copy of the whole cluster can be behind."""
+    BRIEF = 2
+    """After a crash. Uploaded records were flushed, so only files from a backup can be behind."""
+    UNTIL_COMPARED = 3
+
+
 class Completeness:
     """Of one partition. Guarded by the partition's lock."""
 
     __slots__ = (
         "dispute", "doubt", "gaps", "guidance", "has_eligible", "inherited_start", "is_listed", "led_from", "led_up_to",
-        "was_out",
+        "store_wait", "unclean_epoch", "wanted_epoch", "was_out",
     )  # fmt: skip
 
     def __init__(self, doubt: Doubt = Doubt.NONE) -> None:
@@ -48,6 +61,11 @@ class Completeness:
         """Of a leader: its log end offset when it took over. An earlier leader may have committed all below it."""
         self.led_up_to = -1
         """Of the last leader of a partition that has none: what it may have committed."""
+        self.store_wait = StoreWait.ONE_ATTEMPT
+        self.wanted_epoch = -1
+        """Of a leader: the leader epoch that it needs, because the remote store has seen those before it."""
+        self.unclean_epoch = -1
+        """The last one that it has heard of. The controller forgets it once all replicas are in sync."""
 
     def note_isr(self, *, is_listed: bool) -> None:
         """From LeaderAndIsr; and from UpdateMetadata, which alone tells a follower that it has joined."""
@@ -55,11 +73,22 @@ class Completeness:
         if not is_listed:
             self.was_out = True
         elif self.was_out:
-            self.doubt, self.was_out = Doubt.NONE, False
+            self.doubt, self.was_out, self.store_wait = Doubt.NONE, False, StoreWait.NONE
 
     def lose(self) -> None:
         """The replica lacks records, or is about to give some up."""
         self.doubt, self.was_out = Doubt.LOST, not self.is_listed
+
+    def take_lead(self, *, is_tiered: bool, wins: bool) -> None:
+        """Its doubt ends, apart from what only the store can tell. It `wins` over the store by an unclean election."""
+        wait = {Doubt.UNSURE: StoreWait.BRIEF, Doubt.LOST: StoreWait.BRIEF if wins else StoreWait.UNTIL_COMPARED}
+        self.store_wait = max(self.store_wait, wait.get(self.doubt, StoreWait.NONE)) if is_tiered else StoreWait.NONE
+        self.doubt = Doubt.NONE
+
+    @property
+    def lasting_doubt(self) -> Doubt:
+        """What the next start must know."""
+        return Doubt.LOST if self.store_wait is StoreWait.UNTIL_COMPARED else self.doubt
 
     @property
     def resigns(self) -> bool:

@@ -13,7 +13,15 @@ from odradek.log.errors import StorageError
 from odradek.log.partition._inspection import stored_epoch
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Doubt, Report, Reports, StalledReplica, TopicMinIsr, tags_of
+from odradek.network.protocol._replica_tags import (
+    Doubt,
+    EpochWish,
+    Report,
+    Reports,
+    StalledReplica,
+    TopicMinIsr,
+    tags_of,
+)
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.messages.alter_partition import AlterPartitionRequest
 
@@ -25,6 +33,11 @@ def reports_of(broker_epoch: int, asked: Iterable[tuple[Partition, int]]) -> Rep
         log, own = partition.log, partition._completeness
         if log is not None:
             min_isrs[partition.topic_partition.topic] = log.config.min_insync_replicas
+        if own.wanted_epoch > leader_epoch and partition.is_leader:
+            topic, number = partition.topic_partition
+            reports.epochs.append(
+                EpochWish(topic=topic, partition=number, leader_epoch=leader_epoch, wanted=own.wanted_epoch)
+            )
         is_leaderless = partition.leader_id is None or partition.leader_id < 0
         if is_leaderless or own.dispute is not None or own.resigns or (own.doubt and own.guidance.has_eligible):
             with partition.lock:
@@ -91,8 +104,9 @@ class Reporter:
         self._maybe_send()
 
     def report(self, partition: Partition) -> None:
-        """Does not block. Nothing is sent to a controller that does not act on it."""
-        if partition._completeness.guidance.is_guarded:
+        """Does not block. No doubt is sent to a controller that does not act on it."""
+        own = partition._completeness
+        if own.guidance.is_guarded or own.wanted_epoch > partition.leader_epoch:
             with self._lock:
                 self._due[partition] = None
             self._maybe_send()

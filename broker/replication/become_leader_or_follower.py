@@ -204,6 +204,7 @@ class RoleChanges:
             own.guidance = (
                 (carried(state, Guidance) or GUARDED) if takes_reports and len(state.replicas) > 1 else UNGUARDED
             )
+            own.unclean_epoch = max(own.unclean_epoch, own.guidance.unclean_epoch)
             if partition.log is None and manager.log_manager.get_log(partition.topic_partition) is None:
                 if state.is_new and state.leader_epoch == 0 and is_listed:
                     own.doubt = Doubt.NONE  # the partition has just been created

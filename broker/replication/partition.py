@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from odradek.broker.replication._completeness import Completeness
+from odradek.broker.replication._completeness import Completeness, StoreWait
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, transition
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
 from odradek.broker.replication.isr.state import CommittedIsr, IsrState, LeaderAndIsr, LeaderRecoveryState
@@ -28,7 +28,6 @@ from odradek.log.producers.producer_entry import VerificationGuard
 from odradek.log.records._append_types import Batch
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import Doubt
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.network.protocol.messages.leader_and_isr import LeaderAndIsrPartitionState
 from odradek.network.protocol.uuids import ZERO_UUID
@@ -45,6 +44,7 @@ class Partition:
 
     __slots__ = (
         "_completeness",
+        "_is_withheld",
         "_key",
         "_resignations",
         "adding_replicas",
@@ -88,6 +88,7 @@ class Partition:
         self._resignations = 0
         """Raised, without the lock, when its leadership may move while its disk is stuck. An append that was under way
         then must not be acknowledged."""
+        self._is_withheld = False  # a leader that refuses requests, because the remote store may be ahead of it
 
     # ------------------------------------------------------------------ facts about it
 
@@ -136,7 +137,7 @@ class Partition:
             if current_leader_epoch < self.leader_epoch:
                 raise ApiError(ErrorCode.FENCED_LEADER_EPOCH)
             raise ApiError(ErrorCode.UNKNOWN_LEADER_EPOCH)
-        if self.log is None or (require_leader and not self.is_leader):
+        if self.log is None or self._is_withheld or (require_leader and not self.is_leader):
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return self.log
 
@@ -177,8 +178,11 @@ class Partition:
             keep_gap(log)  # what a leader does not have, nobody is to have
             own = self._completeness
             own.has_eligible, own.dispute, own.led_up_to = own.guidance.has_eligible, None, -1
+            if state.leader_recovery_state == LeaderRecoveryState.RECOVERING and not own.guidance.is_guarded:
+                own.unclean_epoch = state.leader_epoch
             if not was_leader:
-                own.doubt, own.led_from = Doubt.NONE, log.log_end_offset
+                own.led_from = log.log_end_offset
+                self._take_lead(log, is_unclean=own.unclean_epoch == state.leader_epoch)
             if is_new_epoch:
                 epoch_start = log.log_end_offset
                 self.leader_epoch_start_offset = epoch_start
@@ -199,7 +203,21 @@ class Partition:
             advanced = self.maybe_advance_high_watermark()
         if advanced:
             self.environment.delayed.check_all(self.topic_partition)
+        if self._is_withheld and self.environment.compare_with_store is not None:
+            self.environment.compare_with_store()
         return not was_leader
+
+    def _take_lead(self, log: PartitionLog, *, is_unclean: bool) -> None:
+        is_tiered = log.config.remote_storage_enable and log.topic_id is not None
+        self._completeness.take_lead(
+            is_tiered=is_tiered and self.environment.compare_with_store is not None,
+            wins=is_unclean and log.log_start_offset < log.log_end_offset,
+        )
+        self._is_withheld = self._completeness.store_wait is not StoreWait.NONE
+
+    def _await_store(self, wait: StoreWait) -> None:
+        """Under `lock`, as leader: refuse requests for that long, or with `NONE` take them."""
+        self._completeness.store_wait, self._is_withheld = wait, wait is not StoreWait.NONE
 
     def make_follower(self, state: LeaderAndIsrPartitionState, topic_id: bytes) -> bool:
         """Become follower of `state.leader`. Returns whether the leader epoch grew, so fetching must start anew.
@@ -228,7 +246,7 @@ class Partition:
                     self.topic_partition, state.leader, state.leader_epoch, log.log_end_offset, log.high_watermark,
                     state.partition_epoch,
                 )  # fmt: skip
-            self.leader_id = state.leader
+            self.leader_id, self._is_withheld = state.leader, False
             self.leader_epoch = state.leader_epoch
             self.leader_epoch_start_offset = None
             self.partition_epoch = state.partition_epoch
@@ -353,7 +371,7 @@ class Partition:
 
     def _led_log(self) -> PartitionLog:
         log = self.log
-        if log is None or self.leader_id != self.environment.broker_id:
+        if log is None or self.leader_id != self.environment.broker_id or self._is_withheld:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return log
 
@@ -391,6 +409,8 @@ class Partition:
                 info = append_unflushed(log, records)
                 if 0 <= source_start < start:  # the source's start is not recorded, so no fetch will raise this one
                     log.set_log_start_offset(start)
+            if not is_future:
+                self._completeness.store_wait = StoreWait.NONE
         if info.valid_bytes and is_flush_due(log):
             log.flush()
         return info
@@ -424,6 +444,7 @@ class Partition:
         snapshot: bytes,
         *,
         is_future: bool = False,
+        salvages: bool = False,
     ) -> None:
         """Empty a tiered log, or its future log, and continue it at `offset`. A future log follows the current one."""
         with self.lock:
@@ -431,7 +452,7 @@ class Partition:
             if log is None:
                 raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             self.truncations += 1
-            start_after_remote(log, offset, log_start_offset, epochs, snapshot)
+            start_after_remote(log, offset, log_start_offset, epochs, snapshot, salvages=salvages)
             self.environment.log_manager.maintenance.checkpoint(log.parent_dir)
             self.end_rests()
 

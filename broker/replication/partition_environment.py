@@ -48,6 +48,8 @@ class PartitionEnvironment(Protocol):
     log_manager: LogManager
     isr_meters: IsrMeters
     remote_tier: RemoteTier | None
+    compare_with_store: Callable[[], None] | None
+    """Has the logs of new leaders compared with the remote store soon. None on a broker without one."""
     report: Callable[[Any], None]
     """Has the controller told of a partition's doubt or dispute."""
 

@@ -270,9 +270,7 @@ def delete_records(partition: Partition, requested_offset: int) -> tuple[int, in
     Raises POLICY_VIOLATION without the delete policy, OFFSET_OUT_OF_RANGE beyond the high watermark.
     """
     with partition.lock:
-        log = partition.leader_log()
-        if log is None:
-            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        log = partition.local_log(NO_EPOCH, require_leader=True)
         if not log.config.delete:
             raise ApiError(
                 ErrorCode.POLICY_VIOLATION,

@@ -112,7 +112,8 @@ class ReplicaManager:
         self.selects_replicas = selector is not None
         """Whether a consumer may be sent to another replica."""
         self.remote_tier: RemoteTier | None = None
-        """Set at the start of a broker that has a remote store."""
+        self.compare_with_store: Callable[[], None] | None = None
+        """Both are set at the start of a broker that has a remote store."""
         self._peers: Peers | None = None
         """Set where brokers can reach each other."""
         self.is_shutting_down = False

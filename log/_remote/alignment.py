@@ -1,7 +1,7 @@
 """Makes a manifest that a leader has claimed agree with that leader's log.
 
-After a clean election they agree already. Otherwise the leader's history wins, as in Kafka, and the segments that it
-displaces are kept for a while. A log without records has no history of its own and continues the manifest's.
+After a clean election they agree already. Otherwise `takeover` has decided that the leader's history wins, and the
+segments that it displaces are kept for a while.
 """
 
 from __future__ import annotations
@@ -14,63 +14,70 @@ from odradek.log._remote.lineage import covered_end, has_batch, verified_end
 from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.manifest_format import save_displaced
 from odradek.log._remote.reader import Reader
-from odradek.log._remote.store import StoreError
 from odradek.log._remote.upload import Upload
 from odradek.log._remote.writer import ManifestWriter
 from odradek.log.partition._producer_replay import producer_snapshot_at, replayed
-from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_snapshot import decode_snapshot
 
 logger = logging.getLogger("log.remote")
 
 
-def refuse_wrong_store(manifest: Manifest | None, log: PartitionLog) -> None:
-    """Raises `StoreError` if the store lacks what the log has left to it, and no election explains that.
+def align(writer: ManifestWriter, reader: Reader, common: int) -> None:
+    """Afterwards the manifest holds only the leader's records, and reaches its local log. Raises as `commit` does.
 
-    The setting may name another bucket by mistake. To continue there would split the partition's history.
-    """
-    with log.lock:
-        start, recorded, local_start = log.log_start_offset, log.recorded_start, log.local_log_start_offset
-    end = start if manifest is None else max(manifest.end_offset, recorded)
-    if end < local_start and not (manifest is not None and manifest.was_cut):
-        raise StoreError(
-            f"the store lacks offsets {end} to {local_start - 1}, which were uploaded and deleted locally; "
-            f"correct odradek.remote.store, or accept the loss by deleting the records below offset {local_start}"
-        )
-
-
-def align(writer: ManifestWriter, reader: Reader) -> None:
-    """Afterwards the manifest holds only the leader's records, and reaches its local log.
-
-    Raises as `commit` and `has_batch` do.
+    The two have the same history below `common`.
     """
     leadership, manifest = writer.leadership, writer.manifest
     log = leadership.log
-    if log.log_start_offset == log.log_end_offset < manifest.end_offset:
-        snapshot = _final_snapshot(writer, reader, manifest)
-        if leadership.adopt(manifest, snapshot):
-            logger.warning("%s: continuing the empty log at offset %d", log.topic_partition, manifest.end_offset)
-    common = _common_end(writer, reader, manifest)
     with log.lock:
         start, local_start = log.recorded_start, log.local_log_start_offset
     leadership.check()
-    aligned = manifest.starting_at(start)
+    aligned, kept = manifest.starting_at(start), set[str]()
+    if manifest.segments and manifest.log_start_offset < min(start, writer.intent.doubted_below):
+        last = manifest.segment_at(start - 1) or manifest.segments[-1]
+        kept |= _displace(writer, manifest.ending_by(last.end_offset), "doubted settings may have deleted")
     if common < aligned.end_offset and aligned.segments:
-        aligned = _cut(writer, reader, aligned, common)
+        give_up(writer)
+        shortened = replace(aligned.ending_by(common), was_cut=True)
+        displaced = aligned.starting_at(shortened.end_offset)
+        kept |= _displace(writer, displaced, f"leader epoch {leadership.epoch} lacks some of")
+        aligned = shortened
+        if shortened.end_offset < common:
+            snapshot = final_snapshot(writer, reader, shortened)
+            beginning = _beginning(writer, reader, displaced.segments[0], common, snapshot)
+            aligned = shortened.with_segment(beginning, manifest.epochs)
     if not aligned.segments and aligned.log_start_offset > max(common, local_start):
         # An earlier leader's log start offset must not delete local records that it may never have had.
+        give_up(writer)
         aligned = replace(aligned, log_start_offset=max(common, local_start), was_cut=True)
     if aligned.end_offset < local_start:
+        if aligned.names - manifest.names:
+            writer.commit(aligned, kept)  # the next upload would abandon this one
         aligned = _bridge(writer, aligned, local_start)
     if aligned != manifest:
-        writer.commit(aligned)
+        writer.commit(aligned, kept)
+    if writer.intent.may_displace:
+        writer.record(replace(writer.intent, may_displace=False))
 
 
-def _final_snapshot(writer: ManifestWriter, reader: Reader, manifest: Manifest) -> bytes:
+def give_up(writer: ManifestWriter) -> None:
+    """Before the manifest's end goes back: a replica may have left the offsets up to there to the store."""
+    if writer.manifest.end_offset > writer.intent.given_up_below:
+        writer.record(replace(writer.intent, given_up_below=writer.manifest.end_offset))
+
+
+def new_upload(writer: ManifestWriter, base_offset: int) -> Upload:
+    """One that is recorded, so that its objects may be deleted if it fails."""
+    upload = Upload(writer.remote.store, writer.remote.place, base_offset, writer.leadership.epoch, writer.chance)
+    writer.begin(upload.name)
+    return upload
+
+
+def final_snapshot(writer: ManifestWriter, reader: Reader, manifest: Manifest) -> bytes:
     return reader.snapshot(writer.remote.place, manifest.segments[-1]) if manifest.segments else NO_PRODUCERS
 
 
-def _common_end(writer: ManifestWriter, reader: Reader, manifest: Manifest) -> int:
+def common_end(writer: ManifestWriter, reader: Reader, manifest: Manifest) -> int:
     """Where the histories part, to the batch: other replicas may have the records before it only in the store."""
     log = writer.leadership.log
     common, covered = verified_end(manifest, log), covered_end(manifest, log)
@@ -88,25 +95,22 @@ def _common_end(writer: ManifestWriter, reader: Reader, manifest: Manifest) -> i
     return common
 
 
-def _cut(writer: ManifestWriter, reader: Reader, manifest: Manifest, offset: int) -> Manifest:
-    remote, epoch = writer.remote, writer.leadership.epoch
-    kept = replace(manifest.ending_by(offset), was_cut=True)
-    displaced = replace(manifest.starting_at(kept.end_offset), written_ms=_now_ms(writer))
+def _displace(writer: ManifestWriter, displaced: Manifest, reason: str) -> set[str]:
+    """Keep segments that the manifest is about to drop. Returns their names."""
+    remote = writer.remote
     logger.error(
-        "%s: leader epoch %d lacks the uploaded offsets %d to %d; `odradek remote restore --displaced` recovers them",
-        remote.place, epoch, max(offset, manifest.log_start_offset), manifest.end_offset - 1,
+        "%s: %s the uploaded offsets %d to %d; `odradek remote restore --displaced` recovers them",
+        remote.place, reason, displaced.log_start_offset, displaced.end_offset - 1,
     )  # fmt: skip
-    save_displaced(remote.store, remote.place, displaced, epoch, writer.chance)
-    if kept.end_offset >= offset:
-        return kept
-    before = _final_snapshot(writer, reader, kept)
-    return kept.with_segment(_beginning(writer, reader, displaced.segments[0], offset, before), manifest.epochs)
+    displaced = replace(displaced, written_ms=_now_ms(writer))
+    save_displaced(remote.store, remote.place, displaced, writer.leadership.epoch, writer.chance)
+    return displaced.names
 
 
 def _beginning(writer: ManifestWriter, reader: Reader, segment: Segment, end: int, snapshot_before: bytes) -> Segment:
     """A copy of a remote segment up to `end`. The leader may have deleted these records locally."""
     place = writer.remote.place
-    upload = Upload(reader.store, place, segment.base_offset, writer.leadership.epoch, writer.chance)
+    upload = new_upload(writer, segment.base_offset)
     snapshot = snapshot_before
     for part in reader.parts(place, segment, end=end):
         data = below(part, end)
@@ -120,7 +124,7 @@ def _bridge(writer: ManifestWriter, manifest: Manifest, end: int) -> Manifest:
     """Fills the offsets that this log left to the store and another leader then cut, with a segment of no records."""
     remote, leadership = writer.remote, writer.leadership
     logger.error("%s: an unclean election has lost offsets %d to %d", remote.place, manifest.end_offset, end - 1)
-    upload = Upload(remote.store, remote.place, manifest.end_offset, leadership.epoch, writer.chance)
+    upload = new_upload(writer, manifest.end_offset)
     segment = upload.finish(end, (), producer_snapshot_at(leadership.log, end), _now_ms(writer))
     return manifest.with_segment(segment, leadership.log.leader_epoch_cache.entries)
 

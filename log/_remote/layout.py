@@ -1,6 +1,7 @@
 """The keys of a store.
 
     manifests/CLUSTER/TOPIC/TOPIC_ID/PARTITION.json
+    intents/CLUSTER/TOPIC/TOPIC_ID/PARTITION.json
     data/CLUSTER/TOPIC_ID/PARTITION/NAME/FILE
 
 Objects below `data` never change. A NAME is `LABEL-EPOCH-RANDOM`: a segment's base offset, `page` or `displaced`, and
@@ -17,12 +18,13 @@ from urllib.parse import quote, unquote
 from odradek.log._remote.store import Store
 from odradek.timer.chance import Chance
 
+MANIFESTS, INTENTS = "manifests", "intents"
 PAGE, DISPLACED = "page", "displaced"
 INDEX_FILE, SNAPSHOT_FILE, LIST_FILE = "index", "snapshot", "segments.json"
 
 _NAME = re.compile(rf"(?:[0-9]{{20}}|{PAGE}|{DISPLACED})-([0-9]{{1,10}})-[0-9a-f]{{16}}")
 _ID = re.compile(r"[A-Za-z0-9_-]{22}")
-_MANIFEST = re.compile(rf"manifests/([^/]+)/([^/]+)/({_ID.pattern})/(0|[1-9][0-9]{{0,9}})\.json")
+_MANIFEST = re.compile(rf"(?:{MANIFESTS}|{INTENTS})/([^/]+)/([^/]+)/({_ID.pattern})/(0|[1-9][0-9]{{0,9}})\.json")
 
 
 class Place(NamedTuple):
@@ -36,6 +38,10 @@ class Place(NamedTuple):
     @property
     def manifest_key(self) -> str:
         return f"{manifests_prefix(self.cluster_id, self.topic)}{id_text(self.topic_id)}/{self.partition}.json"
+
+    @property
+    def intent_key(self) -> str:
+        return INTENTS + self.manifest_key.removeprefix(MANIFESTS)
 
     @property
     def data_prefix(self) -> str:
@@ -63,8 +69,8 @@ def _escaped(cluster_id: str) -> str:
     return quote(cluster_id, safe="").replace("~", "%7E").replace("%", "=")
 
 
-def manifests_prefix(cluster_id: str, topic: str | None = None) -> str:
-    return f"manifests/{_escaped(cluster_id)}/" + ("" if topic is None else f"{topic}/")
+def manifests_prefix(cluster_id: str, topic: str | None = None, kind: str = MANIFESTS) -> str:
+    return f"{kind}/{_escaped(cluster_id)}/" + ("" if topic is None else f"{topic}/")
 
 
 def data_prefix(cluster_id: str, topic_id: bytes | None = None) -> str:
@@ -87,14 +93,19 @@ def writer_epoch(name: str) -> int | None:
     return None if match is None else int(match[1])
 
 
+def base_offset_of(name: str) -> int | None:
+    """The base offset in a name; None if it is not that of a segment."""
+    return int(name[:20]) if _NAME.fullmatch(name) and name[0].isdigit() else None
+
+
 def clusters(store: Store, below: str = "manifests/") -> list[str]:
     """The ids of the clusters that have manifests, or with `data/` other objects."""
     return sorted(unquote(name.replace("=", "%")) for name in store.folders(below))
 
 
-def places(store: Store, cluster_id: str, topic: str | None = None) -> list[Place]:
-    """The partitions that have a manifest, in order."""
-    matches = filter(None, map(_MANIFEST.fullmatch, store.keys(manifests_prefix(cluster_id, topic))))
+def places(store: Store, cluster_id: str, topic: str | None = None, kind: str = MANIFESTS) -> list[Place]:
+    """The partitions that have a manifest, or with `INTENTS` an intent, in order."""
+    matches = filter(None, map(_MANIFEST.fullmatch, store.keys(manifests_prefix(cluster_id, topic, kind))))
     return sorted(Place(cluster_id, match[2], _id_of(match[3]), int(match[4])) for match in matches)
 
 

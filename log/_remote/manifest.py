@@ -82,6 +82,11 @@ class Manifest:
     def size(self) -> int:
         return sum(segment.size for segment in self.segments)
 
+    @property
+    def names(self) -> set[str]:
+        """Of its segments."""
+        return {segment.name for segment in self.segments}
+
     def position_of(self, offset: int) -> int:
         """The position in `segments` of the first segment that ends above `offset`."""
         return bisect_right(self.segments, offset, key=_END)
@@ -113,6 +118,18 @@ class Manifest:
         if not is_next or segment.end_offset <= self.end_offset:
             raise ValueError(f"{segment} does not continue a manifest that ends at offset {self.end_offset}")
         return replace(self, segments=(*self.segments, segment)).with_epochs(epochs)
+
+    def replacing(self, old: Segment, new: Segment) -> Manifest:
+        """With another segment in place of `old`. The pages that list it or later ones will be written anew."""
+        segments = tuple(new if each == old else each for each in self.segments)
+        return replace(self, segments=segments, pages=self.pages[: bisect_right(self.pages, old.base_offset, key=_END)])
+
+    def epochs_before(self, own: Sequence[EpochEntry]) -> list[EpochEntry]:
+        """The epoch history of a log with these records, after the earlier part that only this manifest has."""
+        earlier = [each for each in self.epochs if own and each.start_offset < own[0].start_offset]
+        if not earlier or earlier[-1].epoch > own[0].epoch:
+            return list(own)
+        return [*earlier, *(each for each in own if each.epoch > earlier[-1].epoch)]
 
     def with_epochs(self, epochs: Sequence[EpochEntry]) -> Manifest:
         """With the part of a log's epoch history that covers the segments."""

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Container
 
 from odradek.log._remote.layout import Place
-from odradek.log._remote.manifest import Manifest
+from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.manifest_format import load
 from odradek.log._remote.reader import INDEX_CACHE_BYTES, Reader
 from odradek.log._remote.store import Store, StoreError
@@ -23,6 +23,8 @@ class RemoteLog:
         """By segment: the offset up to which an unfinished check has found its records intact. Lock-free: one step."""
         self.manifest: Manifest | None = None
         """None if it has not been read, or does not exist. Lock-free for readers: it is replaced in one step."""
+        self.missing: Segment | None = None
+        """A segment that local retention found to lack an object, for the leader to upload again. Lock-free too."""
         self._lock = threading.Lock()
 
     def refresh(self) -> Manifest | None:

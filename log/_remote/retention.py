@@ -14,6 +14,7 @@ from odradek.log._remote.reader import Reader
 from odradek.log._remote.remote_logs import RemoteLog
 from odradek.log._remote.store import Damaged, NotFound, StoreError
 from odradek.log._remote.writer import Leadership
+from odradek.log.config import LogConfig
 from odradek.log.errors import OffsetMovedError
 from odradek.log.files.segment import LogSegment
 from odradek.log.partition._producer_replay import producer_snapshot_at
@@ -59,15 +60,24 @@ def _stored_end(log: PartitionLog, remote: RemoteLog, manifest: Manifest) -> tup
         if not doomed:
             return 0, None
         start, end = max(log.recorded_start, doomed[0].base_offset), _end_of(log, doomed[-1])
+    missing = first_missing(remote, manifest, start, end)
+    remote.missing = None if missing is None else missing[0]
+    if missing is None:
+        return end, None
+    base = missing[0].base_offset
+    return base, StoreError(f"keeping the local records from offset {base} on, since {missing[1]}")
+
+
+def first_missing(remote: RemoteLog, manifest: Manifest, start: int, end: int) -> tuple[Segment, StoreError] | None:
+    """The first segment with offsets from `start` up to `end` that lacks an object. Raises `StoreError`."""
     for segment in manifest.segments[manifest.position_of(start) :]:
-        if segment.base_offset >= end:
+        if max(start, segment.base_offset) >= end:
             break
         try:
             _check_objects(remote, segment)
         except (NotFound, Damaged) as error:
-            kept = f"keeping the local records from offset {segment.base_offset} on, since {error}"
-            return segment.base_offset, StoreError(kept)
-    return end, None
+            return segment, error
+    return None
 
 
 def _check_objects(remote: RemoteLog, segment: Segment) -> None:
@@ -84,7 +94,9 @@ def _check_objects(remote: RemoteLog, segment: Segment) -> None:
         remote.read_back[segment.name] = chunks[-1].last_offset + 1
 
 
-def apply_total_retention(leadership: Leadership, manifest: Manifest | None) -> bool:
+def apply_total_retention(
+    leadership: Leadership, manifest: Manifest | None, may_delete: Callable[[LogConfig], bool]
+) -> bool:
     """On the leader, without the store. Returns whether the log start offset has moved. Raises `StorageError`."""
     log = leadership.log
     config, now_ms = log.config, log.env.clock.wall_ms()
@@ -112,7 +124,7 @@ def apply_total_retention(leadership: Leadership, manifest: Manifest | None) -> 
             if span.end_offset > limit or not (is_over_size or is_too_old or span.size == 0):
                 break
             start, excess = span.end_offset, excess - span.size
-        if start <= log.log_start_offset or not log.env.is_config_current(log.topic_partition, log.topic_id, config):
+        if start <= log.log_start_offset or not may_delete(config):
             return False
         with log.lock:
             return leadership.holds() and log.maybe_increment_log_start_offset(start, "retention of both tiers")

@@ -11,6 +11,7 @@ from operator import attrgetter
 from struct import Struct
 from typing import NamedTuple
 
+from odradek.log._remote.store import Damaged
 from odradek.log.files import txn_index
 from odradek.log.files.txn_index import AbortedTxn
 
@@ -46,8 +47,10 @@ def encode_index(index: SegmentIndex) -> bytes:
 
 
 def decode_index(data: bytes) -> SegmentIndex:
-    """`data` has been verified by its checksum."""
-    end = _COUNT.size + _COUNT.unpack_from(data)[0] * _CHUNK.size
+    """Raises `Damaged` for a wrong length. Only the manifest's checksum shows other damage."""
+    end = _COUNT.size + int.from_bytes(data[: _COUNT.size]) * _CHUNK.size
+    if end > len(data) or (len(data) - end) % txn_index.ENTRY.size:
+        raise Damaged("an index is truncated")
     return SegmentIndex(
         tuple(map(Chunk._make, _CHUNK.iter_unpack(data[_COUNT.size : end]))),
         tuple(AbortedTxn(*entry[1:]) for entry in txn_index.ENTRY.iter_unpack(data[end:])),

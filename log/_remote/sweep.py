@@ -1,7 +1,7 @@
-"""Deletes the objects of a partition that its manifest does not name: expired segments and abandoned uploads.
+"""Finds the objects of a partition that are to be deleted: those that its intent has doomed. All others stay.
 
-An object that a committed manifest does not name can never be named again, unless its writer has a later epoch or is
-still uploading. So a leader sweeps only between its own uploads, and only objects of its own or earlier epochs.
+Pages are the exception, since they hold no records. One that a committed manifest does not name can never be named
+again, unless its writer has a later epoch.
 """
 
 from __future__ import annotations
@@ -10,10 +10,10 @@ import math
 from collections.abc import Iterable, Iterator
 from itertools import islice
 
-from odradek.log._remote.layout import Place, writer_epoch
-from odradek.log._remote.manifest import Manifest
+from odradek.log._remote.layout import PAGE, writer_epoch
 from odradek.log._remote.manifest_format import load_displaced
 from odradek.log._remote.store import Store
+from odradek.log._remote.writer import ManifestWriter
 from odradek.log.config import LogConfig
 
 DISPLACED_RETENTION_MS = 7 * 86_400_000
@@ -25,15 +25,27 @@ def displaced_retention_ms(config: LogConfig) -> float:
     return math.inf if config.retention_ms < 0 else max(config.retention_ms, DISPLACED_RETENTION_MS)
 
 
-def unlisted(store: Store, place: Place, manifest: Manifest, displaced_since_ms: float) -> list[str]:
-    """The names that may be deleted. Segments displaced at or after `displaced_since_ms` are kept."""
+def deletable(writer: ManifestWriter, displaced_since_ms: float) -> tuple[list[str], set[str]]:
+    """The names that may be deleted, and those of them that were displaced before `displaced_since_ms`.
+
+    The latter have yet to be doomed. Raises `StoreError`.
+    """
+    store, place, manifest = writer.remote.store, writer.remote.place, writer.manifest
     names = store.folders(place.data_prefix)
-    listed = {each.name for each in manifest.segments} | {each.name for each in manifest.pages}
+    writer.forget_all_but(set(names))
+    needed, expired = {*manifest.names, *(page.name for page in manifest.pages)}, set()
     for name, displaced in load_displaced(store, place, names).items():
-        if displaced.written_ms >= displaced_since_ms:
-            listed |= {name, *(each.name for each in displaced.segments)}
-    epochs = ((name, writer_epoch(name)) for name in names if name not in listed)
-    return [name for name, epoch in epochs if epoch is not None and epoch <= manifest.leader_epoch]
+        if (writer_epoch(name) or 0) <= manifest.leader_epoch and displaced.written_ms < displaced_since_ms:
+            expired |= {name, *displaced.names}
+        else:
+            needed |= {name, *displaced.names}
+    doomed = {*writer.intent.doomed, *expired}
+
+    def is_spare_page(name: str) -> bool:
+        epoch = writer_epoch(name)
+        return name.startswith(PAGE) and epoch is not None and epoch <= manifest.leader_epoch
+
+    return [name for name in names if name not in needed and (name in doomed or is_spare_page(name))], expired - needed
 
 
 def delete_keys(store: Store, keys: Iterable[str]) -> Iterator[None]:

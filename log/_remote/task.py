@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import logging
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from odradek.log._remote.alignment import align, refuse_wrong_store
+from odradek.log._remote.alignment import align, give_up, new_upload
+from odradek.log._remote.batches import below
+from odradek.log._remote.intent import Held
 from odradek.log._remote.local_segments import closed_segment
-from odradek.log._remote.manifest import UNCLAIMED, Manifest
+from odradek.log._remote.manifest import UNCLAIMED, Manifest, Segment
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.remote_logs import RemoteLog
+from odradek.log._remote.retention import first_missing
+from odradek.log._remote.settings_check import SettingsCheck
 from odradek.log._remote.store import StoreError
-from odradek.log._remote.sweep import Grace, delete_keys, displaced_retention_ms, unlisted
+from odradek.log._remote.sweep import Grace, deletable, delete_keys, displaced_retention_ms
+from odradek.log._remote.takeover import refuse_outdated, require_later_epoch, take_over
 from odradek.log._remote.upload import Upload
 from odradek.log._remote.writer import Leadership, ManifestWriter
 from odradek.log.config import LogConfig
@@ -34,8 +39,7 @@ DELETIONS_PER_RUN = 100
 class _Unfinished(NamedTuple):
     """An upload that the next run continues if this one fails. Its objects, the snapshot too, must not change."""
 
-    extent: tuple[int, int, int]
-    """The base offset, the end offset and the size."""
+    offsets: range
     upload: Upload
     snapshot: bytes
 
@@ -61,7 +65,12 @@ class LeaderTask:
         self._reader = reader
         self._count = count
         self._writer = ManifestWriter(remote, leadership, chance)
-        self._is_aligned = False
+        self.settings = SettingsCheck(self._writer)
+        self._is_tiered: bool | None = None
+        """How the topic was configured at the claim."""
+        self._common: int | None = None
+        """From the claim until the manifest is aligned: where it parts from the log."""
+        self._nothing_to_delete: LogConfig | None = None
         self._grace = Grace()
         self._unfinished: _Unfinished | None = None
         self._runs_until_sweep = 0
@@ -75,33 +84,51 @@ class LeaderTask:
         config = self.leadership.log.config
         if config.remote_log_copy_disable or not config.remote_storage_enable:
             self._unfinished = None
-        if not config.remote_storage_enable:
-            if self._is_current(config):
-                yield from self._run_disabled(delete_delay_ms, config)
-            return
-        if not (self._is_aligned and self._writer.is_claimed):
-            with self._counted("Copy", is_request=False):
-                self._claim()
+        try:
+            yield from (self._run_tiered if config.remote_storage_enable else self._run_disabled)(
+                delete_delay_ms, config
+            )
+        except Held:
+            self.settings.reset()
+            raise
+
+    def _run_tiered(self, delete_delay_ms: int, config: LogConfig) -> Iterator[int]:
+        writer = self._writer
+        with self._counted("Copy", is_request=False):
+            if self._needs_claim(is_tiered=True):
+                self._common = take_over(writer, self._reader)
+                self._is_tiered = True
+            is_settled = self.settings.settle(config)
+            if not is_settled and self.leadership.log.recorded_start > writer.manifest.log_start_offset:
+                self.settings.refuse_doubted()
+                return
+            if self._common is not None:
+                align(writer, self._reader, self._common)
+                self._common = None
         self._synchronize()
         try:
-            yield from self._sweep(config, delete_delay_ms, self._now_ms() - displaced_retention_ms(config))
+            if is_settled:
+                yield from self._sweep(config, delete_delay_ms, self._now_ms() - displaced_retention_ms(config))
             failure = None
         except StoreError as error:
+            if not writer.is_claimed:
+                raise
             failure = error  # a store that refuses to delete must not fill the disks
+        yield from self._upload_again()
         if not config.remote_log_copy_disable:
             yield from self._copy()
+        self.settings.refuse_doubted()
         if failure is not None:
             raise failure
 
-    def _claim(self) -> None:
-        self._is_aligned, self._runs_until_sweep = False, 0
-        loaded = self._writer.read()
-        if loaded is not None and loaded.manifest.leader_epoch != UNCLAIMED:
-            self.leadership.log.lower_unrecorded_start(loaded.manifest.log_start_offset)
-        refuse_wrong_store(None if loaded is None else loaded.manifest, self.leadership.log)
-        self._writer.claim(loaded)
-        align(self._writer, self._reader)
-        self._is_aligned = True
+    def _needs_claim(self, *, is_tiered: bool) -> bool:
+        """While the settings are doubted, each run looks whether an operator has accepted them."""
+        writer = self._writer
+        is_claimed = self._is_tiered == is_tiered and writer.is_claimed
+        if is_claimed and (writer.intent.doubted is None or not writer.is_intent_changed()):
+            return False
+        self._is_tiered, self._unfinished, self._runs_until_sweep = None, None, 0
+        return True
 
     def _synchronize(self) -> None:
         """The higher recorded start wins; a new leader may not have heard of its predecessor's."""
@@ -118,40 +145,85 @@ class LeaderTask:
 
     def _run_disabled(self, delete_delay_ms: int, config: LogConfig) -> Iterator[int]:
         """The manifest stays, empty, since it fences earlier leaders."""
-        writer = self._writer
-        if self._is_aligned or not writer.is_claimed:
-            self._is_aligned = False
-            with self._counted("Delete", is_request=False):
-                loaded = writer.read()
-                if loaded is None or loaded.manifest.leader_epoch == UNCLAIMED:
+        writer, is_confirmed = self._writer, config.remote_log_delete_on_disable
+        if config is self._nothing_to_delete:
+            return
+        with self._counted("Delete", is_request=False):
+            if self._needs_claim(is_tiered=False):
+                if not self.settings.is_current(config):
                     return
-                start, revision = self.leadership.log.log_start_offset, loaded.manifest.revision
-                writer.claim(loaded._replace(manifest=Manifest(revision, log_start_offset=start, was_cut=True)))
-            self._runs_until_sweep = 0
-        yield from self._sweep(config, delete_delay_ms, math.inf)
-
-    def _is_current(self, config: LogConfig) -> bool:
-        log = self.leadership.log
-        return log.env.is_config_current(log.topic_partition, log.topic_id, config)
+                found = writer.read()
+                if found.manifest is None or found.manifest.leader_epoch == UNCLAIMED:
+                    self._nothing_to_delete = config
+                    return
+                refuse_outdated(writer, found)
+                require_later_epoch(writer, found)
+                writer.claim(found, found.manifest)
+                self._is_tiered, self._common = False, 0
+            manifest = writer.manifest
+            if manifest.segments and not is_confirmed:
+                raise Held(
+                    f"the topic is not tiered, but the store has its offsets {manifest.log_start_offset} to "
+                    f"{manifest.end_offset - 1}; set remote.storage.enable=true to keep them, or "
+                    "remote.log.delete.on.disable=true to delete them"
+                )
+            if not self.settings.settle(config):
+                self.settings.refuse_doubted()
+                return
+            if self._common is not None:
+                if not self.settings.may_delete(config):
+                    return
+                give_up(writer)
+                start = self.leadership.log.log_start_offset
+                writer.commit(Manifest(manifest.revision, log_start_offset=start, was_cut=True))
+                self._common = None
+        yield from self._sweep(config, delete_delay_ms, math.inf if is_confirmed else -math.inf)
 
     def _sweep(self, config: LogConfig, delay_ms: int, displaced_since_ms: float) -> Iterator[int]:
         if self._runs_until_sweep > 0:
             self._runs_until_sweep -= 1
             return
-        store, place = self._remote.store, self._remote.place
+        writer, store, place = self._writer, self._remote.store, self._remote.place
         with self._counted("Delete", is_request=False):
-            names = unlisted(store, place, self._writer.manifest, displaced_since_ms)
-        if self._unfinished is not None:
-            names = [name for name in names if name != self._unfinished.upload.name]
-        expired = self._grace.expired(names, self.leadership.log.env.clock.monotonic_ms(), delay_ms)
-        if expired and not self._is_current(config):
-            return
+            if writer.intent.uploads and self._unfinished is None:
+                writer.record(writer.intent.abandoning_uploads())
+            names, displaced = deletable(writer, displaced_since_ms)
+            expired = self._grace.expired(names, self.leadership.log.env.clock.monotonic_ms(), delay_ms)
+            if expired and not self.settings.may_delete(config):
+                return
+            writer.doom(displaced if expired else ())
         for name in expired[:DELETIONS_PER_RUN]:
             with self._counted("Delete"):
                 yield from (0 for _ in delete_keys(store, store.keys(place.key(name))))
+        writer.forget_all_but({*names}.difference(expired[:DELETIONS_PER_RUN]))
         self.has_more = len(expired) > DELETIONS_PER_RUN
         if len(expired) == len(names) and not self.has_more and self._unfinished is None:
             self._runs_until_sweep = SWEEP_EVERY
+
+    def _upload_again(self) -> Iterator[int]:
+        """Replace a segment that has lost an object, if the local log still has all its records."""
+        remote, manifest, old = self._remote, self._writer.manifest, self._remote.missing
+        if old is None or manifest.segment_at(old.end_offset - 1) != old:
+            return
+        start = max(old.base_offset, manifest.log_start_offset)
+        if start < self.leadership.log.local_log_start_offset:
+            return
+        if closed_segment(self.leadership, old.end_offset - 1) is None:
+            return
+        with self._counted("Copy"):
+            if first_missing(remote, manifest, start, old.end_offset) is not None:
+                self._runs_until_sweep = 0
+                new = yield from self._upload(start, old.end_offset)
+                if new is None:
+                    return
+                if old.last_offset >= start and (new.last_offset, new.last_checksum) != (
+                    old.last_offset,
+                    old.last_checksum,
+                ):
+                    raise CorruptRecordError(f"the local log does not end the segment {old.name} as the store did")
+                self._writer.commit(manifest.replacing(old, new))
+                logger.warning("%s: uploaded offsets %d to %d again", remote.place, start, old.end_offset - 1)
+        remote.missing, self.has_more = None, True
 
     def _copy(self) -> Iterator[int]:
         log, manifest = self.leadership.log, self._writer.manifest
@@ -161,36 +233,49 @@ class LeaderTask:
             return
         runs_until_sweep, self._runs_until_sweep = self._runs_until_sweep, 0  # an upload that fails leaves objects
         with self._counted("Copy"):
-            # After a power failure, this leader could otherwise write other records at these offsets in this epoch.
-            log.flush_up_to(closed.end_offset)
-            remote, epoch = self._remote, self.leadership.epoch
-            extent = manifest.end_offset, closed.end_offset, closed.records.size
-            if self._unfinished is None or self._unfinished.extent != extent:
-                upload = Upload(remote.store, remote.place, manifest.end_offset, epoch, self._writer.chance)
-                self._unfinished = _Unfinished(extent, upload, producer_snapshot_at(log, closed.end_offset))
-            _, upload, snapshot = self._unfinished
-            position = upload.size
+            segment = yield from self._upload(manifest.end_offset, closed.end_offset)
+            if segment is None:
+                return
+            self._writer.commit(manifest.with_segment(segment, manifest.epochs_before(log.leader_epoch_cache.entries)))
+        logger.info("%s: uploaded offsets %d to %d", log.topic_partition, segment.base_offset, segment.end_offset - 1)
+        self.has_more, self._runs_until_sweep = True, runs_until_sweep
+
+    def _upload(self, start: int, end: int) -> Generator[int, None, Segment | None]:
+        """The objects of these local offsets. None if the log no longer has them, or uploads have been stopped."""
+        log, config = self.leadership.log, self.leadership.log.config
+        # After a power failure, this leader could otherwise write other records at these offsets in this epoch.
+        log.flush_up_to(end)
+        if self._unfinished is None or self._unfinished.offsets != range(start, end):
+            self._unfinished, snapshot = None, producer_snapshot_at(log, end)
+            self._unfinished = _Unfinished(range(start, end), new_upload(self._writer, start), snapshot)
+        _, upload, snapshot = self._unfinished
+        aborted, offset, position = [], start, upload.size
+        while offset < end:
+            closed = closed_segment(self.leadership, offset)
+            if closed is None:
+                return None
             while position < closed.records.size:
                 try:
-                    size = upload.add(closed.read(position))
+                    data = closed.read(position)
+                    size = upload.add(data if closed.end_offset <= end else below(data, end))
                 except CorruptRecordError:
                     suspect(log, closed.end_offset - 1)
                     raise
+                if not size:
+                    break
                 position += size
                 self._count("RemoteCopyBytesPerSec", size)
                 yield size
                 self.leadership.check()
-                if log.config.remote_log_copy_disable or not log.config.remote_storage_enable:
-                    return
-            segment = upload.finish(closed.end_offset, closed.aborted, snapshot, self._now_ms())
-            with log.lock:
-                start, epochs = log.recorded_start, log.leader_epoch_cache.entries
-            self._writer.commit(manifest.with_segment(segment, epochs).starting_at(start))
+                if log.config.remote_log_copy_disable > config.remote_log_copy_disable:
+                    return None
+                if not log.config.remote_storage_enable:
+                    return None
+            aborted += closed.aborted
+            offset, position = closed.end_offset, position - closed.records.size
+        segment = upload.finish(end, aborted, snapshot, self._now_ms())
         self._unfinished = None
-        logger.info("%s: uploaded offsets %d to %d", remote.place, segment.base_offset, segment.end_offset - 1)
-        self.has_more = True
-        if start <= manifest.log_start_offset:
-            self._runs_until_sweep = runs_until_sweep
+        return segment
 
     @contextmanager
     def _counted(self, kind: str, *, is_request: bool = True) -> Iterator[None]:

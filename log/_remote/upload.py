@@ -38,11 +38,7 @@ class Upload:
         self._base_offset = self._next_offset = base_offset
         self._chunks: list[Chunk] = []
         self._last_checksum = 0
-        self._name = name or new_name(base_offset, leader_epoch, chance)
-
-    @property
-    def name(self) -> str:
-        return self._name
+        self.name = name or new_name(base_offset, leader_epoch, chance)
 
     @property
     def size(self) -> int:
@@ -59,7 +55,7 @@ class Upload:
         if not chunks:
             return 0
         size = chunks[-1].position + chunks[-1].size
-        self._store.put(self._place.key(self._name, part_file(chunks[0].part)), view[:size])
+        self._store.put(self._place.key(self.name, part_file(chunks[0].part)), view[:size])
         self._chunks += chunks
         self._next_offset = chunks[-1].last_offset + 1
         return size
@@ -88,21 +84,29 @@ class Upload:
         if end_offset < self._next_offset:
             raise CorruptRecordError(f"offset {self._next_offset - 1} lies in a segment that ends before {end_offset}")
         kept = tuple(txn for txn in aborted if self._base_offset <= txn.last_offset < end_offset)
-        open_from = (entry.current_txn_first_offset for entry in decode_snapshot(snapshot))
-        index = encode_index(SegmentIndex(tuple(self._chunks), kept))
-        self._store.put(self._place.key(self._name, INDEX_FILE), index)
-        self._store.put(self._place.key(self._name, SNAPSHOT_FILE), snapshot)
-        return Segment(
-            name=self._name,
-            base_offset=self._base_offset,
-            end_offset=end_offset,
-            size=self.size,
-            max_timestamp=max((chunk.max_timestamp for chunk in self._chunks), default=NO_TIMESTAMP),
-            uploaded_ms=now_ms,
-            stable_offset=min((offset for offset in open_from if offset is not None), default=end_offset),
-            first_aborted=min((txn.first_offset for txn in kept), default=NO_ABORT),
-            index_checksum=crc32c(index),
-            snapshot_checksum=crc32c(snapshot),
-            last_offset=self._chunks[-1].last_offset if self._chunks else -1,
-            last_checksum=self._last_checksum,
-        )
+        index = SegmentIndex(tuple(self._chunks), kept)
+        data = encode_index(index)
+        self._store.put(self._place.key(self.name, INDEX_FILE), data)
+        self._store.put(self._place.key(self.name, SNAPSHOT_FILE), snapshot)
+        segment = segment_of(self.name, range(self._base_offset, end_offset), index, crc32c(data), snapshot, now_ms)
+        return segment._replace(last_checksum=self._last_checksum)
+
+
+def segment_of(
+    name: str, offsets: range, index: SegmentIndex, index_checksum: int, snapshot: bytes, now_ms: int
+) -> Segment:
+    """A manifest's entry for these objects, apart from the checksum of the last batch."""
+    open_from = (entry.current_txn_first_offset for entry in decode_snapshot(snapshot))
+    return Segment(
+        name=name,
+        base_offset=offsets.start,
+        end_offset=offsets.stop,
+        size=sum(chunk.size for chunk in index.chunks),
+        max_timestamp=max((chunk.max_timestamp for chunk in index.chunks), default=NO_TIMESTAMP),
+        uploaded_ms=now_ms,
+        stable_offset=min((offset for offset in open_from if offset is not None), default=offsets.stop),
+        first_aborted=min((txn.first_offset for txn in index.aborted), default=NO_ABORT),
+        index_checksum=index_checksum,
+        snapshot_checksum=crc32c(snapshot),
+        last_offset=index.chunks[-1].last_offset if index.chunks else -1,
+    )

@@ -112,7 +112,13 @@ def start_over(log: PartitionLog, offset: int, log_start_offset: int | None = No
 
 
 def start_after_remote(
-    log: PartitionLog, offset: int, log_start_offset: int, epochs: Sequence[EpochEntry], producer_snapshot: bytes
+    log: PartitionLog,
+    offset: int,
+    log_start_offset: int,
+    epochs: Sequence[EpochEntry],
+    producer_snapshot: bytes,
+    *,
+    salvages: bool = False,
 ) -> range:
     """`start_over` for a tiered log whose store holds the records from `log_start_offset` to `offset`.
 
@@ -129,7 +135,7 @@ def start_after_remote(
         if not log.config.remote_storage_enable:
             raise LogError(f"{tp}: cannot continue after remote segments, since remote.storage.enable is false")
         with log.io(f"continuing {tp} at offset {offset}"), log.files_lock:
-            return _start_over(log, offset, log_start_offset, remote)
+            return _start_over(log, offset, log_start_offset, remote, salvages=salvages)
 
 
 class _RemoteState(NamedTuple):

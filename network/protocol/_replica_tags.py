@@ -92,6 +92,15 @@ class StalledReplica(Struct):
     partition: int = int32()
 
 
+class EpochWish(Struct):
+    """From the leader in `leader_epoch`, whose remote store has seen the epochs before `wanted`."""
+
+    topic: str = string()
+    partition: int = int32()
+    leader_epoch: int = int32()
+    wanted: int = int32()
+
+
 class Reports(Message, flexible=0):
     broker_epoch: int = int64()
     replicas: list[Report] = array(Report)
@@ -99,6 +108,7 @@ class Reports(Message, flexible=0):
     """`min.insync.replicas` as this broker applies it."""
     stalled: list[StalledReplica] = array(StalledReplica, tag=0)
     """Their disk does not respond. Each leaves its ISR if another member is online, which then leads."""
+    epochs: list[EpochWish] = array(EpochWish, tag=1)
 
 
 class Standing(Message, flexible=0):

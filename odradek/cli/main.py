@@ -34,7 +34,7 @@ COMMANDS = {
     "profile": ("odradek.cli.profile", "Manage named connection profiles."),
     "reassign": ("odradek.cli.reassign", "Move replicas between brokers."),
     "registry": ("odradek.cli._registry", "Run a schema registry."),
-    "remote": ("odradek.cli._remote.command", "Verify the store of tiered topics, and restore from it."),
+    "remote": ("odradek.cli._remote.command", "Verify and repair the store of tiered topics, and restore from it."),
     "schemas": ("odradek.cli._schemas", "List, register, check, delete and copy schemas."),
     "server": ("odradek.cli.server", "Run one broker."),
     "spark": ("odradek.cli.spark", "Run the Spark jobs, or package them."),

@@ -101,6 +101,7 @@ SOURCES = {
     "odradek/_registry/server.py": 1,
     "odradek/cli/sender.py": 1,  # the first partition for records without a key
     "odradek/cli/_remote/command.py": 1,  # the names of restored segments
+    "odradek/cli/_remote/recovery.py": 1,  # the names of the pages of a rebuilt manifest
     "odradek/dev/processes.py": 1,  # free ports
     "odradek/dev/_faults/chaos.py": 1,
     "controller/zk/embedded/service.py": 1,

@@ -54,7 +54,7 @@ class Doubts:
             own = self._pending[tp] = Completeness(_doubt_of(log, was, high_watermarks.initial(log, tp)))
             if any(tp in lost for lost in self._stored_losses.values()):
                 own.doubt = Doubt.LOST
-            if last_broker_epoch is None:
+            if last_broker_epoch is None and not log.config.remote_storage_enable:  # its manifest has the start
                 own.inherited_start = log.log_start_offset
             if own.doubt and _is_replicated(snapshot, tp):
                 own.gaps = self._gaps_of(log, has_shrunk=was is not None and log.size < was.size)
@@ -84,7 +84,7 @@ class Doubts:
                     **self._pending,
                     **{each.topic_partition: each._completeness for each in self._partitions.online()},
                 }
-            lost = {tp for tp, own in known.items() if own.doubt is Doubt.LOST}
+            lost = {tp for tp, own in known.items() if own.lasting_doubt is Doubt.LOST}
             if self._stored_losses.get(path, lost) == lost or path not in self._logs.live_log_dirs:
                 return
             try:
@@ -101,7 +101,7 @@ class Doubts:
     def _doubt_now(self, tp: TopicPartition) -> Doubt:
         partition = self._partitions.get(tp)
         own = self._pending.get(tp) if partition is None else partition._completeness
-        return Doubt.UNSURE if own is None else own.doubt
+        return Doubt.UNSURE if own is None else own.lasting_doubt
 
 
 def _doubt_of(log: PartitionLog, stopped: StoppedLog | None, high_watermark: int) -> Doubt:

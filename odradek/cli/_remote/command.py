@@ -1,9 +1,10 @@
-"""``odradek remote``: verify the store of tiered topics, and restore topics from it."""
+"""``odradek remote``: verify and repair the store of tiered topics, and restore topics from it."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -12,7 +13,7 @@ from typing import Any, TypeVar
 import click
 from rich.filesize import decimal
 
-from odradek.cli._remote import verification
+from odradek.cli._remote import recovery, verification
 from odradek.cli._remote.copying import Copier
 from odradek.cli._remote.sources import GAPS_ADVICE, Source, SourcePartition, find_topic, read_source
 from odradek.cli._remote.stores import opened, store_settings, target_settings
@@ -25,9 +26,10 @@ from odradek.cli.output import is_for_people, item, note, output_option, rows, w
 from odradek.cli.progress import ByteProgress
 from odradek.client._topics import BROKER_DEFAULT
 from odradek.client.errors import CommandError
-from odradek.log._remote.layout import id_text
+from odradek.log._remote.layout import Place, id_text
 from odradek.log._remote.opening import SETTING, location_of
 from odradek.log._remote.reader import Reader
+from odradek.log._remote.store import Store
 from odradek.timer.chance import SystemChance
 from odradek.timer.plurals import counted
 
@@ -37,7 +39,7 @@ _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
 @click.group("remote")
 def command() -> None:
-    """Verify the store of tiered topics, and restore topics from it."""
+    """Verify and repair the store of tiered topics, and restore topics from it."""
 
 
 def _store_options(function: F) -> F:
@@ -106,6 +108,60 @@ def _show(report: Report) -> None:
         "findings": [each._asdict() for each in report.findings],
     }
     item("\n".join(lines), facts)
+
+
+def _partition_options(function: F) -> F:
+    function = click.option(
+        "--partition", "-p", "partitions", type=click.IntRange(0), multiple=True, help="Only this one. Repeatable."
+    )(function)
+    function = click.option("--topic-id", metavar="ID", help="Select the topic by its id.")(function)
+    return click.argument("topic")(_store_options(function))
+
+
+@contextmanager
+def _selected(options: Mapping[str, Any]) -> Iterator[tuple[Store, list[Place]]]:
+    chosen = (options[name] for name in ("topic", "cluster_id", "topic_id", "partitions"))
+    with opened(store_settings(options["url"], options["store_config"])) as store:
+        yield store, recovery.find_places(store, *chosen)
+
+
+@command.command("rebuild")
+@_partition_options
+@click.option("--allow-gaps", is_flag=True, help="Give up the offsets that no intact segment has. Readers skip them.")
+@click.option("--dry-run", is_flag=True, help="Show the result, without changing anything.")
+def rebuild(allow_gaps: bool, dry_run: bool, **options: Any) -> None:
+    """Write the manifests of TOPIC anew from its segments, where they are lost, damaged or outdated.
+
+    It downloads the segments that the present manifest lacks, deletes nothing, and may run beside the brokers.
+    """
+    with _selected(options) as (store, places):
+        recovery.rebuild(store, places, allow_gaps, dry_run)
+
+
+@command.command("accept")
+@_partition_options
+@click.option("--force", is_flag=True, help="Do not ask for confirmation.")
+def accept(force: bool, **options: Any) -> None:
+    """Let the leaders of TOPIC delete again, after ZooKeeper has gone back to an earlier state.
+
+    It shows how the settings differ from the last ones that the store has seen. Correct the topic's configs first.
+    """
+    with _selected(options) as (store, places):
+        recovery.accept(store, places, force)
+
+
+@command.command("displace")
+@_partition_options
+@click.option("--force", is_flag=True, help="Do not ask for confirmation.")
+def displace(force: bool, **options: Any) -> None:
+    """Let the leader of a partition replace the uploaded records that differ from its own. Requires --partition.
+
+    Their segments stay for retention.ms, and at least 7 days. Stop any other cluster that writes to the store first.
+    """
+    if not options["partitions"]:
+        raise CommandError("name the partition with --partition", exit_code=2)
+    with _selected(options) as (store, places):
+        recovery.displace(store, places, force)
 
 
 @command.command("restore")

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import NamedTuple
 
 from odradek.client.errors import CommandError
+from odradek.log._remote.intent import Intent, intent_if_intact
 from odradek.log._remote.layout import SNAPSHOT_FILE, Place, clusters, data_prefix, id_text, places, writer_epoch
 from odradek.log._remote.manifest import Manifest
 from odradek.log._remote.manifest_format import load, load_displaced
 from odradek.log._remote.reader import Reader
+from odradek.log._remote.rebuilding import uploaded_after
 from odradek.log._remote.store import Damaged, NotFound, Store, is_name
 from odradek.log.producers.producer_snapshot import decode_snapshot
 
@@ -101,7 +103,8 @@ def read_source(reader: Reader, found: list[Place], displaced: bool, by_epoch: i
     store, first = reader.store, found[0]
     numbers = map(int, filter(str.isdecimal, store.folders(data_prefix(first.cluster_id, first.topic_id))))
     # Before the manifests, so that an upload which is committed meanwhile is in them.
-    uploads = {each: _uploads(store, each) for each in (first._replace(partition=number) for number in numbers)}
+    uploads = {each: store.folders(each.data_prefix) for each in (first._replace(partition=n) for n in numbers)}
+    intents = {each: intent_if_intact(store, each) for each in found}
     current, damage = {}, {}
     for place in found:
         try:
@@ -124,30 +127,21 @@ def read_source(reader: Reader, found: list[Place], displaced: bool, by_epoch: i
         if number not in current and number not in chosen:
             each.faults.append(damage.get(number, f"{each.place.manifest_key} does not exist"))
             each.gaps.append(Gap(0, None))
-        elif not displaced and (name := _unlisted_upload(store, each, uploads.get(each.place, []))):
-            each.faults.append(f"the manifest is older than the segment {each.place.key(name)}")
+        elif not displaced and (why := _why_incomplete(store, each, uploads.get(each.place, []), intents[each.place])):
+            each.faults.append(why)
             each.gaps.append(Gap(each.manifest.end_offset, None))
     return Source(partitions, dict(_newest(current.values()).configs))
 
 
-def _uploads(store: Store, place: Place) -> list[str]:
-    """The names of the segments, listed or not."""
-    return [name for name in store.folders(place.data_prefix) if name[0].isdigit() and writer_epoch(name) is not None]
-
-
-def _unlisted_upload(store: Store, source: SourcePartition, names: list[str]) -> str | None:
-    """A finished upload behind the manifest's end. Those of earlier leaders are of another history."""
-    manifest = source.manifest
-    for name in names:
-        if int(name.partition("-")[0]) >= manifest.end_offset and (writer_epoch(name) or 0) >= manifest.leader_epoch:
-            key = source.place.key(name, SNAPSHOT_FILE)  # it is written last
-            if key in store.keys(source.place.key(name)) and not _is_displaced(store, source.place, name):
-                return name
+def _why_incomplete(store: Store, source: SourcePartition, names: list[str], intent: Intent) -> str | None:
+    """What shows that uploads had gone further than the manifest. A finished one counts, also if it is recorded."""
+    place, manifest = source.place, source.manifest
+    for name in uploaded_after(store, place, names, manifest, replace(intent, uploads=())):
+        if place.key(name, SNAPSHOT_FILE) in store.keys(place.key(name)):  # it is written last
+            return f"the manifest is older than the segment {place.key(name)}"
+    if intent.is_ahead_of(manifest) and manifest.end_offset < intent.end_offset:
+        return f"the manifest is older than {place.intent_key}"
     return None
-
-
-def _is_displaced(store: Store, place: Place, name: str) -> bool:
-    return any(each.name == name for manifest in load_displaced(store, place).values() for each in manifest.segments)
 
 
 def _newest(manifests: Iterable[Manifest]) -> Manifest:

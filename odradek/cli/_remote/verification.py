@@ -10,15 +10,18 @@ from operator import attrgetter
 from typing import NamedTuple, TypeVar
 
 from odradek.log._remote import layout
-from odradek.log._remote.layout import INDEX_FILE, LIST_FILE, SNAPSHOT_FILE, Place, part_file
+from odradek.log._remote.intent import Intent, load_intent
+from odradek.log._remote.layout import INDEX_FILE, INTENTS, LIST_FILE, MANIFESTS, SNAPSHOT_FILE, Place, part_file
 from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.manifest_format import load, load_displaced
 from odradek.log._remote.reader import Reader
+from odradek.log._remote.rebuilding import unexplained, why_outdated
 from odradek.log._remote.store import Damaged, NotFound, Store
 
 T = TypeVar("T")
 
 MISSING, DAMAGED, UNLISTED = "missing", "damaged", "unlisted"
+_UNEXPLAINED = "no recorded decision explains it, so the brokers keep it"
 
 
 class Finding(NamedTuple):
@@ -42,13 +45,14 @@ class Report:
 
 def clusters_in(store: Store) -> list[str]:
     """Also those that have lost all their manifests."""
-    return sorted({*layout.clusters(store), *layout.clusters(store, "data/")})
+    return sorted({each for top in (MANIFESTS, INTENTS, "data") for each in layout.clusters(store, f"{top}/")})
 
 
 def verify(store: Store, cluster_id: str, topics: Collection[str] = ()) -> Iterator[Report]:
     """Of these topics, or of the whole cluster. Raises `StoreError` if the store does not respond."""
     with_data = layout.topics_with_data(store, cluster_id)  # first: a manifest is created before its objects
-    known = [each for each in layout.places(store, cluster_id) if not topics or each.topic in topics]
+    listed = (each for kind in (MANIFESTS, INTENTS) for each in layout.places(store, cluster_id, kind=kind))
+    known = [each for each in listed if not topics or each.topic in topics]
     names = {each.topic_id: each.topic for each in known}
     places = set(known)
     for topic_id in with_data & names.keys() if topics else with_data:
@@ -71,14 +75,18 @@ class _Partition:
     def check(self) -> Report:
         place, report = self._place, self._report
         present = set(self._store.keys(place.data_prefix))
+        intent = self._intent()
         try:
             report.manifest, segments = self._listed()
             if report.manifest is None:
                 self._without_manifest(present)
                 return report
+            outdated = why_outdated(self._store, place)
             suspected = {segment: found for segment in segments if (found := self._check(segment))}
             # Retention drops a segment from the manifest before it deletes the objects.
-            _, current = self._listed()
+            latest, current = self._listed()
+            if outdated and latest is not None:  # or the topic is being deleted
+                report.findings.append(Finding(DAMAGED, place.manifest_key, outdated))
         except Damaged as error:
             report.findings.append(Finding(DAMAGED, place.manifest_key, str(error)))
             return report
@@ -88,8 +96,17 @@ class _Partition:
         unlisted = {key for key in present - self._expected if key.split("/")[-2] not in unknown}
         if unlisted:
             unlisted.intersection_update(self._store.keys(place.data_prefix))
-        report.findings += (Finding(UNLISTED, key) for key in sorted(unlisted))
+        kept = set(unexplained({key.split("/")[-2] for key in unlisted}, (), intent))
+        for key in sorted(unlisted):
+            report.findings.append(Finding(UNLISTED, key, _UNEXPLAINED if key.split("/")[-2] in kept else ""))
         return report
+
+    def _intent(self) -> Intent:
+        try:
+            return load_intent(self._store, self._place).intent if self._place.topic else Intent()
+        except Damaged as error:
+            self._report.findings.append(Finding(DAMAGED, self._place.intent_key, str(error)))
+            return Intent()
 
     def _listed(self) -> tuple[Manifest | None, list[Segment]]:
         """The manifest, and its segments with those that an unclean election has displaced."""
@@ -105,7 +122,7 @@ class _Partition:
 
     def _without_manifest(self, present: set[str]) -> None:
         if present and present.issubset(self._store.keys(self._place.data_prefix)):  # else they are being deleted
-            detail = "these objects have no manifest; it is lost, unless the topic is being deleted"
+            detail = "these objects have no manifest; unless the topic is being deleted, run `odradek remote rebuild`"
             self._report.findings.append(Finding(MISSING, self._place.data_prefix, detail))
 
     def _check(self, segment: Segment) -> list[Finding]:

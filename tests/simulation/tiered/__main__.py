@@ -1,4 +1,4 @@
-"""Tiered storage on whole brokers: `python -m tests.simulation.tiered SEED [COUNT]`."""
+"""Tiered storage on whole brokers: `python -m tests.simulation.tiered SEED [COUNT] [--recoveries]`."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from collections import Counter
 
 from tests.simulation.invariants import InvariantBroken
 from tests.simulation.real.run import freeze_modules
-from tests.simulation.tiered.run import import_tiering, run
+from tests.simulation.tiered.recoveries import Recovery
+from tests.simulation.tiered.run import Run, import_tiering, run
 
 
 def main() -> int:
@@ -18,11 +19,12 @@ def main() -> int:
     parser.add_argument("first", type=int)
     parser.add_argument("count", type=int, nargs="?", default=1)
     parser.add_argument("--trace", action="store_true", help="print what happened")
+    parser.add_argument("--recoveries", action="store_true", help="take ZooKeeper, files and manifests back in time")
     options = parser.parse_args()
     counts: Counter[str] = Counter()
     failed = 0
     for seed in range(options.first, options.first + options.count):
-        outcome = run(seed)
+        outcome = run(seed, Recovery if options.recoveries else Run)
         counts += outcome.counts
         if options.trace:
             print("\n".join(outcome.trace))

@@ -59,6 +59,8 @@ class Judge:
         self._saw_disabled: dict[tuple[Task, Tree], bool] = {}
         """At a thread's last request for a manifest: tiering may be enabled again between its read and its write."""
         self._highest_starts: dict[tuple[int, Tree], int] = {}
+        self._uploaders: dict[str, Process] = {}
+        self._committer: Process | None = None
         self._led: set[PartitionLog] = set()
         self._seen: dict[tuple[int, Tree], object] = {}
 
@@ -236,12 +238,14 @@ class Judge:
                 self.broken_later(Invariant.STORE_WAITS, f"{task.name} holds a lock of {tree.place} during {operation}")
         if not task.name.startswith("remote-") and not key.startswith(_PROBES):
             self.broken_later(Invariant.STORE_WAITS, f"the thread {task.name} waits for {operation} of {key}")
+        if operation == "put" and key.endswith(SNAPSHOT_FILE):
+            self._uploaders[key.split("/")[-2]] = broker.process
         if operation == "delete":
             return partial(self._deleted, broker.host, key.split())
         tree = self._by_manifest_key.get(key)
         if tree is None or operation not in ("put", "replace"):
             return lambda: None
-        return partial(self._manifest_written, broker.host, tree, dict(tree.tips), is_disabled)
+        return partial(self._manifest_written, broker.process, tree, dict(tree.tips), is_disabled)
 
     def named_by(self, tree: Tree) -> set[str]:
         place, manifest = tree.place, tree.manifest
@@ -257,7 +261,8 @@ class Judge:
             if gone and self.exists(tree):
                 self.broken(Invariant.MANIFEST_OBJECTS, f"{host} has deleted {gone[0]}, which {tree.place} needs")
 
-    def _manifest_written(self, host: str, tree: Tree, tips: dict[int, Node | None], is_disabled: bool) -> None:
+    def _manifest_written(self, writer: Process, tree: Tree, tips: dict[int, Node | None], is_disabled: bool) -> None:
+        host, self._committer = writer.name, writer
         if not self.exists(tree):
             return
         self.check_replicas()
@@ -314,7 +319,7 @@ class Judge:
         self.counts["disablings" if is_disabled else "cuts"] += is_cut
         for node in stored:
             if node not in tree.stored:
-                if node not in history:
+                if node not in history and not (self.is_lossy and node in self._segments_of_others(tree)):
                     self.broken(Invariant.REMOTE_HISTORY, f"{name} adds {node}, which is not of its writer's history")
                 node.was_uploaded, node.is_lost = True, False
         for one, following in pairwise(stored):
@@ -322,6 +327,11 @@ class Judge:
             is_gap = between[:1] == [one] and all(tree.may_be_missing(each, now_ms) for each in between[1:])
             if not (following.follows(one) or is_gap):
                 self.broken(Invariant.REMOTE_HISTORY, f"{name} has {following} after {one}")
+
+    def _segments_of_others(self, tree: Tree) -> list[Node]:
+        """A claim commits the finished upload of an earlier leader, also one whose records its own log has lost."""
+        last = tree.manifest.segments[-1]
+        return self._segments[last.name][0] if self._uploaders[last.name] is not self._committer else []
 
     def _check_transactions(self, name: str, tree: Tree, manifest: Manifest) -> None:
         """A `read_committed` read of the store alone, as Spark does it."""
@@ -344,6 +354,7 @@ class Judge:
     def leftovers(self) -> list[str]:
         """The objects that no manifest of an existing topic names. A late probe's stays until the next start."""
         needed = set().union(*(self.named_by(tree) for tree in self.trees.values() if self.exists(tree)))
+        needed |= {tree.place.intent_key for tree in self.trees.values() if self.exists(tree)}
         return sorted(key for key in self._objects.keys() - needed if not key.startswith(_PROBES))
 
     def current(self, partition: TopicPartition) -> Tree | None:

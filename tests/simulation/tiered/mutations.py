@@ -6,13 +6,31 @@ import argparse
 import os
 import sys
 from dataclasses import replace
+from functools import partial
 from itertools import count, islice
 from types import SimpleNamespace
 
-from odradek.broker._tiering import deleted_topics, offset_reads, record_reads, retries
-from odradek.log._remote import alignment, lineage, manifest_format, reader, retention, task, upload, writer
+from odradek.broker._tiering import deleted_topics, offset_reads, partition_jobs, record_reads, retries
+from odradek.broker.assembly import _tiering
+from odradek.broker.replication._completeness import Completeness, StoreWait
+from odradek.broker.replication.partition import Partition
+from odradek.controller import _replica_reports
+from odradek.log._remote import (
+    alignment,
+    intent,
+    lineage,
+    manifest_format,
+    reader,
+    rebuilding,
+    retention,
+    settings_check,
+    takeover,
+    task,
+    upload,
+    writer,
+)
 from odradek.log._remote.batches import NO_PRODUCERS
-from odradek.log._remote.layout import writer_epoch
+from odradek.log._remote.layout import base_offset_of, writer_epoch
 from odradek.log._remote.store import StoreError
 from odradek.log.files import checkpoint
 from tests.simulation.invariants import Invariant
@@ -20,9 +38,12 @@ from tests.simulation.planted import MutantSurvived, Mutations, Patch
 from tests.simulation.real.run import freeze_modules
 from tests.simulation.real.runtime import runtime
 from tests.simulation.tiered import store as simulated_store
-from tests.simulation.tiered.run import has_one_broker, import_tiering, run
+from tests.simulation.tiered.recoveries import Recovery
+from tests.simulation.tiered.run import Run, has_one_broker, import_tiering, run
 
 MUTATIONS = Mutations()
+RECOVERIES: set[str] = set()
+"""Tried on the seeds of `--recoveries`."""
 ON_ONE_BROKER = ("equal_epochs_count_as_equal_records",)
 """Tried only on the seeds with one broker, which leads on in its epoch after it has lost its disks."""
 
@@ -54,12 +75,15 @@ def a_segment_counts_as_uploaded_when_its_beginning_is(patch: Patch) -> None:
 
 @MUTATIONS.add(Invariant.REMOTE_HISTORY)
 def an_unclean_leader_continues_the_other_history(patch: Patch) -> None:
-    patch.setattr(alignment, "_common_end", lambda writer, reader, manifest: manifest.end_offset)
+    patch.setattr(takeover, "common_end", lambda writer, reader, manifest: manifest.end_offset)
 
 
 @MUTATIONS.add(Invariant.REMOTE_HISTORY)
 def a_new_leader_cuts_at_its_local_start(patch: Patch) -> None:
-    patch.setattr(alignment, "_common_end", lambda writer, *_: writer.leadership.log.local_log_start_offset)
+    align = task.align
+    patch.setattr(
+        task, "align", lambda writer, reader, _: align(writer, reader, writer.leadership.log.local_log_start_offset)
+    )
 
 
 @MUTATIONS.add(Invariant.REMOTE_HISTORY)
@@ -82,33 +106,31 @@ def manifests_are_written_without_a_condition(patch: Patch) -> None:
 
 @MUTATIONS.add(Invariant.MANIFEST_ORDER)
 def a_deposed_leader_claims_the_manifest_again(patch: Patch) -> None:
-    def load(*arguments):
-        loaded = manifest_format.load(*arguments)
-        return loaded and loaded._replace(manifest=replace(loaded.manifest, leader_epoch=0))
-
-    patch.setattr(writer, "load", load)
+    patch.setattr(takeover, "require_later_epoch", lambda *_: None)
 
 
 @MUTATIONS.add(Invariant.MANIFEST_OBJECTS)
 def a_sweep_takes_the_objects_of_later_leaders(patch: Patch) -> None:
     """The deposed leaders here cannot reach ZooKeeper, and would delete nothing for that reason alone."""
-    patch.setattr(task.LeaderTask, "_is_current", lambda self, config: True)
-    unlisted = task.unlisted
-    patch.setattr(
-        task,
-        "unlisted",
-        lambda store, place, manifest, since: unlisted(store, place, replace(manifest, leader_epoch=1 << 30), since),
-    )
+    patch.setattr(settings_check.SettingsCheck, "may_delete", lambda self, config: True)
+    deletable = task.deletable
+
+    def with_later(writer, since):
+        names, displaced = deletable(writer, since)
+        listed = writer.remote.store.folders(writer.remote.place.data_prefix)
+        return [*names, *(name for name in listed if writer_epoch(name) > writer.leadership.epoch)], displaced
+
+    patch.setattr(task, "deletable", with_later)
 
 
 @MUTATIONS.add(Invariant.MANIFEST_OBJECTS)
 def a_commit_without_a_response_counts_as_failed(patch: Patch) -> None:
     commit = writer.ManifestWriter.commit
 
-    def tidy(self, manifest):
+    def tidy(self, manifest, kept=()):
         new = {each.name for each in manifest.segments} - {each.name for each in self.manifest.segments}
         try:
-            commit(self, manifest)
+            commit(self, manifest, kept)
         except StoreError:
             for name in new:
                 self.remote.store.delete(list(self.remote.store.keys(self.remote.place.key(name))))
@@ -186,12 +208,7 @@ def a_failed_job_is_not_repeated(patch: Patch) -> None:
 
 @MUTATIONS.add(Invariant.NO_LEFTOVERS)
 def the_uploads_of_earlier_leaders_are_not_swept(patch: Patch) -> None:
-    unlisted = task.unlisted
-
-    def own(store, place, manifest, since):
-        return [name for name in unlisted(store, place, manifest, since) if writer_epoch(name) == manifest.leader_epoch]
-
-    patch.setattr(task, "unlisted", own)
+    patch.setattr(intent.Intent, "abandoning_uploads", lambda self: replace(self, uploads=()))
 
 
 @MUTATIONS.add(Invariant.NO_LEFTOVERS)
@@ -199,8 +216,112 @@ def deleted_topics_stay_in_the_store(patch: Patch) -> None:
     patch.setattr(deleted_topics, "delete_keys", lambda store, keys: ())
 
 
-def simulate(seed: int) -> None:
-    error = run(seed).error
+def of_recoveries(invariant: Invariant):
+    def register(plant):
+        RECOVERIES.add(plant.__name__)
+        return MUTATIONS.add(invariant)(plant)
+
+    return register
+
+
+@of_recoveries(Invariant.UNEXPLAINED_STAYS)
+def a_sweep_takes_whatever_the_manifest_does_not_name(patch: Patch) -> None:
+    def unlisted(writer, since):
+        listed = writer.remote.store.folders(writer.remote.place.data_prefix)
+        return [
+            name for name in listed if base_offset_of(name) is not None and name not in writer.manifest.names
+        ], set()
+
+    patch.setattr(task, "deletable", unlisted)
+
+
+@of_recoveries(Invariant.UPLOADS_SURVIVE)
+def settings_that_have_gone_back_are_believed(patch: Patch) -> None:
+    patch.setattr(_tiering, "raise_generation", lambda zk, tp, lowest: max(lowest, 1 << 20) + runtime().now_ms())
+
+
+@of_recoveries(Invariant.UPLOADS_SURVIVE)
+def a_log_start_from_doubted_settings_deletes(patch: Patch) -> None:
+    patch.setattr(settings_check, "replace", lambda it, doubted_below=0, **changes: replace(it, **changes))
+
+
+@of_recoveries(Invariant.UPLOADS_SURVIVE)
+def a_log_start_that_is_not_recorded_deletes(patch: Patch) -> None:
+    take_over = task.take_over
+
+    def believing(writer, reader):
+        writer.leadership.log.recorded_start = writer.leadership.log.log_start_offset
+        return take_over(writer, reader)
+
+    patch.setattr(task, "take_over", believing)
+
+
+@of_recoveries(Invariant.TIERED_READS)
+def a_leader_without_checkpoints_hides_the_store(patch: Patch) -> None:
+    patch.setattr(takeover, "_show_front", lambda *_: None)
+
+
+@of_recoveries(Invariant.OFFSETS_NOT_REUSED)
+def an_outdated_manifest_is_believed(patch: Patch) -> None:
+    patch.setattr(takeover, "refuse_outdated", lambda *_: None)
+
+
+@of_recoveries(Invariant.NO_SILENT_SKIP)
+def any_gap_before_the_local_log_is_bridged(patch: Patch) -> None:
+    patch.setattr(takeover, "refuse_outdated", lambda *_: None)
+    patch.setattr(takeover, "_refuse_gap", lambda *_: None)
+
+
+@of_recoveries(Invariant.OFFSETS_NOT_REUSED)
+def a_leader_appends_before_it_has_read_the_manifest(patch: Patch) -> None:
+    patch.setattr(
+        Partition, "_take_lead", lambda self, *_, **__: self._completeness.take_lead(is_tiered=False, wins=False)
+    )
+
+
+@of_recoveries(Invariant.OFFSETS_NOT_REUSED)
+def a_leader_that_has_lost_its_log_does_not_wait_for_the_store(patch: Patch) -> None:
+    take_lead = Completeness.take_lead
+
+    def impatient(self, **facts):
+        take_lead(self, **facts)
+        self.store_wait = min(self.store_wait, StoreWait.ONE_ATTEMPT)
+
+    patch.setattr(Completeness, "take_lead", impatient)
+
+
+@of_recoveries(Invariant.OFFSETS_NOT_REUSED)
+def a_restart_ends_the_wait_for_the_store(patch: Patch) -> None:
+    patch.setattr(Completeness, "lasting_doubt", property(lambda self: self.doubt))
+
+
+@of_recoveries(Invariant.OFFSETS_NOT_REUSED)
+def any_leader_displaces_history(patch: Patch) -> None:
+    patch.setattr(partition_jobs, "Leadership", lambda *fields: writer.Leadership(*fields[:-1], 1 << 30))
+
+
+@of_recoveries(Invariant.REMOTE_PROGRESS)
+def the_controller_raises_no_epoch(patch: Patch) -> None:
+    patch.setattr(_replica_reports, "_raise_epochs", lambda *_: None)
+
+
+@of_recoveries(Invariant.UPLOADS_SURVIVE)
+def local_retention_trusts_the_manifest(patch: Patch) -> None:
+    patch.setattr(retention, "_check_objects", lambda *_: None)
+
+
+@of_recoveries(Invariant.REMOTE_PROGRESS)
+def a_vanished_object_is_not_uploaded_again(patch: Patch) -> None:
+    patch.setattr(task.LeaderTask, "_upload_again", lambda self: ())
+
+
+@of_recoveries(Invariant.UPLOADS_SURVIVE)
+def a_rebuild_keeps_only_what_the_old_manifest_lists(patch: Patch) -> None:
+    patch.setattr(rebuilding, "describe", lambda *_: None)
+
+
+def simulate(scenario: type, seed: int) -> None:
+    error = run(seed, scenario).error
     if error is not None:
         raise error
 
@@ -214,7 +335,9 @@ def main() -> int:
     for name in options.names or MUTATIONS:
         seeds = filter(has_one_broker, count()) if name in ON_ONE_BROKER else count()
         try:
-            seed, violation = MUTATIONS[name].find(simulate, islice(seeds, options.seeds))
+            seed, violation = MUTATIONS[name].find(
+                partial(simulate, Recovery if name in RECOVERIES else Run), islice(seeds, options.seeds)
+            )
             print(f"{name}: seed {seed}: {violation}", flush=True)
         except MutantSurvived as survived:
             missed += 1

@@ -11,14 +11,17 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 from random import Random
+from typing import Any
 
 from odradek.controller.zk import paths
 from odradek.controller.zk.payloads import decode_topic
 from odradek.controller.zk.session import SessionExpiredError
 from odradek.log._remote import manifest_format, task, upload
+from odradek.log._remote.intent import Held, allow_displacing
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
 from tests.simulation.invariants import Invariant, InvariantBroken
@@ -27,9 +30,10 @@ from tests.simulation.real.watchdog import watched
 from tests.simulation.tiered.clients import LEDGER, PARTITIONS, PASSING, Consumer, LastConsumer, Writer
 from tests.simulation.tiered.faults import Faults
 from tests.simulation.tiered.histories import local_nodes, path
-from tests.simulation.tiered.judge import Judge
+from tests.simulation.tiered.judge import Judge, _raise
 from tests.simulation.tiered.orders import Operator, topic_config
 from tests.simulation.tiered.store import Server, SimulatedStore
+from tests.support.memory_store import MemoryStore
 
 DURATION_MS = 6_000
 REST_MS = 20_000
@@ -106,6 +110,8 @@ class Run:
         ):
             cluster.patch(module, name, value)
         judge.install()
+        if judge.is_lossy:
+            self._displace_when_asked()
         for broker in cluster.brokers.values():
             self.faults.start(broker)
         self._await(Invariant.REPLICAS_RECOVER, self._absent_broker)
@@ -130,6 +136,21 @@ class Run:
             self._await(Invariant.CLIENTS_PROGRESS, lambda it=client: None if it.done else f"the {it.name} goes on")
         self._rest()
         self._check_acknowledged(writer)
+
+    def _displace_when_asked(self) -> None:
+        """A leader that has lost records and could not reach the store may have reused their offsets."""
+        take_over, store = task.take_over, MemoryStore(self.server.objects)
+
+        def observed(writer: Any, reader: Any) -> int:
+            try:
+                return take_over(writer, reader)
+            except Held as held:
+                if "odradek remote displace" in str(held):
+                    self.counts["displace commands"] += 1
+                    allow_displacing(store, writer.remote.place)
+                raise
+
+        self.cluster.patch(task, "take_over", observed)
 
     def _rest(self) -> None:
         self._await(Invariant.REPLICAS_RECOVER, lambda: _first(map(self._lagging_replica, PARTITIONS)))
@@ -246,7 +267,8 @@ class _Lines(logging.Handler):
             return
         error = record.exc_info[1] if record.exc_info else None
         if isinstance(error, _PROGRAMMING_ERRORS):
-            self._run.judge.broken_later(Invariant.NO_PROGRAMMING_ERROR, cluster.shown(self.format(record)))
+            broken = InvariantBroken(Invariant.NO_PROGRAMMING_ERROR, cluster.shown(self.format(record)))
+            cluster.runtime.after(0, partial(_raise, broken))
         if record.name.startswith(_TOLD) or record.levelno >= logging.ERROR:
             reason = "" if error is None else f": {error!r}"
             cluster.note(cluster.shown(f"{thread.process.name}: {record.getMessage()}{reason}"))
@@ -273,11 +295,11 @@ def import_tiering() -> None:
             import_module(f"{package}.{module.name}")
 
 
-def run(seed: int) -> Outcome:
+def run(seed: int, scenario: Callable[[int, Path], Any] = Run) -> Outcome:
     """Run one seed in a directory of its own."""
     import_tiering()
     directory = Path(tempfile.mkdtemp(prefix="sim-", dir="/dev/shm" if Path("/dev/shm").is_dir() else None))
-    one = Run(seed, directory)
+    one = scenario(seed, directory)
     outcome = Outcome(one.cluster.trace, one.counts)
     gc.disable()
     try:

@@ -4,7 +4,6 @@ import pytest
 
 from odradek.broker._tiering import deleted_topics
 from odradek.controller.zk import paths
-from odradek.controller.zk.ops import Create
 from odradek.controller.zk.payloads import decode_controller
 from odradek.log._remote.layout import places
 from odradek.log.topic_partition import TopicPartition
@@ -15,11 +14,10 @@ from odradek.network.protocol.messages.create_topics import (
     CreateTopicsRequest,
 )
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
-from odradek.timer.clock import SystemClock
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import Client
+from tests.simulation.tiered.backups import restore_znodes, znodes_of
 from tests.simulation.tiered.run import CONFIG, import_tiering
-from tests.simulation.zookeeper import ZooKeeperModel
 from tests.support import wire
 from tests.support.memory_store import MemoryStore
 
@@ -104,13 +102,11 @@ class Site:
         return [place.topic for place in places(MemoryStore(self.objects), cluster_id)]
 
     def backup(self):
-        return {path: node.data for path, node in self.cluster.zookeeper.nodes.items() if not node.owner}
+        return znodes_of(self.cluster)
 
     def restore(self, backup, order=(1, 2, 3)):
         self.stop(1, 2, 3)
-        restored = self.cluster.zookeeper = ZooKeeperModel(SystemClock())
-        for path in sorted(backup.keys() - restored.nodes.keys()):
-            assert restored.apply(0, Create(path, backup[path]), watch=False).ok
+        restore_znodes(self.cluster, backup)
         self.start(*order)
 
 

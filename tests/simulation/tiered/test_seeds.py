@@ -18,6 +18,13 @@ def test_seeds_pass_and_reach_the_store_and_its_faults():
         assert re.search(f", {what}: [1-9]", summary), (what, summary)
 
 
+def test_recoveries_pass_and_reach_the_commands():
+    summary = simulate("0", "12", "--recoveries")
+    assert summary.startswith("12 of 12 seeds pass")
+    for what in ("ZooKeeper earlier", "files lost", "manifest earlier", "accept commands", "rebuild commands"):
+        assert re.search(f", {what}: [1-9]", summary), (what, summary)
+
+
 def test_a_seed_gives_the_same_trace():
     trace = simulate("3", "--trace")
     assert "uploaded offsets" in trace

@@ -19,7 +19,7 @@ def test_retention_continues_after_a_disabling_that_no_scan_has_seen(tmp_path):
     )
     copiers, expirers = (JobPool(name, 1, clock, Workers()) for name in ("copier", "expirer"))
     settings = SimpleNamespace(task_interval_ms=10)
-    jobs = PartitionJobs(follower, Shared(replica.logs, lambda: settings, copiers, expirers, None, None, None, None))
+    jobs = PartitionJobs(follower, Shared(replica.logs, lambda: settings, copiers, expirers, *[None] * 5))
 
     def run_what_is_due():
         clock.advance(10)

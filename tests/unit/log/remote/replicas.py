@@ -1,8 +1,10 @@
 """Replicas of one partition on a store in memory, led and replicated by hand."""
 
 from dataclasses import replace
+from functools import partial
 
 from odradek.log._remote.batches import batches_in
+from odradek.log._remote.intent import allow_displacing
 from odradek.log._remote.manifest_format import load
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.remote_logs import RemoteLogs
@@ -31,20 +33,37 @@ class Replica:
         self.chance = SeededChance(directory.name)
         self.epoch = None
         self.counts = []
+        self.zookeeper = store.__dict__.setdefault("zookeeper", {"generation": 0})
+        self.is_serving = self.wanted_epoch = None
 
-    def lead(self, epoch):
-        self.epoch = epoch
+    def lead(self, epoch, is_unclean=False):
+        self.epoch, self.is_serving, self.wanted_epoch = epoch, False, None
         self.log.maybe_assign_epoch_start_offset(epoch, self.log.log_end_offset)
         self.log.update_high_watermark(self.log.log_end_offset)
-        leadership = Leadership(self.log, epoch, lambda: self.epoch == epoch, self._adopt, lambda: (1, {}))
+        leadership = Leadership(
+            self.log,
+            epoch,
+            lambda: self.epoch == epoch,
+            self._adopt,
+            lambda: (1, {}),
+            partial(setattr, self, "is_serving"),
+            partial(setattr, self, "wanted_epoch"),
+            self._generation,
+            epoch if is_unclean else -1,
+        )
         self.task = LeaderTask(self.remote, self.logs.reader, leadership, self.chance, self._count)
         return self
+
+    def _generation(self, lowest):
+        self.zookeeper["generation"] = max(self.zookeeper["generation"], lowest)
+        return self.zookeeper["generation"]
 
     def _count(self, name, amount):
         self.counts.append(name)
 
-    def _adopt(self, manifest, snapshot):
-        start_after_remote(self.log, manifest.end_offset, manifest.log_start_offset, manifest.epochs, snapshot)
+    def _adopt(self, manifest, snapshot, end, salvages):
+        start = manifest.log_start_offset
+        start_after_remote(self.log, manifest.end_offset, start, manifest.epochs, snapshot, salvages=salvages)
         self.log.maybe_assign_epoch_start_offset(self.epoch, manifest.end_offset)
         return True
 
@@ -80,12 +99,17 @@ class Replica:
             list(self.task.run(delete_delay_ms))
         return self
 
+    def displace(self):
+        """Upload, with the operator's consent."""
+        allow_displacing(self.store, self.place)
+        return self.upload()
+
     def trim(self):
         apply_local_retention(self.log, self.remote, lambda: True)
         return self.log.local_log_start_offset
 
-    def expire(self):
-        apply_total_retention(self.task.leadership, self.remote.manifest)
+    def expire(self, may_delete=None):
+        apply_total_retention(self.task.leadership, self.remote.manifest, may_delete or self.task.settings.may_delete)
         return self.log.log_start_offset
 
     @property

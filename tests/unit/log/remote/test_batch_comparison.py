@@ -50,9 +50,9 @@ def test_a_remote_segment_without_records_does_not_cover_local_records(replica, 
     a = replica().lead(0).write(2, 2, 2).upload()
     b, c = replica().follow(a, 2), replica().follow(a, 2, 4, 6)
     assert a.trim() == 6
-    b.lead(1).upload()
+    b.lead(1, is_unclean=True).upload()
     assert a.lead(2).upload().bounds() == [(0, 2), (2, 6)]
-    c.lead(3).upload().log.maybe_increment_log_start_offset(2, "test")
+    c.lead(3).displace().log.maybe_increment_log_start_offset(2, "test")
     c.configure(retention_ms=10**9)
     getattr(c, retention)()
     assert c.log.log_start_offset == 2
@@ -64,9 +64,9 @@ def test_a_leading_remote_segment_without_records_does_not_cover_a_replaced_disk
     assert a.trim() == 6
     b = replica().lead(0)
     append(b.log, b"other")
-    b.upload()
-    assert a.lead(0).upload().bounds() == [(0, 6)]
+    b.displace()
+    assert a.lead(0).displace().bounds() == [(0, 6)]
     for _ in range(5):
         append(b.log, b"new")
     b.roll()
-    assert b.lead(0).upload().remote_values() == [b"other", *[b"new"] * 5]
+    assert b.lead(0).displace().remote_values() == [b"other", *[b"new"] * 5]

@@ -80,11 +80,14 @@ def test_a_new_leader_continues_inside_its_own_segment(replica):
 
 def test_a_deposed_leader_cannot_commit_and_its_objects_go(replica):
     a = replica().lead(0).write(4).upload().write(4)
-    b = replica().follow(a, 4).lead(1).write(2).upload()
+    running = a.task.run(0)
+    next(running)
+    b = replica().follow(a, 4).lead(1).upload()
     with pytest.raises(Conflict):
-        a.upload()
+        list(running)
     with pytest.raises(Deposed):
         a.upload()
+    b.write(2).upload()
     assert (a.trim(), b.remote_values()) == (4, values(0, 0, 4) + values(1, 4, 6))
     assert b.unlisted()
     sweep(b)
@@ -151,7 +154,7 @@ def test_an_unclean_leader_cuts_inside_a_segment_and_keeps_what_it_displaces(rep
     b = replica().follow(a, 2, 4, 6)
     assert b.trim() == 4
     truncate_to(b.log, 4)
-    b.lead(1).upload()
+    b.lead(1, is_unclean=True).upload()
     assert (b.bounds(), b.remote_values()) == ([(0, 2), (2, 4)], [*values(0, 0, 2), b"t", b"0@3"])
     assert (b.stored.stable_offset, b.logs.reader.aborted(b.place, b.stored, 0, 4)) == (2, [])
     [producer] = decode_snapshot(b.logs.reader.snapshot(b.place, b.stored.segments[-1]))
@@ -173,14 +176,14 @@ def test_an_unclean_leader_keeps_the_common_records_that_another_replica_has_onl
     b = replica().follow(a, 4)
     assert replica().follow(a, 3, 6).trim() == 6
     b.configure(remote_log_copy_disable=True)
-    assert b.lead(1).upload().remote_values() == values(0, 0, 4)
+    assert b.lead(1, is_unclean=True).upload().remote_values() == values(0, 0, 4)
 
 
 def test_offsets_that_two_unclean_elections_lost_are_skipped(replica):
     a = replica().lead(0).write(2, 2, 2).upload()
     b = replica().follow(a, 2)
     assert a.trim() == 6
-    b.lead(1).upload()
+    b.lead(1, is_unclean=True).upload()
     a.lead(2).write(2).upload()
     assert (a.bounds(), a.remote_values()) == ([(0, 2), (2, 6), (6, 8)], values(0, 0, 2) + values(2, 6, 8))
 
@@ -200,7 +203,7 @@ def test_a_disk_that_was_replaced_within_one_epoch_is_not_taken_for_the_uploaded
         append(b.log, b"new")
     b.roll()
     assert b.trim() == 0
-    assert b.upload().remote_values() == values(0, 0, kept) + [b"new"] * written
+    assert b.displace().remote_values() == values(0, 0, kept) + [b"new"] * written
     assert b.trim() == kept + written
 
 
@@ -215,8 +218,8 @@ def test_retention_on_a_replaced_disk_ignores_the_age_and_size_of_the_uploaded_r
     b.roll()
     b.remote.refresh()
     b.configure(**{limit: 50 if limit == "retention_ms" else b.log.size - 2 * BATCH})
-    assert b.expire() == kept
-    assert b.upload().expire() == kept
+    assert b.expire(lambda _: True) == kept
+    assert b.displace().expire() == kept
 
 
 def test_retention_on_a_replaced_disk_ignores_the_uploaded_log_start_offset(replica):
@@ -229,7 +232,7 @@ def test_retention_on_a_replaced_disk_ignores_the_uploaded_log_start_offset(repl
         b.roll()
     b.remote.refresh()
     b.configure(retention_ms=50)
-    assert b.expire() == 0
+    assert b.expire(lambda _: True) == 0
 
 
 def test_retention_waits_while_the_oldest_records_are_in_a_segment_that_the_leader_has_yet_to_cut(replica):
@@ -238,11 +241,11 @@ def test_retention_waits_while_the_oldest_records_are_in_a_segment_that_the_lead
     b.configure(local_retention_bytes=2 * BATCH)
     assert b.trim() == 4
     truncate_to(b.log, 4)
-    append(b.lead(1).log, b"late", epoch=1, timestamp=b.harness.clock.wall_ms() - 100)
+    append(b.lead(1, is_unclean=True).log, b"late", epoch=1, timestamp=b.harness.clock.wall_ms() - 100)
     b.roll()
     b.log.maybe_increment_log_start_offset(2, "test")
     b.configure(retention_ms=50)
-    assert b.expire() == 2
+    assert b.expire(lambda _: True) == 2
     b.upload().harness.tick(51)
     assert b.expire() == 5
 
@@ -251,14 +254,14 @@ def test_a_remote_segment_without_records_does_not_vouch_for_those_before_it(rep
     a = replica().lead(0).write(2, 2, 2).upload()
     b = replica().follow(a, 2)
     assert a.trim() == 6
-    b.lead(1).upload()
+    b.lead(1, is_unclean=True).upload()
     assert a.lead(2).upload().bounds() == [(0, 2), (2, 6)]
     replaced = replica().lead(0)
     for _ in range(6):
         append(replaced.log, b"new")
     replaced.roll()
     assert replaced.trim() == 0
-    assert replaced.lead(3).upload().remote_values() == [b"new"] * 6
+    assert replaced.lead(3, is_unclean=True).upload().remote_values() == [b"new"] * 6
 
 
 def test_a_leader_takes_over_its_predecessors_log_start_offset(replica):
@@ -274,7 +277,7 @@ def test_but_not_over_records_of_another_history(replica):
     b = replica().follow(a, 2)
     a.log.maybe_increment_log_start_offset(6, "test")
     a.upload()
-    b.lead(1).write(5).upload()
+    b.lead(1, is_unclean=True).write(5).upload()
     assert b.remote_values() == values(0, 0, 2) + values(1, 2, 7)
 
 
@@ -319,7 +322,7 @@ def test_disabling_deletes_the_objects_and_enabling_starts_again(replica):
     a.configure(remote_storage_enable=False, remote_log_delete_on_disable=True)
     delete_old_segments(a.log)
     a.write(2).upload()
-    assert list(a.store.objects) == [a.place.manifest_key]
+    assert sorted(a.store.objects) == [a.place.intent_key, a.place.manifest_key]
     a.configure(remote_storage_enable=True)
     assert a.upload().remote_values() == values(0, 4, 6)
 

@@ -1,0 +1,149 @@
+"""What the leaders of a partition have decided and seen. Nothing is deleted from the store unless this names it.
+
+It is an object of its own, so that it outlasts a manifest that is lost or copied back, and so that earlier releases,
+which take an unknown field of a manifest for damage, never read it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, fields, replace
+from typing import NamedTuple
+
+from odradek.log._remote.layout import Place, id_text
+from odradek.log._remote.manifest import UNCLAIMED, Manifest
+from odradek.log._remote.manifest_format import _decode, _encode
+from odradek.log._remote.store import Damaged, NotFound, Store, StoreError
+from odradek.log.config import LogConfig
+
+
+class Held(StoreError):
+    """The store works, and contradicts the log or the settings. The message says what an operator can do."""
+
+
+@dataclass(frozen=True)
+class Intent:
+    """Names are doomed before the manifest drops them. The manifest's position is noted after its commit."""
+
+    serial: int = 0
+    """Rises with each write, so that no version of the object recurs."""
+    revision: int = 0
+    """This and the next five are those of the last manifest that is known to have been committed."""
+    leader_epoch: int = UNCLAIMED
+    log_start_offset: int = 0
+    end_offset: int = 0
+    partition_count: int = 1
+    configs: Mapping[str, str] = field(default_factory=dict)
+    uploads: tuple[str, ...] = ()
+    """Begun, and not known to be committed."""
+    doomed: tuple[str, ...] = ()
+    """To be deleted: expired, replaced and abandoned segments."""
+    given_up_below: int = 0
+    """The highest end offset that a manifest had when it was cut or emptied."""
+    may_displace: bool = False
+    """An operator lets the next leader replace the history that differs from its own."""
+    generation: int = 0
+    """Of `settings`. ZooKeeper has this number or a higher one, unless it has gone back."""
+    settings: Mapping[str, str] = field(default_factory=dict)
+    doubted: Mapping[str, str] | None = None
+    """The settings of a ZooKeeper that has gone back. Nothing is deleted until they are accepted."""
+    is_accepted: bool = False
+    doubted_below: int = 0
+    """Doubted settings may have moved a replica's log start offset up to here."""
+
+    def after(self, manifest: Manifest) -> Intent:
+        """Once `manifest` is committed."""
+        listed = manifest.names
+        return replace(
+            self,
+            revision=manifest.revision,
+            leader_epoch=manifest.leader_epoch,
+            log_start_offset=manifest.log_start_offset,
+            end_offset=manifest.end_offset,
+            partition_count=manifest.partition_count,
+            configs=manifest.configs,
+            uploads=tuple(name for name in self.uploads if name not in listed),
+            doomed=tuple(name for name in self.doomed if name not in listed),
+        )
+
+    def abandoning_uploads(self) -> Intent:
+        return replace(self, uploads=(), doomed=(*self.doomed, *self.uploads))
+
+    def is_ahead_of(self, manifest: Manifest | None) -> bool:
+        """Whether the manifest has been lost, or replaced by an earlier one."""
+        return (0 if manifest is None else manifest.revision) < self.revision
+
+
+class Recorded(NamedTuple):
+    """An intent, and the version of its object; None if there is none."""
+
+    intent: Intent
+    version: str | None
+
+
+def load_intent(store: Store, place: Place) -> Recorded:
+    """Fields of later releases are ignored. Raises `StoreError`."""
+    key = place.intent_key
+    try:
+        stored = store.get(key)
+    except NotFound:
+        return Recorded(Intent(), None)
+    content = _decode(stored.data, key)
+    if content.get("key") != key:
+        raise Damaged(f"{key} belongs to another partition")
+    known = {each.name: content[each.name] for each in fields(Intent) if each.name in content}
+    intent = Intent(**known)
+    return Recorded(replace(intent, uploads=tuple(intent.uploads), doomed=tuple(intent.doomed)), stored.version)
+
+
+def intent_if_intact(store: Store, place: Place) -> Intent:
+    """For readers, to whom a damaged intent says as little as none. Raises `StoreError`."""
+    try:
+        return load_intent(store, place).intent
+    except Damaged:
+        return Intent()
+
+
+def save_intent(store: Store, place: Place, intent: Intent, version: str | None) -> Recorded:
+    """Replace the intent that has `version`, or create it. Raises `Conflict` and `StoreError`."""
+    intent = replace(intent, serial=intent.serial + 1)
+    content = {each.name: getattr(intent, each.name) for each in fields(intent)}
+    data = _encode({**content, "configs": dict(intent.configs), "key": place.intent_key})
+    return Recorded(intent, store.replace(place.intent_key, data, version))
+
+
+def deciding_settings(config: LogConfig) -> dict[str, str]:
+    """The values that decide what is deleted from the store, whether the topic or the broker sets them."""
+    return {
+        "cleanup.policy": ",".join(sorted(config.cleanup_policy)),
+        "remote.storage.enable": str(config.remote_storage_enable).lower(),
+        "retention.bytes": str(config.retention_bytes),
+        "retention.ms": str(config.retention_ms),
+    }
+
+
+def changes_of(intent: Intent) -> str:
+    """How the doubted settings differ from the last ones that the store has seen."""
+    changed = [
+        f"{key} is {value}, and was {intent.settings.get(key, 'not recorded')}"
+        for key, value in sorted((intent.doubted or {}).items())
+        if intent.settings.get(key) != value
+    ]
+    return "; ".join(changed) or "the retention settings are as before"
+
+
+def command_for(verb: str, place: Place) -> str:
+    """The command that ends a hold, apart from the options for the store."""
+    chosen = f"--topic-id={id_text(place.topic_id)} --partition {place.partition}"
+    return f"`odradek remote {verb} {place.topic} {chosen}`"
+
+
+def accept_settings(store: Store, place: Place, recorded: Recorded) -> None:
+    """Let the leader delete by the doubted settings of `recorded`. Raises `Conflict` and `StoreError`."""
+    save_intent(store, place, replace(recorded.intent, is_accepted=True), recorded.version)
+
+
+def allow_displacing(store: Store, place: Place) -> None:
+    """Let the next leader that aligns the manifest replace what differs from its log. Raises `StoreError`."""
+    intent, version = load_intent(store, place)
+    save_intent(store, place, replace(intent, may_displace=True), version)

@@ -1,0 +1,70 @@
+"""`odradek remote rebuild`, `accept` and `displace`, on a store without intents."""
+
+import pytest
+
+from odradek.log._remote.intent import Intent, load_intent, save_intent
+from odradek.log._remote.layout import id_text, part_file
+from odradek.log._remote.manifest_format import load
+from tests.support.commands import run
+from tests.support.uploaded_history import PLACE
+from tests.unit.cli import test_remote_verify
+
+store, verify = test_remote_verify.store, test_remote_verify.verify
+BY_ID = PLACE.topic, f"--topic-id={id_text(PLACE.topic_id)}"
+
+
+def remote(*words):
+    return run("remote", *words, "--store", "file:///made-up")
+
+
+def segments_of(manifest):
+    return [each._replace(uploaded_ms=0) for each in manifest.segments]
+
+
+def test_a_lost_manifest_is_rebuilt_by_the_id_of_its_topic(store):
+    store.delete([PLACE.manifest_key])
+    before = dict(store.objects)
+    assert "--topic-id selects" in remote("rebuild", PLACE.topic).err
+    assert "would be rebuilt" in remote("rebuild", *BY_ID, "--dry-run").out
+    assert store.objects == before
+    assert remote("rebuild", *BY_ID).code == 0
+    assert segments_of(load(store, PLACE).manifest) == segments_of(store.manifest)
+    assert (verify()[0], "up to date" in remote("rebuild", PLACE.topic).out) == (0, True)
+
+
+def test_gaps_need_the_option(store):
+    damaged = store.manifest.segments[1]
+    store.damage(PLACE.key(damaged.name, part_file(0)))
+    store.delete([PLACE.manifest_key])
+    done = remote("rebuild", *BY_ID)
+    assert (done.code, load(store, PLACE)) == (1, None)
+    assert f"offsets {damaged.base_offset} to {damaged.end_offset - 1}" in done.err
+    assert remote("rebuild", *BY_ID, "--allow-gaps").code == 0
+    assert load(store, PLACE).manifest.names == store.manifest.names - {damaged.name}
+
+
+def test_verify_reports_a_manifest_that_is_older_than_its_intent(store):
+    save_intent(store, PLACE, Intent(revision=store.manifest.revision + 1), None)
+    assert verify() == (1, [("damaged", PLACE.manifest_key)])
+
+
+@pytest.mark.parametrize(
+    ("words", "code", "told"),
+    [
+        (["accept", PLACE.topic], 0, "nothing was changed"),
+        (["displace", PLACE.topic], 2, "--partition"),
+        (["displace", PLACE.topic, "-p", "0"], 130, "--force"),
+        (["displace", PLACE.topic, "-p", "7", "--force"], 1, "nothing of partition 7"),
+        (["rebuild", "other", BY_ID[1]], 1, "no such topic other"),
+        (["rebuild", "../.."], 1, "no such topic"),
+    ],
+)
+def test_a_command_that_does_not_apply_changes_nothing(store, words, code, told):
+    before, done = dict(store.objects), remote(*words)
+    assert (done.code, told in done.err, store.objects) == (code, True, before), done.err
+
+
+def test_accept_shows_the_difference(store):
+    save_intent(store, PLACE, Intent(settings={"retention.ms": "-1"}, doubted={"retention.ms": "5"}), None)
+    assert "retention.ms is 5, and was -1" in remote("accept", PLACE.topic, "--force").out
+    assert load_intent(store, PLACE).intent.is_accepted

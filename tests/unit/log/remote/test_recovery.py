@@ -1,0 +1,235 @@
+"""Manifests, settings and logs that have gone back in time, and objects that nothing explains."""
+
+import pytest
+
+from odradek.log._remote.intent import Held, accept_settings, load_intent
+from odradek.log._remote.layout import INDEX_FILE, SNAPSHOT_FILE, part_file
+from odradek.log._remote.manifest_format import load_displaced
+from odradek.log._remote.rebuilding import plan_rebuild
+from odradek.log._remote.store import StoreError
+from odradek.log._remote.takeover import EPOCH_MARGIN
+from odradek.log._remote.writer import Deposed
+from odradek.log.partition.retention import delete_old_segments
+from tests.unit.log.remote.replicas import values
+from tests.unit.log.remote.test_leader_task import sweep
+from tests.unit.log.test_tiered_log import abort, in_transaction
+
+DISABLED = {"remote_storage_enable": False, "remote_log_delete_on_disable": True}
+
+
+def data_of(replica):
+    return {key: data for key, data in replica.store.objects.items() if key.startswith("data/") and "page" not in key}
+
+
+def rebuild(replica):
+    plan = plan_rebuild(replica.store, replica.place, 0)
+    plan.write(replica.store, replica.chance)
+    return plan
+
+
+def accept(replica):
+    accept_settings(replica.store, replica.place, load_intent(replica.store, replica.place))
+
+
+def remove_segment(replica, position):
+    replica.store.delete(list(replica.store.keys(replica.place.key(replica.stored.segments[position].name))))
+
+
+@pytest.mark.parametrize("with_intent", [False, True], ids=["the manifest", "the intent too"])
+@pytest.mark.parametrize("fate", ["earlier", "lost", "damaged"])
+@pytest.mark.parametrize("has_disk", [True, False])
+def test_a_manifest_that_has_gone_back_is_rebuilt(replica, fate, with_intent, has_disk):
+    a = replica().lead(0).write(2).upload()
+    a.configure(**DISABLED)
+    a.upload().configure(remote_storage_enable=True)
+    keys = [a.place.manifest_key, a.place.intent_key][: 1 + with_intent]
+    a.upload()
+    earlier = {key: a.store.objects[key] for key in keys}
+    in_transaction(a.log, 5)
+    abort(a.log, 5)
+    whole = a.write(7).lead(3).write(1, 1, 1, 2).upload().stored
+    assert a.trim() == 16
+    a.store.delete(keys)
+    a.store.objects |= {"earlier": earlier, "lost": {}, "damaged": dict.fromkeys(keys, b"{")}[fate]
+    before, leader = dict(a.store.objects), (a if has_disk else replica()).lead(4)
+    with pytest.raises(Held, match="odradek remote rebuild topic"):
+        leader.upload()
+    assert (a.store.objects, leader.is_serving) == (before, has_disk and fate != "damaged")
+
+    plan = rebuild(a)
+    assert (plan.gaps, plan.manifest.epochs) == ([], whole.epochs)
+    assert plan.manifest.segments == tuple(each._replace(uploaded_ms=it.uploaded_ms) for each, it in zip(
+        whole.segments, plan.manifest.segments, strict=True
+    ))  # fmt: skip
+    if fate == "damaged" and with_intent:
+        with pytest.raises(Held, match="odradek remote accept"):
+            leader.upload()
+        accept(a)
+    assert leader.upload().write(1).upload().remote_values()[-6:] == values(3, 11, 16) + values(4, 16, 17)
+    assert (leader.is_serving, plan_rebuild(a.store, a.place, 0).is_needed) == (True, False)
+
+
+def test_a_rebuild_leaves_out_what_was_deleted_displaced_or_abandoned(replica):
+    a = replica().lead(0).write(2, 2, 2, 2).upload()
+    b = replica().follow(a, 2, 5).lead(1, is_unclean=True).write(1).upload(10**9)
+    b.log.maybe_increment_log_start_offset(3, "test")
+    b.store.fail("put", SNAPSHOT_FILE)
+    with pytest.raises(StoreError):
+        b.write(1).upload(10**9)
+    whole = b.upload(10**9).stored
+    b.store.delete([b.place.manifest_key])
+    plan = rebuild(b)
+    assert (plan.gaps, plan.manifest.log_start_offset, plan.manifest.names) == ([], 3, whole.names)
+
+
+@pytest.mark.parametrize(("position", "gap"), [(0, range(2)), (1, range(2, 4)), (2, range(4, 6))])
+def test_a_rebuild_reports_the_offsets_that_it_cannot_find(replica, position, gap):
+    a = replica().lead(0).write(2, 2, 2).upload()
+    remove_segment(a, position)
+    a.store.delete([a.place.manifest_key])
+    assert rebuild(a).gaps == [gap]
+    assert a.remote_values() == [value for offset, value in enumerate(values(0, 0, 6)) if offset not in gap]
+
+
+def test_an_upload_counts_if_the_manifest_is_taken_back_before_its_commit_is_noted(replica):
+    a = replica().lead(0).write(2).upload().write(2)
+    earlier = a.store.objects[a.place.manifest_key]
+    a.store.after = lambda _, key: key == a.place.manifest_key and a.store.fail("replace")
+    with pytest.raises(StoreError):
+        a.upload()
+    a.store.after = lambda *_: None
+    a.store.objects[a.place.manifest_key] = earlier
+    b = replica().lead(1)
+    sweep(b)
+    assert (b.remote_values(), b.log.log_end_offset) == (values(0, 0, 4), 4)
+
+
+def test_objects_that_nothing_explains_stay(replica):
+    a = replica().lead(0).write(2, 2).upload()
+    stranger = a.place.key(f"{0:020d}-0-{'0' * 16}", part_file(0))
+    a.store.put(stranger, b"records")
+    a.log.maybe_increment_log_start_offset(4, "test")
+    sweep(a.lead(1))
+    a.configure(**DISABLED)
+    sweep(a)
+    assert list(data_of(a)) == [stranger]
+
+
+@pytest.mark.parametrize("settings", [{"retention_bytes": 0}, DISABLED], ids=["retention", "disabling"])
+def test_settings_that_have_gone_back_delete_nothing_until_they_are_accepted(replica, settings):
+    a = replica().lead(0).write(2).upload()
+    backup = dict(a.zookeeper)
+    a.configure(retention_bytes=10**9)
+    before = data_of(a.write(2).upload())
+    a.zookeeper.update(backup)
+    for epoch, change in enumerate([{"retention_ms": 10**9}, {"retention_ms": 10**10}, settings], 1):
+        a.configure(**change)
+        with pytest.raises(Held, match=r"ZooKeeper has gone back .*retention\.ms is 1000"):
+            a.lead(epoch).upload()
+        assert (a.expire(), data_of(a)) == (0, before)
+    accept(a)
+    a.upload().expire()
+    sweep(a)
+    assert data_of(a) == {}
+
+
+def test_uploads_go_on_under_doubt_and_only_the_shown_settings_are_accepted(replica):
+    a = replica().lead(0).write(2).upload()
+    a.zookeeper["generation"] = 0
+    with pytest.raises(Held):
+        a.lead(1).write(2).upload()
+    assert (a.remote_values(), a.is_serving) == (values(0, 0, 2) + values(1, 2, 4), True)
+    accept(a)
+    a.configure(retention_bytes=0)
+    with pytest.raises(Held, match=r"retention\.bytes is 0, and was -1"):
+        a.upload()
+
+
+def test_a_running_leader_notices_that_zookeeper_has_gone_back(replica):
+    a = replica().lead(0).write(2).upload()
+    a.zookeeper["generation"] = 0
+    a.configure(retention_bytes=0)
+    assert a.expire() == 0
+
+
+def test_what_an_untiered_log_expired_meanwhile_is_displaced_and_not_deleted(replica):
+    a = replica().lead(0).write(2, 2, 2).upload()
+    a.zookeeper["generation"] = 0
+    a.configure(remote_storage_enable=False, retention_bytes=150)
+    delete_old_segments(a.log)
+    with pytest.raises(Held, match="not tiered, but the store has its offsets 0 to 5"):
+        a.lead(1).upload()
+    a.configure(remote_storage_enable=True, retention_bytes=-1)
+    with pytest.raises(Held, match="odradek remote accept"):
+        a.upload()
+    accept(a)
+    sweep(a)
+    [displaced] = load_displaced(a.store, a.place).values()
+    assert a.remote_values(displaced) + a.remote_values() == values(0, 0, 6)
+
+
+@pytest.mark.parametrize("kept", [0, 2, 3])
+@pytest.mark.parametrize(("epoch", "wanted"), [(2, 5 + EPOCH_MARGIN), (5, 6)])
+def test_a_leader_that_is_behind_continues_after_the_store_in_a_later_epoch(replica, kept, epoch, wanted):
+    a = replica().lead(1).write(2, 2).lead(5).write(2).upload()
+    b, before = replica().follow(a, kept).lead(epoch), dict(a.store.objects)
+    with pytest.raises(Deposed):
+        b.upload()
+    assert (b.is_serving, b.wanted_epoch, a.store.objects) == (False, wanted, before)
+    assert b.lead(wanted).upload().is_serving
+    assert b.write(1).upload().remote_values() == values(1, 0, 4) + values(5, 4, 6) + values(wanted, 6, 7)
+
+
+def test_a_leader_that_is_behind_keeps_its_copy_of_a_missing_object(replica, tmp_path):
+    a = replica().lead(0).write(2, 2).upload()
+    remove_segment(a, 0)
+    assert replica().follow(a, 2).lead(1).upload().log.log_end_offset == 4
+    assert list(tmp_path.glob("b/**/*.salvaged"))
+
+
+@pytest.mark.parametrize(("written", "is_serving"), [(1, False), (9, True)])
+def test_another_history_is_displaced_only_by_the_command_and_only_once(replica, written, is_serving):
+    a = replica().lead(0).write(2, 2).upload()
+    b, before = replica().follow(a, 2).lead(1).write(written), dict(a.store.objects)
+    with pytest.raises(Held, match=r"from offset 2 on.*odradek remote displace"):
+        b.upload()
+    assert (b.is_serving, b.wanted_epoch, a.store.objects) == (is_serving, None, before)
+    assert b.displace().remote_values() == values(0, 0, 2) + values(1, 2, 2 + written)
+    with pytest.raises(Held):
+        a.lead(2).upload()
+
+
+def test_a_cut_does_not_excuse_a_later_gap(replica):
+    a = replica().lead(0).write(2, 2).upload()
+    b = replica().follow(a, 2).lead(1, is_unclean=True).upload()
+    copy = dict(b.store.objects)
+    assert b.write(2, 2).upload().trim() == 6
+    b.store.objects = copy
+    with pytest.raises(Held, match="lacks offsets 2 to 5"):
+        b.lead(2).upload()
+
+
+def test_a_leader_without_its_checkpoints_serves_the_whole_history_again(replica):
+    a = replica().lead(0).write(2).lead(1).write(2).upload()
+    assert a.trim() == 4
+    a.write(1).log.leader_epoch_cache.truncate_from_start(4)
+    a.log.set_log_start_offset(4)
+    sweep(a.lead(2))
+    assert (a.log.log_start_offset, a.log.leader_epoch_cache.entries[:2]) == (0, [(0, 0), (1, 2)])
+    assert a.remote_values() == values(0, 0, 2) + values(1, 2, 5)
+
+
+@pytest.mark.parametrize("file", [INDEX_FILE, SNAPSHOT_FILE, part_file(0), None])
+def test_a_vanished_object_is_uploaded_again_from_other_segment_boundaries(replica, file):
+    a = replica().lead(0).write(3)
+    in_transaction(a.log, 5)
+    abort(a.log, 5)
+    expected = a.write(7, 1, 1, 1).upload().remote_values()
+    b, old = replica().follow(a, 4, 9, 15).lead(1).upload(), a.stored.segments[1]
+    b.store.delete([b.place.key(old.name, file)]) if file else remove_segment(b, 1)
+    with pytest.raises(StoreError, match="keeping the local records from offset 3"):
+        b.trim()
+    sweep(b)
+    assert b.stored.segments[1]._replace(name=old.name)[:4] == old[:4]
+    assert (b.trim(), b.remote_values(), b.unlisted()) == (15, expected, [])
+    assert [txn[:3] for txn in b.logs.reader.aborted(b.place, b.stored, 0, 15)] == [(5, 3, 4)]
