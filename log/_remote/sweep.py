@@ -1,7 +1,7 @@
 """Finds the objects of a partition that are to be deleted: those that its intent has doomed. All others stay.
 
-Pages are the exception, since they hold no records. One that a committed manifest does not name can never be named
-again, unless its writer has a later epoch.
+A page is doomed here, since it holds no records. One that existed before a commit that does not name it can never be
+named again, unless its writer has a later epoch.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def displaced_retention_ms(config: LogConfig) -> float:
 def deletable(writer: ManifestWriter, displaced_since_ms: float) -> tuple[list[str], set[str]]:
     """The names that may be deleted, and those of them that were displaced before `displaced_since_ms`.
 
-    The latter have yet to be doomed. Raises `StoreError`.
+    The latter have yet to be doomed. Raises `Deposed` and `StoreError`.
     """
     store, place, manifest = writer.remote.store, writer.remote.place, writer.manifest
     names = store.folders(place.data_prefix)
@@ -39,13 +39,13 @@ def deletable(writer: ManifestWriter, displaced_since_ms: float) -> tuple[list[s
             expired |= {name, *displaced.names}
         else:
             needed |= {name, *displaced.names}
-    doomed = {*writer.intent.doomed, *expired}
-
-    def is_spare_page(name: str) -> bool:
-        epoch = writer_epoch(name)
-        return name.startswith(PAGE) and epoch is not None and epoch <= manifest.leader_epoch
-
-    return [name for name in names if name not in needed and (name in doomed or is_spare_page(name))], expired - needed
+    pages = (name for name in names if name.startswith(PAGE) and name not in needed)
+    spare = {name for name in pages if (epoch := writer_epoch(name)) is not None and epoch <= manifest.leader_epoch}
+    if spare.difference(writer.intent.doomed):
+        writer.commit(manifest)  # fails if a rebuild has replaced the manifest, and these are its pages
+        writer.doom(spare)
+    doomed = {*writer.intent.doomed, *expired} - needed
+    return [name for name in names if name in doomed], expired - needed
 
 
 def delete_keys(store: Store, keys: Iterable[str]) -> Iterator[None]:

@@ -6,7 +6,7 @@ from odradek.log._remote.intent import Held, accept_settings, load_intent
 from odradek.log._remote.layout import INDEX_FILE, SNAPSHOT_FILE, part_file
 from odradek.log._remote.manifest_format import load_displaced
 from odradek.log._remote.rebuilding import plan_rebuild
-from odradek.log._remote.store import StoreError
+from odradek.log._remote.store import Conflict, StoreError
 from odradek.log._remote.takeover import EPOCH_MARGIN
 from odradek.log._remote.writer import Deposed
 from odradek.log.partition.retention import delete_old_segments
@@ -67,6 +67,16 @@ def test_a_manifest_that_has_gone_back_is_rebuilt(replica, fate, with_intent, ha
         accept(a)
     assert leader.upload().write(1).upload().remote_values()[-6:] == values(3, 11, 16) + values(4, 16, 17)
     assert (leader.is_serving, plan_rebuild(a.store, a.place, 0).is_needed) == (True, False)
+
+
+def test_an_idle_leader_does_not_sweep_the_pages_of_a_rebuilt_manifest(replica):
+    a = replica().lead(0).write(*[1] * 5).upload()
+    a.store.delete([a.place.manifest_key])
+    assert rebuild(a).manifest.segments
+    with pytest.raises(Conflict):
+        sweep(a)
+    sweep(a)
+    assert (a.remote_values(), a.unlisted()) == (values(0, 0, 5), [])
 
 
 def test_a_rebuild_leaves_out_what_was_deleted_displaced_or_abandoned(replica):
