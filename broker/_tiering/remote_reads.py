@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Sequence
 from functools import partial
 from typing import Final, Generic, TypeVar
 
@@ -12,6 +12,11 @@ from odradek.broker._tiering.reader_pool import ReaderPool
 from odradek.broker._tiering.record_reads import RecordReads
 from odradek.broker._tiering.remote_view import Views
 from odradek.broker._tiering.shared import Tiering
+from odradek.log._remote.batches import batches_in
+from odradek.log._remote.store import StoreError
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.batch import RecordBatch
+from odradek.log.records.old_formats import LegacyBatch
 from odradek.network.protocol.errors import ApiError, ErrorCode
 from odradek.timer.purgatory import DelayedOperation, Purgatory
 
@@ -28,7 +33,7 @@ class RemoteReads:
         self._tiering, logs = tiering, tiering.remote_logs
         self._pool = pool
         self._purgatory = purgatory
-        views = Views(logs)
+        views = self._views = Views(logs)
         offsets = OffsetReads(views, logs.reader, pool)
         self.read = RecordReads(views, logs.reader, pool).read
         self.find_offset = offsets.find_offset
@@ -37,6 +42,19 @@ class RemoteReads:
     @property
     def max_wait_ms(self) -> int:
         return self._tiering.settings.fetch_max_wait_ms
+
+    def _batches(self, log: PartitionLog, offsets: range) -> Generator[RecordBatch | LegacyBatch, None, None]:
+        try:
+            self._tiering.remote_logs.of(log).refresh()
+            if (view := self._views.known(log)) is None:
+                return
+            position, end = offsets.start, min(offsets.stop, view.end)
+            while position < end and (segment := view.manifest.segment_at(position)) is not None:
+                for part in self._tiering.remote_logs.reader.parts(view.remote.place, segment, position, end):
+                    yield from (batch for _, batch in batches_in(part) if position <= batch.last_offset < view.end)
+                position = segment.end_offset
+        except StoreError as error:
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
 
     def look_up(
         self, lookups: Sequence[Callable[[], T]], timeout_ms: int, on_done: Callable[[list[T | Exception]], None]

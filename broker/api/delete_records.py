@@ -1,6 +1,7 @@
 """DeleteRecords (key 21, versions 0-2): raise the log start of partitions; offset -1 means the high watermark.
 
-Answered when every live replica has raised its own log start, or with REQUEST_TIMED_OUT.
+Answered when every live replica has raised its own log start, or with REQUEST_TIMED_OUT. A request without topics can
+carry `GiveUp`, for `odradek log give-up`.
 
 Versions: 1 a throttled client waits by itself (KIP-219); 2 flexible.
 """
@@ -11,6 +12,7 @@ from odradek.broker.replication.results import DeleteRecordsResult
 from odradek.broker.requests.registry import Call, api
 from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol._replica_tags import GivenUp, GiveUp, carried, tags_of
 from odradek.network.protocol.api import ApiKey
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.delete_records import (
@@ -36,9 +38,24 @@ def _error_form(call: Call[DeleteRecordsRequest], code: ErrorCode, message: str 
     )
 
 
+def _give_up(call: Call[DeleteRecordsRequest], asked: GiveUp) -> None:
+    def respond(outcome: GivenUp) -> None:
+        call.respond(DeleteRecordsResponse(unknown_tags=tags_of(outcome)))
+
+    broker = call.broker
+    assert broker.replica_manager._repairs is not None
+    if broker.authorizer.authorize(call.connection, Operation.DELETE, ResourceType.TOPIC, asked.topic):
+        broker.replica_manager._repairs.give_up(asked, respond)
+    else:
+        respond(GivenUp(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+
+
 @api(ApiKey.DELETE_RECORDS, versions=(0, 2), error_form=_error_form)
 def handle(call: Call[DeleteRecordsRequest]) -> None:
     request, broker = call.request, call.broker
+    if not request.topics and (given_up := carried(request, GiveUp)) is not None:
+        _give_up(call, given_up)
+        return
     failed: dict[TopicPartition, DeleteRecordsResult] = {}
     offsets: dict[TopicPartition, int] = {}
     for topic in request.topics:

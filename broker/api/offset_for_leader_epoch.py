@@ -52,7 +52,7 @@ def handle(call: Call[OffsetForLeaderEpochRequest]) -> OffsetForLeaderEpochRespo
         for asked in topic.partitions:
             answer, tp = EpochEndOffset(partition=asked.partition), TopicPartition(topic.topic, asked.partition)
             if everything and is_tagged(call.request):
-                answer.unknown_tags = tags_of(holding_of(call.broker.replica_manager.log_manager, tp))
+                answer.unknown_tags = tags_of(holding_of(call.broker.replica_manager.log_manager, partitions, tp))
             if not allowed:
                 answer.error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
             else:

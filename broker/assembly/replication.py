@@ -10,6 +10,7 @@ from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication._compaction import removable_below
 from odradek.broker.replication._peers import Peers
+from odradek.broker.replication._repair.repairs import Repairs
 from odradek.broker.replication._reports import Reporter
 from odradek.broker.replication.action_queue import ActionQueue
 from odradek.broker.replication.follower._rebuilds import Rebuilds
@@ -110,8 +111,7 @@ def make_replica_manager(
         workers=workers,
         report=report,
     )
-    peers = manager._peers = Peers(config, metadata_cache, partial(_connect, config, clock, wrap))
-    log_manager.env.removable_below = partial(removable_below, partitions, peers)
+    _connect_replicas(manager, Peers(config, metadata_cache, partial(_connect, config, clock, wrap)), workers)
     manager._reporter = reporter
     manager.fetchers._directory_number = partial(_directory_number, log_manager)
     return manager
@@ -120,6 +120,14 @@ def make_replica_manager(
 def _directory_number(logs: LogManager, tp: TopicPartition) -> int:
     log = logs.get_log(tp)
     return 0 if log is None else logs.log_dirs.index(log.parent_dir)
+
+
+def _connect_replicas(manager: ReplicaManager, peers: Peers, workers: Workers) -> None:
+    """Compaction and repairs ask the other replicas."""
+    repairs, env = Repairs(manager.partitions, peers, manager.clock, workers), manager.log_manager.env
+    manager._peers, manager._repairs = peers, repairs
+    env.removable_below = partial(removable_below, manager.partitions, peers)
+    env.damage_listeners.append(lambda tp: repairs.look_at([tp]))
 
 
 def _connect(config: KafkaConfig, clock: Clock, wrap: SocketWrapper | None, node: Node) -> Connection:

@@ -12,36 +12,38 @@ from collections.abc import Iterator
 from odradek.broker.replication._peers import NO_ANSWER, Peers
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
-from odradek.log.config import MAX_INT64
 from odradek.log.management.manager import LogManager
+from odradek.log.partition._damage import damage_of
 from odradek.log.topic_partition import TopicPartition
-from odradek.network.protocol._replica_tags import HeldPartition, Holding
+from odradek.network.protocol._replica_tags import HeldPartition, Holding, Offsets
 
 
-def holding_of(logs: LogManager, tp: TopicPartition) -> Holding:
-    """What this broker tells another replica."""
+def holding_of(logs: LogManager, partitions: Partitions, tp: TopicPartition) -> Holding:
+    """What this broker tells another replica. A directory that hangs is not asked how far it has compacted."""
     log = logs.get_log(tp)
     if log is None or not logs.env.disks.responds(log.parent_dir):
         return Holding()
-    clean_offset = -1 if logs.cleaner is None else max(log.log_start_offset, logs.first_dirty_offset(log))
-    return Holding(clean_offset=clean_offset)
+    clean_offset = -1 if logs.cleaner is None else log.log_start_offset
+    if logs.cleaner is not None and log.config.compact and partitions._held_in(tp) is None:
+        clean_offset = max(clean_offset, logs.first_dirty_offset(log))
+    damage = [Offsets(start=each.first_offset, end=each.last_offset + 1) for each in damage_of(log)]
+    return Holding(clean_offset=clean_offset, damage=damage)
 
 
 def removable_below(partitions: Partitions, peers: Peers, tp: TopicPartition) -> int:
-    """For the cleaner. Blocks."""
+    """For the cleaner. Blocks. The last batch stays too: a repair can close its segment, and readers need it."""
     partition = partitions.get(tp)
-    if partition is None or not partition.assignment:
+    log = None if partition is None else partition.log
+    if partition is None or log is None or not partition.assignment:
         return 0
-    limit = MAX_INT64
+    limit, committed = log.log_end_offset - 1, log.high_watermark
     for broker in peers.others(partition):
         if limit:
-            limit = min(limit, _clean_offset(partition, peers, broker))
+            limit = min(limit, _clean_offset(partition, peers, broker, committed))
     return limit
 
 
-def _clean_offset(partition: Partition, peers: Peers, broker: int) -> int:
-    log = partition.log
-    committed = 0 if log is None else log.high_watermark
+def _clean_offset(partition: Partition, peers: Peers, broker: int, committed: int) -> int:
     if broker not in peers.isr(partition):
         return 0
     try:

@@ -39,14 +39,16 @@ class Completeness:
     """Of one partition. Guarded by the partition's lock."""
 
     __slots__ = (
-        "dispute", "doubt", "gaps", "guidance", "has_eligible", "inherited_start", "is_listed", "led_from", "led_up_to",
-        "store_wait", "unclean_epoch", "wanted_epoch", "was_out",
+        "copied_from", "dispute", "doubt", "gaps", "guidance", "has_eligible", "inherited_start",
+        "is_listed", "led_from", "led_up_to", "store_wait", "unclean_epoch", "wanted_epoch", "was_out",
     )  # fmt: skip
 
     def __init__(self, doubt: Doubt = Doubt.NONE) -> None:
         self.doubt = doubt
         self.gaps: tuple[range, ...] = ()
-        """Offsets that a log in doubt had no records for at the start, until a leader has been asked about them."""
+        """Offsets that a log in doubt had no records for at the start, until the other replicas have been asked."""
+        self.copied_from: int | None = None
+        """The leader from which a compacted log is being copied whole, until the replica joins or leaves the ISR."""
         self.inherited_start = -1
         """The log start offset that another release left. It is recorded once a second replica has the same."""
         self.guidance = UNGUARDED
@@ -69,6 +71,8 @@ class Completeness:
 
     def note_isr(self, *, is_listed: bool) -> None:
         """From LeaderAndIsr; and from UpdateMetadata, which alone tells a follower that it has joined."""
+        if is_listed != self.is_listed:
+            self.copied_from = None
         self.is_listed = is_listed
         if not is_listed:
             self.was_out = True

@@ -3,23 +3,32 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager
 
 from odradek.broker.cluster.metadata_cache import MetadataCache, Node
 from odradek.broker.config.kafka_config import KafkaConfig
 from odradek.broker.replication.partition import Partition
+from odradek.broker.replication.results import DEBUGGING_REPLICA_ID
+from odradek.log.errors import CorruptRecordError
+from odradek.log.records.batch import Buffer, RecordBatch
+from odradek.log.records.old_formats import LegacyBatch, iter_entries
 from odradek.network.client.connection import Connection, ConnectionFailed
 from odradek.network.protocol._replica_tags import MARK, Holding, carried
-from odradek.network.protocol.errors import ApiError, ProtocolError
+from odradek.network.protocol.errors import ApiError, ErrorCode, ProtocolError
+from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.network.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderEpochRequest,
     OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 )
+from odradek.network.protocol.uuids import ZERO_UUID
 
 NO_ANSWER = (OSError, ApiError, ProtocolError)
+Batches = Generator[RecordBatch | LegacyBatch, None, None]
 _FIRST_FLEXIBLE = 4
+_LAST_FETCH_BY_NAME, _LAST_WITH_REPLICA_ID = 12, 14
+_WAIT_MS = 500
 
 
 class Peers:
@@ -56,6 +65,45 @@ class Peers:
         request = OffsetForLeaderEpochRequest(replica_id=self._config.broker_id, topics=[asked], unknown_tags=MARK)
         with self._connection(broker) as connection:
             return carried(connection.call(request, version).topics[0].partitions[0], Holding)
+
+    def batches(self, partition: Partition, broker: int, offsets: range) -> Batches:
+        """See `Copy.read`. Raises `NO_ANSWER`, also at its high watermark, and `CorruptRecordError`.
+
+        Fetches start with one batch and double, so at most about twice the bytes of the offsets are transferred.
+        """
+        position, max_bytes = offsets.start, 1
+        with self._connection(broker) as connection:
+            while position < offsets.stop:
+                data, start = self._fetch(connection, partition, broker, position, max_bytes), position
+                for batch in iter_entries(data, strict_magic=True):
+                    batch.ensure_valid()
+                    if batch.last_offset < position:
+                        raise CorruptRecordError(f"offset {batch.last_offset} is out of order")
+                    yield batch
+                    position = batch.last_offset + 1
+                    if position >= offsets.stop:
+                        return
+                if position == start:
+                    raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, f"it returns no batch at offset {start}")
+                max_bytes = min(2 * len(data), self._config.get_int("replica.fetch.max.bytes"))
+
+    def _fetch(self, connection: Connection, partition: Partition, broker: int, offset: int, max_bytes: int) -> Buffer:
+        """As the debugging replica, which followers serve too. Apache Kafka asks that for the permission to read."""
+        (topic, number), version = partition.topic_partition, self._config.version.fetch_request_version
+        version = min(version, _LAST_FETCH_BY_NAME if partition.topic_id == ZERO_UUID else _LAST_WITH_REPLICA_ID)
+        wanted = FetchPartition(partition=number, fetch_offset=offset, partition_max_bytes=max_bytes)
+        topics = [FetchTopic(topic=topic, topic_id=partition.topic_id, partitions=[wanted])]
+        for replica_id in (DEBUGGING_REPLICA_ID, self._config.broker_id):
+            request = FetchRequest(replica_id=replica_id, max_wait_ms=_WAIT_MS, min_bytes=1, topics=topics)
+            response = connection.call(request, version)
+            if not response.responses:
+                raise ApiError(ErrorCode.of(response.error_code or ErrorCode.THROTTLING_QUOTA_EXCEEDED))
+            answer = response.responses[0].partitions[0]
+            if answer.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED or broker != partition.leader_id:
+                break
+        if answer.error_code:
+            raise ApiError(ErrorCode.of(answer.error_code))
+        return answer.records or b""
 
     def close(self) -> None:
         """Wakes the calls that are blocked, and fails later ones."""

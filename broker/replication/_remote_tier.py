@@ -6,13 +6,15 @@ then wait in their purgatories, which are checked when a download for the partit
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Sequence
 from typing import NamedTuple, Protocol, TypeVar
 
 from odradek.broker.replication.results import LogReadResult
 from odradek.log.partition.fetch_data import FetchDataInfo
 from odradek.log.partition.offset_metadata import TimestampAndOffset
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.batch import RecordBatch
+from odradek.log.records.old_formats import LegacyBatch
 from odradek.network.protocol.errors import ApiError, ErrorCode
 
 T = TypeVar("T")
@@ -64,6 +66,9 @@ class RemoteTier(Protocol):
 
     def legacy_offsets(self, log: PartitionLog, timestamp: int, max_offsets: int, may_block: bool) -> list[int]:
         """`legacy_offsets_before` over both tiers. Raises `StoreNeededError` or `ApiError`."""
+
+    def _batches(self, log: PartitionLog, offsets: range) -> Generator[RecordBatch | LegacyBatch, None, None]:
+        """For a repair: the stored batches of the offsets, local or not. Blocks, and raises `ApiError`."""
 
     def look_up(
         self, lookups: Sequence[Callable[[], T]], timeout_ms: int, on_done: Callable[[list[T | Exception]], None]

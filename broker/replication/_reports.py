@@ -10,6 +10,7 @@ from functools import partial
 from odradek.broker.replication.isr.alter_partition import Channel
 from odradek.broker.replication.partition import Partition
 from odradek.log.errors import StorageError
+from odradek.log.partition._damage import damage_of
 from odradek.log.partition._inspection import stored_epoch
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.topic_partition import TopicPartition
@@ -57,6 +58,7 @@ def _report(partition: Partition, leader_epoch: int) -> Report:
     report.doubt, report.recorded_start, report.led_up_to = own.doubt, log.recorded_start, own.led_up_to
     report.missing_front = start - log.recorded_start
     report.missing_inside = sum(len(gap) for gap in own.gaps if gap.stop <= end)
+    report.missing_inside += sum(each.last_offset + 1 - each.first_offset for each in damage_of(log))
     # A log start offset raises the end and the high watermark, also if it is false.
     report.end_offset = end if end > start else log.recorded_start
     report.high_watermark = min(log.high_watermark, end) if log.high_watermark > start else log.recorded_start

@@ -171,6 +171,8 @@ class RoleChanges:
         manager.log_dir_moves.go_on(change.partition for change in [*leaders, *followers])
         manager.fetchers.shutdown_idle_threads()
         on_leadership_change(part.leaders, new_followers)
+        if manager._repairs is not None:
+            manager._repairs.look_at(each.topic_partition for each in (*part.leaders, *new_followers))
         part.reports = reports_of(part.reports.broker_epoch, asked)
         part.is_alone = takes_reports and any(_is_alone(change.state) for change in (*leaders, *followers))
 
@@ -237,8 +239,10 @@ class RoleChanges:
         if slot is None:
             slot = manager.add_partition(tp)
         partition = slot
+        has_id, loaded = topic_id != ZERO_UUID, manager.log_manager.get_log(tp) if partition.log is None else None
+        if has_id and loaded is not None and loaded.correct_topic_id(topic_id):
+            logger.warning("%s: corrected a damaged character in partition.metadata", tp)
         known_id = partition.known_topic_id()
-        has_id = topic_id != ZERO_UUID
         if has_id and known_id is not None and known_id != topic_id:
             logger.error("%s: the topic id from the controller does not match the log's topic id", tp)
             errors[key] = ErrorCode.INCONSISTENT_TOPIC_ID

@@ -566,6 +566,12 @@ class Partition:
         effect, self.isr_state = transition(self.isr_state, event, told)
         return effect
 
+    def _forget_positions(self) -> None:
+        """Under `lock`: the log has other files, in which the places of the followers' offsets mean nothing."""
+        self.end_rests()
+        for replica in self.remote_replicas.values():
+            replica.log_end_offset_metadata = LogOffsetMetadata(replica.log_end_offset)
+
     def end_rests(self) -> None:
         """Under `lock`: followers whose fetches left the partition out have to look at it again, or to be told."""
         for replica in self.remote_replicas.values():

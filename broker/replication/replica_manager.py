@@ -15,6 +15,7 @@ from odradek.broker.replication._append_refusals import refusal_of
 from odradek.broker.replication._fetch_reads import read_entries
 from odradek.broker.replication._peers import Peers
 from odradek.broker.replication._remote_tier import AwaitedRead, RemoteTier, remote_tier_of
+from odradek.broker.replication._repair.repairs import Repairs
 from odradek.broker.replication._reports import Reporter
 from odradek.broker.replication._stalls import StalledReplicas
 from odradek.broker.replication.action_queue import ActionQueue
@@ -115,7 +116,8 @@ class ReplicaManager:
         self.compare_with_store: Callable[[], None] | None = None
         """Both are set at the start of a broker that has a remote store."""
         self._peers: Peers | None = None
-        """Set where brokers can reach each other."""
+        self._repairs: Repairs | None = None
+        """Both are set where brokers can reach each other."""
         self.is_shutting_down = False
         self._scheduler = scheduler
         self._action_queue = action_queue
@@ -166,8 +168,8 @@ class ReplicaManager:
         """Stop fetching, drop waiting operations, write the last checkpoint."""
         self.is_shutting_down = True
         self._disks.drain()
-        if self._peers is not None:
-            self._peers.close()
+        if self._repairs is not None:
+            self._repairs.shutdown()
         self.fetchers.shutdown()
         self.log_dir_moves.shutdown()
         self.delayed.shutdown()

@@ -82,7 +82,7 @@ class CleaningPasses:
         for group in group_segments(segments, plan.config, plan.first_uncleanable_offset):
             self._clean_group(group, offsets, transactions)
             replace(group[0].base_offset, [segment.base_offset for segment in group])
-        return end, stats
+        return (plan.start_offset if stats.has_skipped else end), stats
 
     # Pass 1
 
@@ -154,6 +154,7 @@ class CleaningPasses:
                     segment.modified_ms > plan.legacy_horizon_ms,
                     self.stats,
                     plan.removable_below,
+                    range(plan.start_offset, plan.first_dirty_offset),
                 )
                 self._clean_segment(segment, target, rules)
             target.become_inactive()

@@ -61,6 +61,7 @@ class CleaningPlan:
     load_factor: float
     io_buffer_size: int
     removable_below: int = MAX_INT64
+    start_offset: int = 0
 
 
 def plan_cleaning(
@@ -92,6 +93,7 @@ def plan_cleaning(
         load_factor,
         io_buffer_size,
         log.env.removable_below(log.topic_partition),
+        log.log_start_offset,
     )
 
 

@@ -41,6 +41,8 @@ class CleanerStats:
     map_full: bool = False
     held_back: int = 0
     """Tombstones and markers that have to wait for another replica."""
+    has_skipped: bool = False
+    """Whether a tombstone that no cleaning has seen lies below the first dirty offset, which is therefore wrong."""
 
     @property
     def elapsed_seconds(self) -> float:
@@ -52,7 +54,7 @@ class RetentionRules:
     """The rules of one pass over one segment. Times in milliseconds.
 
     `keep_legacy_tombstones` decides about tombstones of old formats, which have no delete horizon. Tombstones and
-    markers from `removable_below` on stay, also if they have expired.
+    markers from `removable_below` on stay, also if they have expired. Earlier passes have `cleaned` those offsets.
     """
 
     offsets: OffsetMap
@@ -63,6 +65,7 @@ class RetentionRules:
     keep_legacy_tombstones: bool
     stats: CleanerStats
     removable_below: int = MAX_INT64
+    cleaned: range = range(0)
 
     def clean(self, batch: RecordBatch | LegacyBatch) -> bytes | memoryview | None:
         """What is left of a batch: the same bytes, a new batch, or None.
@@ -98,6 +101,9 @@ class RetentionRules:
         if not kept:
             return empty_batch(batch) if keep_empty else None
         horizon = batch.delete_horizon_ms
+        if horizon is None and tombstones and batch.last_offset in self.cleaned:
+            self.stats.has_skipped = True  # the values that it deletes may still be there
+            return batch.view
         if horizon is None and (tombstones or outlived):
             horizon = self.now_ms + self.delete_retention_ms
         elif kept == len(flags):

@@ -30,14 +30,18 @@ def is_torn_write(records: FileRecords, position: int, max_batch_bytes: int) -> 
 
 def salvage_tail(records: FileRecords, position: int) -> None:
     """Copy everything from `position` on, durably. Raises `OSError`; the segment must not be truncated then."""
+    _salvage_range(records, range(position, records.size))
+
+
+def _salvage_range(records: FileRecords, positions: range) -> None:
     target = _unused_path(records.path)
     try:
-        copy_range(records, position, records.size, target)
+        copy_range(records, positions.start, positions.stop, target)
     except OSError:
         unlink_if_exists(target)
         raise
     fsync_directory(os.path.dirname(target))
-    logger.warning("%s: saved the bytes from position %d to the end in %s", records.path, position, target)
+    logger.warning("%s: saved %d bytes from position %d in %s", records.path, len(positions), positions.start, target)
 
 
 def salvage_segment(records: FileRecords) -> None:

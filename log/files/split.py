@@ -57,6 +57,8 @@ def copy_range(source: FileRecords, start: int, end: int, path: str) -> None:
         while position < end:
             file = source.open()  # Held: the descriptor closes with its last reference.
             data = watched(os.pread, file.fd, min(_COPY_BYTES, end - position), position)
+            if not data:  # the file has lost its end
+                break
             write_fully(fd, data)
             position += len(data)
         full_sync(fd)

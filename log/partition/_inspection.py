@@ -42,13 +42,3 @@ def gaps_between(segments: LogSegments, start: int) -> list[range]:
         if gap := range(max(start, end), following.base_offset):
             gaps.append(gap)
     return gaps
-
-
-def offset_before_segment(segments: LogSegments, offset: int) -> int | None:
-    """Where to cut a log so that the segment of `offset`, which may end in damage, goes whole; None for the first."""
-    segment = segments.floor(offset)
-    previous = None if segment is None else segments.floor(segment.base_offset - 1)
-    if segment is None or previous is None:
-        return None
-    batch = previous.translate_offset(segment.base_offset - 1)
-    return segment.base_offset - 1 if batch is None else batch.offset

@@ -12,6 +12,7 @@ from odradek.log.files._batch_scan import intact_in
 from odradek.log.files.file_records import parse_batch
 from odradek.log.files.segment import LogSegment
 from odradek.log.files.segments import LogSegments
+from odradek.log.files.txn_index import AbortedTxn, TransactionIndex
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.log.producers.producer_snapshot import encode_snapshot, list_snapshots, read_snapshot, snapshot_name
 from odradek.log.producers.producer_state import CompletedTxn, ProducerStateEntry, ProducerStateManager
@@ -57,8 +58,10 @@ def rebuild_producer_state(
     producers.take_snapshot()
 
 
-def load_producers(producers: ProducerStateManager, batches: Iterable[RecordBatch]) -> None:
-    """Apply stored batches to `producers`."""
+def load_producers(
+    producers: ProducerStateManager, batches: Iterable[RecordBatch], aborts: TransactionIndex | None = None
+) -> None:
+    """Apply stored batches to `producers`. The transactions that they abort are appended to `aborts`."""
     for batch in batches:
         if not batch.has_producer_id:
             continue
@@ -66,6 +69,9 @@ def load_producers(producers: ProducerStateManager, batches: Iterable[RecordBatc
         completed: CompletedTxn | None = update.append(batch)
         producers.update(update)
         if completed is not None:
+            if aborts is not None and completed.is_aborted:
+                stable = producers.last_stable_offset(completed)
+                aborts.append(AbortedTxn(completed.producer_id, completed.first_offset, completed.last_offset, stable))
             producers.complete_txn(completed)
 
 
@@ -111,6 +117,29 @@ def _replay(log: PartitionLog, offset: int) -> bytes:
     start, entries = _newest_snapshot(log.directory, segments[0].base_offset if segments else offset, offset)
     later = (_stored_batches(each, max(start, each.base_offset), offset) for each in segments if start < offset)
     return replayed(log.topic_partition, entries, chain.from_iterable(later))
+
+
+def stored_producers(log: PartitionLog, offset: int) -> list[ProducerStateEntry] | None:
+    """The snapshot at `offset`; None if it is missing or damaged. Raises `OSError`."""
+    with suppress(CorruptSnapshotError, FileNotFoundError):
+        return read_snapshot(log.producers.snapshot_path(offset))
+    return None
+
+
+def producers_before(log: PartitionLog, base_offset: int) -> ProducerStateManager:
+    """The state at a segment's base offset, for a replay that goes on from there. Raises `OSError`.
+
+    A compacted log is replayed from its start: a snapshot can name a transaction whose marker has since been removed.
+    """
+    producers = ProducerStateManager(log.topic_partition, os.devnull, ManualClock())
+    start = log.local.segments.first_base_offset or 0
+    if not log.config.compact:
+        start, entries = _newest_snapshot(log.directory, start, base_offset)
+        for entry in entries:
+            producers.load_entry(entry)
+    for segment in log.local.segments.between(start, base_offset) if start < base_offset else ():
+        load_producers(producers, _intact_batches(segment, start, base_offset))
+    return producers
 
 
 def open_transactions_at(directory: str, segments: LogSegments, offset: int) -> dict[int, int]:

@@ -20,6 +20,8 @@ from odradek.timer._disk import watched
 if TYPE_CHECKING:
     pass
 
+_BITS_OF_CHARACTER = 6
+
 
 class LogDurability(LogBase):
     """Writes the leader epochs and the topic id, and flushes them in order with the segments."""
@@ -86,6 +88,20 @@ class LogDurability(LogBase):
             self.metadata_dirty = True
             self._note_change()
         self.env.writes.soon("flush-metadata-file", self._in_directory(self.maybe_flush_metadata_file))
+
+    def correct_topic_id(self, topic_id: bytes) -> bool:
+        """Take `topic_id` if partition.metadata, which has no checksum, has it with one character changed.
+
+        Ids are random, so those of two topics are never that close. One that is mostly zeros was made by hand.
+        """
+        stored, told = (int.from_bytes(each) for each in (self.topic_id or topic_id, topic_id))
+        if not (0 < (stored ^ told).bit_count() <= _BITS_OF_CHARACTER and told.bit_count() > 4 * _BITS_OF_CHARACTER):
+            return False
+        with self.lock:
+            self.topic_id = None
+            self.assign_topic_id(topic_id)
+        self.env.files_rebuilt.mark()
+        return True
 
     def maybe_flush_metadata_file(self) -> None:
         """Write partition.metadata if it is due; called at the latest before the first append."""

@@ -15,7 +15,6 @@ from odradek.log.files._batch_scan import intact_in
 from odradek.log.files.segment import MAX_RELATIVE_OFFSET, LogSegment, SegmentOffsetOverflowError
 from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
-from odradek.log.files.txn_index import AbortedTxn
 from odradek.log.partition._cuts import IntactPart, cut_segment
 from odradek.log.partition._inspection import stored_epoch
 from odradek.log.partition._producer_replay import load_producers as load_producers
@@ -33,7 +32,6 @@ from odradek.log.records.batch import (
 )
 from odradek.log.records.checksum import crc32c
 from odradek.log.records.old_formats import LegacyBatch
-from odradek.log.records.validation import AppendOrigin
 from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
@@ -151,7 +149,7 @@ class _Scan:
                     if epoch != self._epoch or first >= self._epoch_end:
                         self._note_epoch(epoch, first)
                     if producer_id >= 0 and self.producers is not None:
-                        self._producer(RecordBatch(chunk, at), self.producers)
+                        load_producers(self.producers, (RecordBatch(chunk, at),), self.segment.txn_index)
             if last <= self.previous:
                 raise CorruptRecordError(
                     f"offset {last} does not follow offset {self.previous}: offsets in a segment must increase"
@@ -192,18 +190,6 @@ class _Scan:
         if self._is_in_tail or latest is None or epoch > latest:
             self.new_epochs |= self.epochs.confirm(epoch, first_offset)
             self._epoch_end = self.epochs.next_start(first_offset) or MAX_INT64
-
-    def _producer(self, batch: RecordBatch, producers: ProducerStateManager) -> None:
-        update = producers.prepare_update(batch.producer_id, AppendOrigin.REPLICATION)
-        completed = update.append(batch)
-        producers.update(update)
-        if completed is not None:
-            stable = producers.last_stable_offset(completed)
-            if completed.is_aborted:
-                self.segment.txn_index.append(
-                    AbortedTxn(completed.producer_id, completed.first_offset, completed.last_offset, stable)
-                )
-            producers.complete_txn(completed)
 
 
 def _restore_epochs(epochs: LeaderEpochCache, segments: LogSegments, start: int, end: int) -> None:

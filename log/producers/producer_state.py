@@ -9,7 +9,7 @@ import contextlib
 import logging
 import os
 from bisect import insort
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from operator import itemgetter
@@ -367,6 +367,16 @@ class ProducerStateManager:
         write_snapshot(path, decode_snapshot(data), sync=False)
         if offset not in self._snapshots:
             insort(self._snapshots, offset)
+
+    def _replace_snapshots(self, snapshots: Mapping[int, bytes]) -> None:
+        """These take the place of all from the first of them on, which is written last. Forgets the state."""
+        for offset in [each for each in self._snapshots if each >= min(snapshots)]:
+            self.delete_snapshot(offset)
+        for offset in sorted(snapshots, reverse=True):
+            self.keep_snapshot(offset, snapshots[offset])
+            self.sync_snapshot(offset)
+        self._clear()
+        self.map_end_offset = self._last_snapshot_offset = 0
 
     def sync_snapshot(self, offset: int) -> None:
         """Makes a snapshot durable; one that has been removed meanwhile needs it no more. Needs no lock."""

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from odradek.log.errors import CorruptRecordError
-from odradek.log.records.batch import RecordBatch
-from odradek.log.records.old_formats import LegacyBatch
+from odradek.log.records.batch import Buffer, RecordBatch
+from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
+from odradek.log.records.old_formats import LegacyBatch, iter_entries
 
 _Batch = RecordBatch | LegacyBatch
 
@@ -31,3 +32,20 @@ def verified(batches: Iterable[_Batch], offsets: range) -> Iterator[_Batch]:
         following, held = batch.last_offset + 1, batch
     if held is not None:
         yield held
+
+
+def is_complete(data: Buffer, start: int) -> bool:
+    """Whether the batches have a record for every offset from `start` on, so that compaction has removed none.
+
+    Raises `CorruptRecordError`.
+    """
+    for batch in iter_entries(data):
+        count = (
+            batch.record_count
+            if isinstance(batch, RecordBatch)
+            else sum(1 for _ in batch.iter_records(STORED_DECOMPRESSION_LIMIT))
+        )
+        if batch.last_offset + 1 - start > count:
+            return False
+        start = batch.last_offset + 1
+    return True

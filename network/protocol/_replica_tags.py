@@ -1,4 +1,4 @@
-"""What Odradek's controller and brokers tell each other about the completeness of replicas.
+"""What Odradek's controller, brokers and commands tell each other about the completeness of replicas.
 
 It travels in one tagged field of Kafka's messages, which Apache Kafka and earlier releases skip.
 
@@ -16,6 +16,8 @@ It travels in one tagged field of Kafka's messages, which Apache Kafka and earli
 | partitions of its response           | `Holding`, also from a follower                                |
 | DescribeLogDirs request              | empty: the client takes `HeldBack`                             |
 | its response                         | `HeldBack`                                                     |
+| DeleteRecords request without topics | `GiveUp`                                                       |
+| its response                         | `GivenUp`                                                      |
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import TypeVar
 
-from odradek.network.protocol.fields import array, boolean, int8, int32, int64, string
+from odradek.network.protocol.fields import array, boolean, int8, int16, int32, int64, string
 from odradek.network.protocol.message import Message, Struct
 
 TAG = 9_000
@@ -72,7 +74,7 @@ class Report(Struct):
     missing_front: int = int64()
     """The number of offsets between `recorded_start` and its log start offset."""
     missing_inside: int = int64()
-    """The number of offsets between its segments that it has no records for."""
+    """The number of offsets inside its log that it has no intact records for."""
     resigns: bool = boolean()
     """It is in doubt, and must leave the ISR."""
     dispute_offset: int = int64(default=-1)
@@ -125,12 +127,18 @@ class Standing(Message, flexible=0):
     """The number of offsets before that end which its log lacks for no recorded reason."""
 
 
+class Offsets(Struct):
+    start: int = int64()
+    end: int = int64()
+    """The offset after the last."""
+
+
 class Holding(Message, flexible=0):
     """From one replica to another, about its log."""
 
     clean_offset: int = int64()
     """Compaction has removed what the records below this offset supersede or abort; -1 without a cleaner."""
-    is_damaged: bool = boolean()
+    damage: list[Offsets] = array(Offsets)
 
 
 class HeldPartition(Struct):
@@ -143,6 +151,23 @@ class HeldBack(Message, flexible=0):
     """The logs of a broker that keep tombstones or transaction markers for replicas outside the ISR."""
 
     partitions: list[HeldPartition] = array(HeldPartition)
+
+
+class GiveUp(Message, flexible=0):
+    """From an operator to a leader: repair the partition now, and drop the damaged offsets that no copy has."""
+
+    topic: str = string()
+    partition: int = int32()
+    is_forced: bool = boolean()
+    """Also while a copy cannot be reached."""
+
+
+class GivenUp(Message, flexible=0):
+    """`offsets` are given up, also if an error followed."""
+
+    error_code: int = int16()
+    error_message: str = string()
+    offsets: list[Offsets] = array(Offsets)
 
 
 def tags_of(message: Message) -> dict[int, bytes]:

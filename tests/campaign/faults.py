@@ -25,8 +25,11 @@ from tests.campaign.workloads import QUEUES
 from tests.campaign.zookeeper import ZooKeeper
 from tests.support import wire
 from tests.support.cluster import CLOCK, Broker, Cluster
+from tests.support.commands import run
 from tests.support.disks import FailingDisk
-from tests.support.replication import wait_in_sync
+from tests.support.polling import eventually
+from tests.support.replication import partitions_of, wait_in_sync
+from tests.support.spoiling import spoil
 
 GAP_S = 0.45
 """Between the begin of one fault and the next, on average."""
@@ -112,6 +115,7 @@ class Faults:
             else:
                 self._wipe_alone()
             self._recover()
+            self._damage()
             at_rest()
 
     def heal(self) -> None:
@@ -425,6 +429,33 @@ class Faults:
         for topic in topics:
             wait_in_sync(self._cluster, topic)
         self._is_wiped = False
+
+    def _damage(self) -> None:
+        """A drawn file of a follower is spoiled, under load. It must be whole again before other faults let it lead.
+
+        Not all of the campaign's consumers check checksums, so a leader's files are left to tests/cluster.
+        """
+        rng, cluster = self._rng, self._cluster
+        topic = rng.choice((*QUEUES, "__consumer_offsets"))
+        followers = [
+            (cluster.brokers[number], partition)
+            for partition, (leader, replicas, _) in sorted(partitions_of(cluster.brokers[0], topic).items())
+            for number in sorted(replicas - {leader})
+            if cluster.brokers[number].kind == "odradek"
+        ]
+        broker, partition = rng.choice(followers)
+        folder, is_stopped = broker.replica(topic, partition), rng.random() < 0.5
+        if is_stopped:
+            broker.stop()
+        path = rng.choice(sorted(folder.glob("*.log" if rng.random() < 0.7 else "*index")))
+        spoil(path, rng.choice(("flip", "zero", "truncate", "delete") if is_stopped else ("flip", "zero")), rng)
+        self.happened["damaged file"] += 1
+        if is_stopped:
+            self._schedule.begin("damaged file", {("broker", broker.broker_id)}, self._bring_back(broker))
+            self.heal()
+        scrub = "log", "scrub", "--topic", topic, "--wait-ms", "60000", "--bootstrap-server", broker.address
+        eventually(lambda: run(*scrub).code == 0, f"the repair of {path}")
+        self._recover()
 
     def _hang(self) -> bool:
         """Some calls on one log directory hang, for a moment or until its partitions have moved."""

@@ -37,5 +37,6 @@ def test_nothing_is_lost_doubled_or_reordered() -> None:
     churn = ast.literal_eval(churned[1])
     assert all(churn[name] > 0 for name in ("transfers", "recreations", "classic starts", "consumer starts"))
     assert "'wipe last in sync'" in told
+    assert "'damaged file'" in told
     assert re.search(r"'kill share leader", told)
     assert re.search(r"'kill share (leader and )?coordinator'", told)

@@ -38,6 +38,7 @@ SHORT_FORMS = {
     "tests.peers.kazoo": ["-k test_create_ephemeral"],
     "tests.peers.kgo": ["--brokers 1 -run ^TestClient_Produce$"],
     "tests.simulation": ["1 1"],
+    "tests.simulation.real.drawn_damage": ["0 1"],
     "tests.simulation.real.mutations": ["--seeds 40 an_abort_commits"],
     "tests.simulation.tiered": ["0 1"],
     "tests.simulation.tiered.mutations": ["local_retention_does_not_wait_for_the_upload"],

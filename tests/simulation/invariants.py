@@ -13,6 +13,7 @@ class Invariant(Enum):
     HIGH_WATERMARK = "the high watermark does not decrease within a leader epoch"
     LOG_START = "DeleteRecords advances the log start offset"
     COMPACTION = "a compacted topic holds the newest value of each key"
+    REPAIR = "damage that another copy lacks is repaired without an operator"
     RESTART = "a broker starts from whatever a crash left"
     ISOLATION = "read_committed returns committed transactions only"
     ATOMICITY = "a transaction's records and offsets take effect together"

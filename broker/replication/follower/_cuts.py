@@ -9,7 +9,7 @@
 | starts after the follower's end, by retention or DeleteRecords    | starts over                                   |
 | starts after the follower's end without a record of why           | sets its log aside, and starts over           |
 | has records before the follower's unrecorded start                | shows them again, or fetches the log again    |
-| has records in a gap between the follower's segments              | sets the rest aside, and fetches from the gap |
+| may have removed a tombstone or marker that the follower lacks    | sets its log aside, and starts over           |
 
 It is final after an unclean election, under a controller that takes no reports, and once the leader has committed
 other records at those offsets.
@@ -25,18 +25,19 @@ from odradek.broker.replication._completeness import Dispute
 from odradek.broker.replication.follower.leader_endpoint import LeaderEndpoint
 from odradek.broker.replication.follower.truncation_target import truncation_target
 from odradek.broker.replication.partition import Partition
-from odradek.broker.replication.results import EpochEndOffset, FetchPartitionData
-from odradek.log.partition._inspection import offset_before_segment
+from odradek.broker.replication.results import EpochEndOffset
 from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records._stored_checks import is_complete
+from odradek.log.records.batch import Buffer
 from odradek.network.protocol._replica_tags import Doubt
 from odradek.network.protocol.errors import ApiError
 
 logger = logging.getLogger("broker.replication.follower.fetcher")
 
 
-def is_questionable(partition: Partition, log: PartitionLog) -> bool:
-    """Whether the log may lack records below its end, which only a leader can tell."""
-    return log.recorded_start < log.log_start_offset or bool(partition._completeness.gaps)
+def is_questionable(log: PartitionLog) -> bool:
+    """Whether the log may lack records before its start, which only a leader can tell."""
+    return log.recorded_start < log.log_start_offset
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,9 +134,8 @@ class FollowerCuts:
     def restore(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:
         """For a log that `is_questionable`. False if it must not fetch yet, since it would then count as whole."""
         own = partition._completeness
-        missing = self._missing_front(partition, log, leader_start) or self._first_lost(partition, log)
+        missing = self._missing_front(partition, log, leader_start)
         if missing is None:
-            own.gaps = ()
             return True
         end = self.common_end(partition, log, log.log_end_offset)
         if max(end, log.log_start_offset) < log.high_watermark and self._disputes(partition, log, end, -1):
@@ -150,12 +150,39 @@ class FollowerCuts:
             "files in %s, and fetching it again",
             partition.topic_partition, missing.start, missing.stop - 1, log.directory,
         )  # fmt: skip
-        offset = log.reading(lambda: offset_before_segment(log.local.segments, missing.start))
-        if offset is None or offset < log.log_start_offset:
-            partition.truncate_fully_and_start_at(min(missing.start, log.log_start_offset), salvages=True)
-        else:
-            partition.truncate_to(offset, salvages=True)
+        partition.truncate_fully_and_start_at(missing.start, salvages=True)
         own.gaps = ()
+        return True
+
+    def may_miss_deletions(self, partition: Partition, log: PartitionLog, records: Buffer) -> bool:
+        """Whether fetched records of a compacted log may lack a tombstone or marker for records that it has.
+
+        Compaction waits for the replicas, but not for a tombstone that one has lost again, and not in Apache Kafka.
+        The leader has then removed something here, and the last record of this log is older than tombstones get.
+        """
+        own = partition._completeness
+        if log.log_end_offset <= log.log_start_offset:
+            own.copied_from = partition.leader_id
+        if own.copied_from == partition.leader_id or (own.doubt is Doubt.NONE and own.guidance.is_guarded):
+            return False
+        if is_complete(records, log.log_end_offset):
+            return False
+        last = next((each for each in reversed(log.local.segments) if each.size), log.active_segment)
+        written_ms = log.reading(lambda: min(last.largest_timestamp, last.modified_ms))
+        return log.env.clock.wall_ms() - written_ms >= log.config.delete_retention_ms
+
+    def copy_again(self, partition: Partition, log: PartitionLog) -> bool:
+        """For a log that `may_miss_deletions`. False if it has to leave the ISR first."""
+        self._lose(partition)
+        if partition._completeness.is_listed:
+            return False
+        logger.warning(
+            "%s: the leader may have removed tombstones or transaction markers after offset %d; setting the log "
+            "aside, in .salvaged files in %s, and fetching it again",
+            partition.topic_partition, log.log_end_offset - 1, log.directory,
+        )  # fmt: skip
+        partition.truncate_fully_and_start_at(log.log_start_offset, salvages=True)
+        partition._completeness.gaps = ()
         return True
 
     def _missing_front(self, partition: Partition, log: PartitionLog, leader_start: int) -> range | None:
@@ -173,24 +200,6 @@ class FollowerCuts:
             return range(leader_start, start)
         if log.env.is_config_current(partition.topic_partition, log.topic_id, log.config):
             log.maybe_increment_log_start_offset(start, "the records before it have expired")
-        return None
-
-    def _first_lost(self, partition: Partition, log: PartitionLog) -> range | None:
-        """The first gap that the leader has records in."""
-        for gap in partition._completeness.gaps:
-            if log.log_start_offset <= gap.start and gap.stop <= log.log_end_offset:
-                epoch = log.leader_epoch_cache.epoch_at(gap.start - 1)
-                asked = FetchPartitionData(
-                    partition.topic_id,
-                    gap.start,
-                    log.log_start_offset,
-                    1,
-                    partition.leader_epoch,
-                    -1 if epoch is None else epoch,
-                )
-                found = self.leader._next_stored(partition.topic_partition, asked)
-                if found is not None and found < gap.stop:
-                    return gap
         return None
 
     def _is_expired(self, partition: Partition, log: PartitionLog, leader_start: int) -> bool:

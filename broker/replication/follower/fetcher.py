@@ -167,9 +167,9 @@ class ReplicaFetcher:
                 held = self._states.get(tp)
                 if held is not None and held.current_leader_epoch == initial.current_leader_epoch:
                     continue
-                partition, log = self._partition(tp)
+                log = self._partitions.get_log(tp)
                 latest = None if log is None else log.latest_epoch
-                compares = partition is not None and log is not None and is_questionable(partition, log)
+                compares = log is not None and is_questionable(log)
                 self._states[tp] = PartitionFetchState(
                     initial.topic_id,
                     initial.init_offset,
@@ -428,6 +428,12 @@ class ReplicaFetcher:
                 raise LogError(
                     f"{tp}: offset {state.fetch_offset} was fetched, but the log ends at {log.log_end_offset}"
                 )
+            if log.local.config.compact and self._cuts.may_miss_deletions(partition, log, records):  # type: ignore[arg-type]
+                if self._cuts.copy_again(partition, log):
+                    self._restart_at(tp, state, partition.log or log, log.log_start_offset, lag=1)
+                else:
+                    self._delay(tp)
+                return
             info = partition.append_as_follower(records, source_start=answer.log_start_offset)
             if info is not None and info.valid_bytes > 0:
                 next_offset = info.last_offset + 1

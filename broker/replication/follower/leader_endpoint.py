@@ -13,7 +13,7 @@ from odradek.broker.replication.results import EpochEndOffset, FetchPartitionDat
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.connection import Connection, CorrelationIds, SocketWrapper
 from odradek.network.protocol.errors import ApiError, ErrorCode
-from odradek.network.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
+from odradek.network.protocol.messages.fetch import PartitionData
 from odradek.network.protocol.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsRequest,
@@ -25,8 +25,6 @@ from odradek.network.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderTopic,
 )
 from odradek.timer.clock import Clock
-
-_LAST_FETCH_BY_NAME = 12
 
 
 class LeaderEndpoint(Protocol):
@@ -44,10 +42,6 @@ class LeaderEndpoint(Protocol):
 
     def _offsets(self, asked: Mapping[TopicPartition, int], timestamp: int) -> dict[TopicPartition, int | ErrorCode]:
         """`offset` for many partitions, each with its current leader epoch."""
-        ...
-
-    def _next_stored(self, tp: TopicPartition, asked: FetchPartitionData) -> int | None:
-        """The base offset of the first batch that this fetch would get, outside the fetch session; None for none."""
         ...
 
     def epoch_end_offsets(
@@ -163,30 +157,6 @@ class RemoteLeader:
             for topic in response.topics
             for each in topic.partitions
         }
-
-    def _next_stored(self, tp: TopicPartition, asked: FetchPartitionData) -> int | None:
-        version = min(self._version.fetch_request_version, _LAST_FETCH_BY_NAME)
-        partition = FetchPartition(
-            partition=tp.partition,
-            current_leader_epoch=asked.current_leader_epoch,
-            fetch_offset=asked.fetch_offset,
-            last_fetched_epoch=asked.last_fetched_epoch if self._version.truncates_on_fetch else -1,
-            log_start_offset=asked.log_start_offset,
-            partition_max_bytes=asked.max_bytes,
-        )
-        request = FetchRequest(replica_id=self._broker_id, topics=[FetchTopic(topic=tp.topic, partitions=[partition])])
-        response = self._call(request, version)
-        if response.error_code:
-            raise ApiError(ErrorCode.of(response.error_code))
-        answer = response.responses[0].partitions[0]
-        if answer.error_code == ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE:
-            return asked.fetch_offset
-        if answer.error_code not in (ErrorCode.NONE, ErrorCode.OFFSET_OUT_OF_RANGE):
-            raise ApiError(ErrorCode.of(answer.error_code))
-        if answer.records:
-            return int.from_bytes(answer.records[:8])
-        is_held_back = not answer.error_code and answer.diverging_epoch.epoch < 0  # by a throttle
-        return asked.fetch_offset if is_held_back and answer.high_watermark > asked.fetch_offset else None
 
     def epoch_end_offsets(
         self, asked: Mapping[TopicPartition, tuple[int, int]]

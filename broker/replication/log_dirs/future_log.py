@@ -17,7 +17,6 @@ from odradek.log.errors import OffsetMovedError
 from odradek.log.management.manager import LogManager
 from odradek.log.partition._producer_replay import producer_snapshot_at
 from odradek.log.partition.fetch_data import FetchIsolation
-from odradek.log.partition.offset_metadata import LogOffsetMetadata
 from odradek.log.partition.partition_log import PartitionLog
 
 logger = logging.getLogger("broker.replication.log_dirs.future_log")
@@ -119,11 +118,8 @@ def exchange(partition: Partition, log_manager: LogManager, max_bytes: int) -> b
 
 
 def _use(partition: Partition, future: PartitionLog) -> None:
-    """Places in the old log's files mean nothing in the new one's, so those of followers are forgotten."""
-    partition.end_rests()
     partition.log, partition.future_log = future, None
-    for replica in partition.remote_replicas.values():
-        replica.log_end_offset_metadata = LogOffsetMetadata(replica.log_end_offset)
+    partition._forget_positions()
 
 
 def _align(partition: Partition, current: PartitionLog, future: PartitionLog) -> None:

@@ -13,7 +13,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.broker.fetching.fetch_contexts import FetchContext
 from odradek.broker.fetching.fetch_session import CachedPartition, Outcome
-from odradek.broker.replication.results import ClientMetadata, FetchEntry, FetchParams, LogReadResult
+from odradek.broker.replication.results import (
+    DEBUGGING_REPLICA_ID,
+    ClientMetadata,
+    FetchEntry,
+    FetchParams,
+    LogReadResult,
+)
 from odradek.broker.requests._failures import fail_request
 from odradek.broker.requests._fetch.reading import Read
 from odradek.broker.requests._fetch.responses import Member, plain_call
@@ -54,10 +60,7 @@ def serve(
             request.metric_names = _FOLLOWER_METRICS if is_follower else CONSUMER_METRICS
             connection.api_key = _FETCH
             call = QuotaCall(request, None, broker) if has_quotas else None
-            is_broker = is_follower and (
-                not checks
-                or broker.authorizer.authorize(connection, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
-            )
+            is_broker = is_follower and (not checks or _may_act_as_broker(broker, request))
             if is_broker:
                 connection.patience_ms = asked.max_wait_ms
             context = sessions.context(
@@ -78,9 +81,8 @@ def serve(
                 if read is not None and not checks and read.entries == [*map(_ENTRY, readable)]:
                     read.members.append(_new(Member, (request, call, context, readable, ())))
                     continue
-            readable, entries, refused = _admit(
-                broker, snapshot, request, context, is_follower, checks and not is_broker
-            )
+            needs_read = checks and not is_broker and not _is_repair(broker, request, asked)
+            readable, entries, refused = _admit(broker, snapshot, request, context, is_follower, needs_read)
             if read is None or read.entries != entries:
                 read = Read(broker, params_of(asked, limit, client or ANY_CLIENT), entries, is_broker)
                 reads.append(read)
@@ -101,6 +103,16 @@ def serve(
 def _start(broker: BrokerContext, read: Read, share_ns: int | None) -> None:
     read.start(share_ns)
     broker.action_queue.run()
+
+
+def _may_act_as_broker(broker: BrokerContext, request: Request, *, explicit: bool = True) -> bool:
+    action = Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME
+    return broker.authorizer.authorize(request.connection, *action, explicit=explicit)
+
+
+def _is_repair(broker: BrokerContext, request: Request, asked: Asked) -> bool:
+    """Another replica reads as the debugging replica, which a follower serves too."""
+    return asked.replica_id == DEBUGGING_REPLICA_ID and _may_act_as_broker(broker, request, explicit=False)
 
 
 def _now_ns(requests: Sequence[tuple[Request, Parsed]]) -> int:

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import logging
+import os
 from contextlib import contextmanager
+from pathlib import Path
 from random import Random
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
 from odradek.log.errors import LogError
+from odradek.log.files.checkpoint import fsync_directory
+from odradek.log.partition._damage import damage_of
 from odradek.log.records.record import iter_records
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.messages.create_topics import (
@@ -29,6 +33,7 @@ from tests.simulation.real.history import History
 from tests.simulation.real.producers import GiveUp, Transactions
 from tests.simulation.real.readers import fetch_request
 from tests.simulation.real.scripted_site import Site
+from tests.simulation.real.watchdog import watched
 from tests.simulation.tiered.run import import_tiering
 from tests.support.batches import iter_batches
 
@@ -39,6 +44,8 @@ BROKERS = 1, 2, 3
 CONFIG = {
     "auto.leader.rebalance.enable": "false",
     "log.retention.ms": "-1",
+    "log.retention.check.interval.ms": "5000",
+    "odradek.log.scrub.bytes.per.second": "100000000",
     "log.segment.bytes": "600",
     "log.index.interval.bytes": "150",
     "log.cleaner.backoff.ms": "500",
@@ -60,7 +67,9 @@ def ledger(seed, directory):
     logging.disable(logging.CRITICAL)
     try:
         with Cluster(seed, directory, len(BROKERS), CONFIG) as cluster:
-            yield Ledger(cluster)
+            cluster.coordinates = lambda group, broker: cluster.leads(OFFSETS, broker)  # it has one partition
+            with watched(cluster.runtime):
+                yield Ledger(cluster)
     finally:
         logging.disable(disabled)
 
@@ -117,8 +126,10 @@ class Ledger(Site):
         assert [each.error_code for each in response.topics] == [0, 0]
 
     def wait(self, condition, invariant=Invariant.REPLICAS_RECOVER):
-        if not self.cluster.runtime.poll(condition, 40_000):
-            states = {str(tp): self.cluster.state_of(tp) for tp in PARTITIONS}
+        if not self.cluster.runtime.poll(condition, 30_000):
+            states = {
+                str(tp): each and (each.leader, each.isr) for tp in PARTITIONS for each in [self.cluster.state_of(tp)]
+            }
             failures = [each.failed for each in self.cluster.brokers.values() if each.failed]
             raise InvariantBroken(invariant, f"the wait does not end: {failures or states}")
 
@@ -196,7 +207,7 @@ class Ledger(Site):
         def attempt(client):
             nonlocal position
             while position < end:
-                request = fetch_request(tp.topic, 0, -1, position, self.rng.choice((200, 9_000)), 1)
+                request = fetch_request(tp.topic, 0, -1, position, self.rng.choice((200, 9_000, 9_000)), 1)
                 answer = client.ask(broker or client.leader(*tp), request, 11).responses[0].partitions[0]
                 following = position if answer.error_code else _consume(answer, position, found)
                 if following == position:
@@ -224,6 +235,56 @@ class Ledger(Site):
         found = self.run(lambda client: {each: client.committed_offset(each, *EVENTS) for each in self.offsets})
         if found != self.offsets:
             raise InvariantBroken(Invariant.COMMITTED_OFFSETS, f"{found} instead of {self.offsets}")
+
+    def check_all(self, numbers=BROKERS):
+        """Readers get the right values at once, and from these replicas once the repairs have ended."""
+        self.check_reads()
+        self.check_offsets()
+        self.wait_repaired(numbers)
+        for number in numbers:
+            self.check_reads(number)
+        if len({self.content(number) for number in BROKERS}) > 1:
+            raise InvariantBroken(Invariant.REPLICAS_AGREE, f"the files of {EVENTS} differ")
+
+    def wait_repaired(self, numbers):
+        """Until a scrub of these brokers finds nothing."""
+        managers = [self.cluster.brokers[number].server.log_manager for number in numbers]
+        self.wait_in_sync()
+        for each in managers:
+            each.scrubber.request(PARTITIONS)
+        self.wait(lambda: not any(each.scrubber.pending for each in managers))
+        self.wait(lambda: not any(damage_of(log) for each in managers for log in each.all_logs()), Invariant.REPAIR)
+        self.wait_in_sync()
+        self.wait(lambda: len({self.log(number).log_end_offset for number in BROKERS}) == 1)
+
+    def content(self, number, tp=EVENTS):
+        return b"".join(each.read_bytes() for each in self.files(number, tp, "*.log"))
+
+    def files(self, number, tp, pattern):
+        return sorted(Path(self.cluster.brokers[number].directory).glob(f"*/{tp}/{pattern}"))
+
+    def overwrite(self, path, content):
+        """Durably and in place, also under a running broker. None deletes the file."""
+        if content is None:
+            os.unlink(path)
+            return fsync_directory(path.parent)
+        fd = os.open(path, os.O_WRONLY | os.O_CREAT)
+        os.pwrite(fd, content, 0)
+        os.ftruncate(fd, len(content))
+        os.fsync(fd)
+        return os.close(fd)
+
+    def flip(self, number, tp, offset):
+        """The last bit of the batch that holds or follows `offset`. Returns the batch as it is then."""
+        for path in self.files(number, tp, "*.log"):
+            data, end = bytearray(path.read_bytes()), 0
+            for batch in iter_batches(bytes(data)):
+                end += batch.size_in_bytes
+                if batch.last_offset >= offset:
+                    data[end - 1] ^= 1
+                    self.overwrite(path, data)
+                    return bytes(data[end - batch.size_in_bytes : end])
+        raise AssertionError(f"no batch at offset {offset}")
 
     def wait_in_sync(self):
         def is_in_sync(tp):

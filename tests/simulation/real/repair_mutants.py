@@ -1,21 +1,34 @@
-"""For each rule of compaction and repair, a mutant that a script of `repairs` must catch."""
+"""For each rule of compaction and repair, a mutant that a script of `repairs` or the generated test must catch."""
 
 from __future__ import annotations
 
+from functools import partial
+from itertools import islice
+
 from odradek.broker.replication import _compaction
 from odradek.broker.replication._peers import Peers
+from odradek.broker.replication._repair import attempt
+from odradek.broker.replication._repair.attempt import Attempt
+from odradek.broker.replication._repair.copies import Copies, Waiver
+from odradek.broker.replication._repair.repairs import Repairs
+from odradek.broker.replication.follower._cuts import FollowerCuts
 from odradek.log.config import MAX_INT64
+from odradek.log.management._splice import Splice
+from odradek.log.partition._damage import damage_of
 from tests.simulation.invariants import Invariant
 from tests.simulation.planted import Mutations
-from tests.simulation.real import repairs
+from tests.simulation.real import drawn_damage, repairs
 
 MUTATIONS = Mutations()
 CAUGHT_BY = {}
+"""By mutant: what plays a seed in a directory, and the seeds."""
 
 
-def mutation(invariant, caught_by):
+def mutation(invariant, script=None):
     def add(plant):
-        CAUGHT_BY[plant.__name__] = caught_by.__name__
+        CAUGHT_BY[plant.__name__] = (
+            (partial(repairs.play, script.__name__), [0]) if script else (drawn_damage.play, range(20))
+        )
         return MUTATIONS.add(invariant)(plant)
 
     return add
@@ -29,3 +42,66 @@ def compaction_waits_for_nobody(patch):
 @mutation(Invariant.COMPACTION, repairs.a_tombstone_stays_while_another_replica_has_the_deleted_value)
 def having_a_tombstone_is_enough(patch):
     patch.setattr(Peers, "holding", lambda *_: None)
+
+
+@mutation(Invariant.ISOLATION, repairs.an_older_disk_revives_no_key)
+def an_older_disk_goes_on_where_it_ends(patch):
+    patch.setattr(FollowerCuts, "may_miss_deletions", lambda *_: False)
+
+
+@mutation(Invariant.GOOD_REPLICAS_LEAD, repairs.a_damaged_leader_resigns_and_fetches_one_batch)
+def a_damaged_leader_stays(patch):
+    patch.setattr(Repairs, "_has_better_replica", lambda *_: False)
+
+
+@mutation(Invariant.KEPT_COPIES, repairs.a_damaged_leader_resigns_and_fetches_one_batch)
+def damaged_bytes_are_deleted(patch):
+    patch.setattr(Splice, "_set_aside", lambda self: None)
+
+
+@mutation(Invariant.ISOLATION, repairs.a_repair_from_another_compaction_revives_no_key)
+def compactions_are_mixed(patch):
+    def fetch_again(self, copies):
+        self._repair_segment(damage_of(self._log)[0].segment, copies)
+
+    patch.setattr(Attempt, "_fetch_again", fetch_again)
+
+
+@mutation(Invariant.ISOLATION, repairs.producers_are_rebuilt_with_the_repaired_batches)
+def producers_stay_as_they_were_loaded(patch):
+    patch.setattr(Splice, "_is_stored", lambda *_: True)
+
+
+@mutation(Invariant.DURABILITY, repairs.a_gap_of_an_earlier_release_is_repaired)
+def every_gap_is_lawful(patch):
+    patch.setattr(attempt, "record_loss", lambda log, offset: None)
+
+
+@mutation(Invariant.DURABILITY, repairs.any_batch_can_be_given_up)
+def lost_markers_are_not_replaced(patch):
+    patch.setattr(attempt, "with_lost_markers", lambda log, check, lost, kept: kept())
+
+
+@mutation(Invariant.DURABILITY, repairs.nothing_is_given_up_that_an_absent_replica_may_have)
+def every_waiver_is_forced(patch):
+    create = Copies.__init__
+
+    def forced(self, peers, partition, log, waiver=Waiver.NONE):
+        create(self, peers, partition, log, waiver if waiver is Waiver.NONE else Waiver.ALSO_UNREACHED)
+
+    patch.setattr(Copies, "__init__", forced)
+
+
+@mutation(Invariant.DURABILITY)
+def a_repair_only_removes_the_damage(patch):
+    patch.setattr(attempt, "holes_of", lambda check, start: [])
+
+
+@mutation(Invariant.COMPACTION)
+def a_compacted_log_is_fetched_with_every_other_batch(patch):
+    fetch = Copies.fetch
+
+    def every_other(self, *arguments):
+        return islice(fetch(self, *arguments), 0, None, 2 if self._log.topic_partition.topic == "table" else 1)
+
+    patch.setattr(Copies, "fetch", every_other)

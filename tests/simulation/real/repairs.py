@@ -2,12 +2,21 @@
 
 from __future__ import annotations
 
+from odradek.broker.replication._peers import Peers
+from odradek.controller.config import ControllerConfig
+from odradek.log.partition._damage import damage_of
 from odradek.log.records.record import iter_records
-from odradek.network.protocol._replica_tags import MARK, HeldBack, carried
+from odradek.network.protocol._replica_tags import MARK, GivenUp, GiveUp, HeldBack, carried, tags_of
+from odradek.network.protocol.errors import ErrorCode
+from odradek.network.protocol.messages.delete_records import DeleteRecordsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from tests.simulation.invariants import Invariant, InvariantBroken
-from tests.simulation.real.ledger import BROKERS, TABLE, ledger
+from tests.simulation.real.crash_points import crash_in
+from tests.simulation.real.ledger import BROKERS, EVENTS, OFFSETS, TABLE, TRANSACTIONS, ledger
+from tests.simulation.real.readers import fetch_request
+from tests.simulation.tiered.run import CONFIG as TIERED
 from tests.support.batches import iter_batches
+from tests.support.memory_store import MemoryStore
 
 SCRIPTS = {}
 
@@ -40,8 +49,12 @@ def _remove_the_keys(site):
 
 
 def _stored_keys(site, number):
-    data = b"".join(each.records.range(0, each.size).read() for each in site.log(number, TABLE).segments)
-    return {bytes(each.key) for batch in iter_batches(memoryview(data)) for each in iter_records(batch)}
+    return {bytes(each.key) for batch in iter_batches(site.content(number, TABLE)) for each in iter_records(batch)}
+
+
+def _pause_cleaning(site, *numbers):
+    for number in numbers:
+        site.cluster.brokers[number].server.log_manager.cleaner.manager.abort_and_pause(TABLE)
 
 
 def _held_back(site, number):
@@ -68,7 +81,301 @@ def compaction_waits_for_an_absent_replica(site):
 @script
 def a_tombstone_stays_while_another_replica_has_the_deleted_value(site):
     _begin_with_keys_that_will_go(site)
-    site.cluster.brokers[3].server.log_manager.cleaner.manager.abort_and_pause(TABLE)
+    _pause_cleaning(site, 3)
     _remove_the_keys(site)
     if b"deleted" not in _stored_keys(site, 1):
         raise InvariantBroken(Invariant.COMPACTION, "a repair from broker 3 could revive the key")
+
+
+@script
+def an_older_disk_revives_no_key(site):
+    _begin_with_keys_that_will_go(site)
+    site.cluster.runtime.run_for(600)
+    site.stop(3)
+    earlier = site.cluster.disk.copy(site.cluster.brokers[3].directory)
+    site.start(3)
+    site.wait_in_sync()
+    _remove_the_keys(site)
+    site.compact()
+    assert b"deleted" not in _stored_keys(site, 1)
+    site.stop(3)
+    site.cluster.disk.put(site.cluster.brokers[3].directory, earlier)
+    site.start(3)
+    site.check_all()
+
+
+@script
+def a_cleaner_checkpoint_that_is_too_high_revives_no_key(site):
+    _begin_with_keys_that_will_go(site)
+    _pause_cleaning(site, 1)
+    _remove_the_keys(site)
+    log, manager = site.log(1, TABLE), site.cluster.brokers[1].server.log_manager.cleaner.manager
+    manager.update_position(log.parent_dir, TABLE, log.active_segment.base_offset)
+    manager.resume(TABLE)
+    site.compact()
+    site.compact()
+    site.check_reads(1)
+    assert b"deleted" not in _stored_keys(site, 1)
+
+
+# -- repairs -----------------------------------------------------------------------------------------------------------
+
+
+def _begin(site, steps=8, **events_config):
+    site.begin(**events_config)
+    site.write(steps)
+    site.cluster.runtime.run_for(2_500)
+
+
+def _scrub(site, tp, *numbers):
+    for number in numbers:
+        site.cluster.brokers[number].server.log_manager.scrubber.suspect(tp, None)
+
+
+def _batches(site, number=1):
+    return list(iter_batches(site.content(number)))
+
+
+def _forget(site, number, tp, *patterns):
+    for pattern in patterns:
+        for path in site.files(number, tp, pattern):
+            site.overwrite(path, None)
+
+
+@script
+def a_damaged_leader_resigns_and_fetches_one_batch(site):
+    _begin(site)
+    fetched, fetch = [], Peers._fetch
+    site.patch(Peers, "_fetch", lambda *arguments: fetched.append(fetch(*arguments)) or fetched[-1])
+    bad = site.flip(1, EVENTS, 5)
+    site.check_all()
+    if site.cluster.state_of(EVENTS).leader == 1:
+        raise InvariantBroken(Invariant.GOOD_REPLICAS_LEAD, "the damaged replica has not resigned")
+    if [each.read_bytes() for each in site.files(1, EVENTS, "*.salvaged")] != [bad]:
+        raise InvariantBroken(Invariant.KEPT_COPIES, "the damaged bytes are gone")
+    assert [len(each) for each in fetched] == [len(bad)]
+    assert site.cluster.state_of(TABLE).leader_epoch == 0
+
+
+@script
+def three_replicas_are_damaged_in_one_segment(site):
+    _begin(site)
+    for number, batch in zip(BROKERS, _batches(site), strict=False):
+        site.flip(number, EVENTS, batch.base_offset)
+    site.check_all()
+
+
+@script
+def a_lost_segment_is_pieced_together_from_two_damaged_replicas(site):
+    _begin(site)
+    second = site.files(1, EVENTS, "*.log")[1]
+    for number, batch in zip((2, 3), iter_batches(second.read_bytes()), strict=False):
+        site.flip(number, EVENTS, batch.base_offset)
+    site.stop(1)
+    site.overwrite(second, None)
+    site.start(1)
+    site.check_all()
+
+
+@script
+def three_compacted_replicas_are_damaged_in_different_places(site):
+    _begin(site, 20)
+    site.compact()
+    batches = [list(iter_batches(site.content(number, TABLE))) for number in BROKERS]
+    common = sorted(set.intersection(*({each.base_offset for each in own} for own in batches)))
+    for number, offset in zip(BROKERS, common[:: len(common) // 3], strict=False):
+        site.flip(number, TABLE, offset)
+    site.check_all()
+
+
+@script
+def a_repair_from_another_compaction_revives_no_key(site):
+    """As beside Apache Kafka: the others have the deleted value and its tombstone, and do not say so."""
+    site.patch(Peers, "holding", lambda *_: None)
+    _begin_with_keys_that_will_go(site)
+    site.send(0, TABLE, (b"kept", b"x" * 300))
+    site.end(0)
+    site.send(0, TABLE, (b"kept too", b"x" * 300))
+    site.end(0)
+    _pause_cleaning(site, 2, 3)
+    _remove_the_keys(site)
+    site.compact()
+    assert b"deleted" not in _stored_keys(site, 1)
+    site.flip(1, TABLE, 0)
+    site.check_all()
+    site.compact()
+    site.check_all()
+
+
+@script
+def coordinators_load_again_after_a_repair_in_place(site):
+    """Under a controller that takes no reports, the damaged replica stays the leader."""
+    site.patch(ControllerConfig, "_takes_reports", False)
+    _begin(site)
+    for tp in (OFFSETS, TRANSACTIONS):
+        leader = site.cluster.state_of(tp).leader
+        site.stop(leader)
+        site.flip(leader, tp, 0)
+        site.start(leader)
+        site.wait_in_sync()
+        site.elect_preferred()
+        site.write(2)
+        site.check_offsets()
+        assert site.cluster.state_of(tp).leader == leader
+    site.check_all()
+
+
+@script
+def producers_are_rebuilt_with_the_repaired_batches(site):
+    """The start replays the producers over the damaged first batch of a transaction, which is aborted later."""
+    _begin(site, 6)
+    site.send(0, EVENTS, (None, b"aborted"))
+    for _ in range(3):
+        site.send(1, EVENTS, (None, b"x" * 300))
+    site.end(1)
+    site.cluster.runtime.run_for(600)
+    site.stop(3, 2, 1)
+    site.flip(1, EVENTS, site.writers[0].pending[0][1])
+    _forget(site, 1, EVENTS, "*.snapshot")
+    site.start(1, 2, 3)
+    site.wait_in_sync()
+    site.end(0, commit=False)
+    site.write(3)
+    site.check_all()
+
+
+def _lose_a_segment_of_an_earlier_release(site, *numbers):
+    _begin(site)
+    site.stop(3, 2, 1)
+    lost = site.files(1, EVENTS, "*.log")[1]
+    offsets = [record.offset for batch in iter_batches(lost.read_bytes()) for record in iter_records(batch)]
+    for number in BROKERS:
+        _forget(site, number, EVENTS, "*.seal.deleted", "../.odradek_cleanshutdown")
+    for number in numbers:
+        _forget(site, number, EVENTS, f"{lost.stem}.*")
+    return offsets
+
+
+@script
+def a_gap_of_an_earlier_release_is_repaired(site):
+    _lose_a_segment_of_an_earlier_release(site, 1, 2)
+    site.start(1, 2)
+    site.cluster.runtime.run_for(1_000)
+    site.start(3)
+    site.cluster.runtime.run_for(4_000)
+    site.check_all()
+
+
+@script
+def a_gap_that_all_replicas_have_is_no_damage(site):
+    _lose_a_segment_of_an_earlier_release(site, *BROKERS)
+    site.start(*BROKERS)
+    partitions = [each.server.replica_manager.partitions for each in site.cluster.brokers.values()]
+    site.wait_in_sync()
+    site.wait(lambda: not any(each.get(EVENTS)._completeness.gaps for each in partitions))
+    assert not any(site.log(number).damage for number in BROKERS)
+
+
+@script
+def the_remote_store_repairs_what_no_replica_has(site):
+    objects = {}
+    site.cluster.config = site.cluster.config | {k: v for k, v in TIERED.items() if "remote" in k or "features" in k}
+    site.cluster.new_store = lambda: MemoryStore(objects)
+    _begin(site, remote_storage_enable="true")
+    for number in BROKERS:
+        site.flip(number, EVENTS, 3)
+    site.check_all()
+
+
+@script
+def a_changed_character_of_the_topic_id_is_corrected(site):
+    _begin(site, 2)
+    site.stop(1)
+    (path,) = site.files(1, EVENTS, "partition.metadata")
+    content = path.read_bytes()
+    site.overwrite(path, content[:-5] + (b"A" if content[-5:-4] != b"A" else b"B") + content[-4:])
+    site.start(1)
+    site.check_all([1])
+    assert path.read_bytes() == content
+
+
+def crash_in_a_repair(site, tp, calls):
+    """Of a lost segment, which only its seal shows. False if the repair makes fewer calls to the disk."""
+    site.stop(1)
+    site.overwrite(site.files(1, tp, "*.log")[1], None)
+    site.cluster.brokers[1].start()
+    victim = crash_in(site.cluster, "a repair", rf"open .*broker-1/./{tp}/.*\.log\.cleaned", calls, 1_000)
+    if victim is not None:
+        if calls % 2:
+            site.cluster.disk.lose(victim.directory)
+        site.cluster.zookeeper.expire(victim.session.session_id)
+        site.start(1)
+    site.check_all([1])
+    return victim is not None
+
+
+@script
+def a_repair_survives_a_crash_before_the_swap(site):
+    _begin(site)
+    site.stop(1)
+    site.overwrite(site.files(1, EVENTS, "*.log")[1], None)
+    site.cluster.brokers[1].start()
+    assert crash_in(site.cluster, "a repair", rf"rename .*{EVENTS}/.*\.log\.cleaned", 0) is not None
+    site.start(1)
+    site.check_all()
+
+
+# -- without a good copy -----------------------------------------------------------------------------------------------
+
+
+def _give_up(site, *, is_forced=False):
+    asked = GiveUp(topic=EVENTS.topic, is_forced=is_forced)
+    site.wait(lambda: site.cluster.state_of(EVENTS).leader > 0)
+    response = site.ask(site.cluster.state_of(EVENTS).leader, DeleteRecordsRequest(unknown_tags=tags_of(asked)), 2)
+    outcome = carried(response, GivenUp)
+    return ErrorCode.of(outcome.error_code), [range(each.start, each.end) for each in outcome.offsets]
+
+
+def _damage_everywhere(site, offset, numbers=BROKERS):
+    for number in numbers:
+        site.flip(number, EVENTS, offset)
+    _scrub(site, EVENTS, *numbers)
+    site.cluster.runtime.run_for(1_500)
+    answer = site.ask(site.cluster.state_of(EVENTS).leader, fetch_request(EVENTS.topic, 0, -1, offset, 9_000), 11)
+    if answer.responses[0].partitions[0].error_code != ErrorCode.CORRUPT_MESSAGE:
+        raise InvariantBroken(Invariant.DURABILITY, f"offset {offset} is passed over")
+
+
+@script
+def any_batch_can_be_given_up(site):
+    """Each marker is followed by a transaction of its producer with the other outcome."""
+    site.begin()
+    for commit in (True, False, True, False, True):
+        site.send(0, EVENTS, (None, site.value()))
+        site.send(0, EVENTS, (None, site.value()))
+        site.end(0, commit)
+    site.write(4)
+    site.cluster.runtime.run_for(2_500)
+    for offset in (2, 5, 7, 9):  # a commit, an abort, a committed record, an aborted one
+        _damage_everywhere(site, offset)
+        assert _give_up(site) == (ErrorCode.NONE, [range(offset, offset + 1)])
+        site.records[EVENTS].pop(offset, None)
+        site.check_all()
+    site.write(2)
+    site.check_all()
+
+
+@script
+def nothing_is_given_up_that_an_absent_replica_may_have(site):
+    _begin(site)
+    site.stop(3)
+    _damage_everywhere(site, 0, (1, 2))
+    if _give_up(site) != (ErrorCode.REPLICA_NOT_AVAILABLE, []):
+        raise InvariantBroken(Invariant.DURABILITY, "records that broker 3 has are given up")
+    site.start(3)
+    site.check_all()
+    assert _give_up(site) == (ErrorCode.NONE, [])
+    site.stop(3)
+    _damage_everywhere(site, 0, (1, 2))
+    assert _give_up(site, is_forced=True) == (ErrorCode.NONE, [range(_batches(site, 3)[1].base_offset)])
+    site.wait(lambda: not damage_of(site.log(1)) and not damage_of(site.log(2)))

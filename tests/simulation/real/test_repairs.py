@@ -1,10 +1,17 @@
 """Damage is repaired from the other replicas, compaction revives nothing, and each rule that sees to it is needed."""
 
+from pathlib import Path
+from tempfile import mkdtemp
+
 import pytest
 
 from odradek.broker.assembly.handlers import import_handlers
+from tests.simulation.real import drawn_damage
+from tests.simulation.real.ledger import EVENTS, TABLE, ledger
 from tests.simulation.real.repair_mutants import CAUGHT_BY, MUTATIONS
-from tests.simulation.real.repairs import SCRIPTS, play
+from tests.simulation.real.repairs import SCRIPTS, crash_in_a_repair, play
+
+LONG = [pytest.mark.system, pytest.mark.long]
 
 
 @pytest.mark.parametrize("name", SCRIPTS)
@@ -12,10 +19,26 @@ def test_script(name, tmp_path):
     play(name, 0, tmp_path)
 
 
-@pytest.mark.system
-@pytest.mark.long
-@pytest.mark.parametrize("name", MUTATIONS)
+@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=LONG) for seed in range(2, 20))])
+def test_drawn_damage_is_repaired(seed, tmp_path):
+    assert drawn_damage.play(seed, tmp_path).total() == drawn_damage.ROUNDS
+
+
+@pytest.mark.parametrize("tp", [pytest.param(tp, marks=LONG, id=tp.topic) for tp in (EVENTS, TABLE)])
+def test_a_repair_survives_a_crash_at_each_call_to_the_disk(tp, tmp_path):
+    with ledger(0, tmp_path) as site:
+        site.begin()
+        site.write(4)
+        site.compact()
+        calls = 0
+        while crash_in_a_repair(site, tp, calls):
+            calls += 1
+    assert calls > 20
+
+
+@pytest.mark.parametrize("name", [pytest.param(name, marks=LONG) for name in MUTATIONS])
 def test_the_mutant_is_caught(name, tmp_path):
     import_handlers()  # one that is imported later would keep what is planted
-    _, violation = MUTATIONS[name].find(lambda seed: play(CAUGHT_BY[name], seed, tmp_path), [0])
+    simulate, seeds = CAUGHT_BY[name]
+    _, violation = MUTATIONS[name].find(lambda seed: simulate(seed, Path(mkdtemp(dir=tmp_path))), seeds)
     assert violation.invariant is MUTATIONS[name].invariant

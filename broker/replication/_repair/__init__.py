@@ -1,0 +1,10 @@
+"""A replica with damaged records gives up the leadership, and fetches them from another copy.
+
+| Module | Content |
+|---|---|
+| `repairs.py` | When a partition is attended to: the threads, their retries, and the resignation |
+| `attempt.py` | One attempt: which segments are replaced, and by what |
+| `copies.py` | The other replicas and the remote store, and which of their batches may be taken |
+
+`log/management/_splice.py` changes the files.
+"""

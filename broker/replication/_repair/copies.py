@@ -1,0 +1,147 @@
+"""The other copies of a log, and the search in them for the records of some offsets."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from enum import Enum
+from functools import partial
+
+from odradek.broker.replication._peers import NO_ANSWER, Batches, Peers
+from odradek.broker.replication.partition import Partition
+from odradek.log.errors import CorruptRecordError
+from odradek.log.management._splice import Batch
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
+from odradek.log.records.record import iter_keys
+from odradek.network.protocol.errors import ErrorCode
+
+UNREADABLE = (*NO_ANSWER, CorruptRecordError)
+_LACKING = ErrorCode.CORRUPT_MESSAGE, ErrorCode.OFFSET_OUT_OF_RANGE, ErrorCode.OFFSET_NOT_AVAILABLE
+
+
+class NoCopyError(Exception):
+    """No copy that can be reached has the records. The attempt is repeated later."""
+
+
+class Waiver(Enum):
+    """Which offsets an operator has given up."""
+
+    NONE = "none"
+    DAMAGED_EVERYWHERE = "those that every copy is known to lack"
+    ALSO_UNREACHED = "those that every copy which can be reached lacks"
+
+
+@dataclass(frozen=True, slots=True)
+class Copy:
+    name: str
+    read: Callable[[range], Batches]
+    """From the batch that holds the first offset or follows it, to the one that reaches the last or follows it."""
+    is_in_sync: bool = True
+    is_decisive: bool = True
+    """Whether offsets that it has no records for are rightly missing, whatever the absent replicas have."""
+    waits_for_replicas: bool = False
+    """Whether its cleaner keeps tombstones and markers until every replica has compacted past them."""
+    damage: Sequence[range] = ()
+
+    def damage_at(self, offset: int) -> range | None:
+        return next((each for each in self.damage if offset in each), None)
+
+
+class Copies:
+    """Of one partition, as they are now: the replicas that respond, and then the store. Every call blocks."""
+
+    def __init__(self, peers: Peers, partition: Partition, log: PartitionLog, waiver: Waiver = Waiver.NONE) -> None:
+        self._log = log
+        self.waiver = waiver
+        isr, others = peers.isr(partition), peers.others(partition)
+        self._is_in_sync = partition.is_leader or partition.environment.broker_id in isr
+        self.replicas: list[Copy] = []
+        self.unreached: dict[str, None] = {}
+        for broker in others:
+            try:
+                holding = peers.holding(partition, broker)
+            except NO_ANSWER:
+                self.unreached[f"broker {broker}"] = None
+            else:
+                copy = Copy(
+                    f"broker {broker}",
+                    partial(peers.batches, partition, broker),
+                    broker in isr,
+                    broker == partition.leader_id,
+                    holding is not None and holding.clean_offset >= 0,
+                    [range(each.start, each.end) for each in (() if holding is None else holding.damage)],
+                )
+                self.replicas.append(copy)
+        self.all = list(self.replicas)
+        if log.config.remote_storage_enable and (tier := partition.environment.remote_tier) is not None:
+            self.all.append(Copy("the remote store", partial(tier._batches, log)))
+        self.used: dict[str, None] = {}
+        self.failures: dict[str, str] = {}
+
+    def fetch(self, offsets: range, copies: Sequence[Copy], lost: list[range] | None = None) -> Iterator[Batch]:
+        """The batches of `offsets`, each from the first of `copies` that has it. Raises `NoCopyError`.
+
+        With `lost`, offsets that none of them has and that the waiver covers are added to it instead.
+        """
+        position = offsets.start
+        while position < offsets.stop:
+            start, gaps = position, []
+            for copy in (each for each in copies if each.damage_at(start) is None):
+                for found in self._read(copy, range(start, offsets.stop)):
+                    if isinstance(found, int):
+                        gaps.append((copy, found))
+                    else:
+                        position = found.last_offset + 1
+                        yield found
+                if position > start:
+                    break
+            else:
+                position = self._pass(range(start, offsets.stop), copies, gaps, lost)
+
+    def _read(self, copy: Copy, offsets: range) -> Iterator[Batch | int]:
+        """The batches as far as they are without a gap; after a gap, the offset at which the copy goes on."""
+        position = offsets.start
+        try:
+            with closing(copy.read(offsets)) as batches:
+                for batch in batches:
+                    first = first_offset_of(batch)
+                    if first >= offsets.stop or (first > position and not self._log.config.compact):
+                        yield first
+                        return
+                    self._check_history(copy, batch)
+                    self.used[copy.name], position = None, batch.last_offset + 1
+                    yield batch
+        except UNREADABLE as error:
+            self.failures[copy.name] = str(error) or type(error).__name__
+            if not isinstance(error, CorruptRecordError) and getattr(error, "code", None) not in _LACKING:
+                self.unreached[copy.name] = None
+
+    def _check_history(self, copy: Copy, batch: Batch) -> None:
+        """An offset and its leader epoch identify a record. Epochs that were rebuilt around damage can lack one."""
+        epoch, known = batch.partition_leader_epoch, self._log.leader_epoch_cache.epoch_at(batch.last_offset)
+        is_committed = self._is_in_sync and copy.is_in_sync and batch.last_offset < self._log.high_watermark
+        if batch.magic == 2 and known not in (None, epoch) and epoch >= 0 and not is_committed:
+            raise CorruptRecordError(f"it has offset {batch.last_offset} from leader epoch {epoch}, not {known}")
+
+    def _pass(
+        self, offsets: range, copies: Sequence[Copy], gaps: Sequence[tuple[Copy, int]], lost: list[range] | None
+    ) -> int:
+        """No copy has the first offset. Returns the next that one may have."""
+        start, ends = offsets.start, [offsets.stop, *(end for _, end in gaps)]
+        is_agreed = not self.unreached and len(gaps) == len(copies) > 0
+        if is_agreed or any(copy.is_decisive or self._log.config.compact for copy, _ in gaps):
+            return min(ends)
+        if lost is None or self.waiver is Waiver.NONE or (self.unreached and self.waiver is not Waiver.ALSO_UNREACHED):
+            reasons = {**dict.fromkeys(self.unreached, "cannot be reached"), **self.failures}
+            details = "".join(f"; {name}: {why}" for name, why in reasons.items())
+            raise NoCopyError(f"no intact copy of offset {start} was found{details}")
+        end = min([*ends, *(each.stop for copy in copies if (each := copy.damage_at(start)) is not None)])
+        lost.append(range(start, end))
+        return end
+
+
+def first_offset_of(batch: Batch) -> int:
+    """An old format's wrapper has it only inside."""
+    return batch.base_offset if batch.magic == 2 else next(iter_keys(batch, STORED_DECOMPRESSION_LIMIT))[0]

@@ -1,0 +1,92 @@
+"""Markers for the transactions whose own were among offsets that are given up.
+
+Without one, a transaction would hold the last stable offset back for ever, or take the outcome of its producer's next.
+The transaction index tells which were aborted. If that is damaged too, they all count as aborted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+
+from odradek.log.partition._producer_replay import load_producers, producers_before, stored_producers
+from odradek.log.partition._segment_check import SegmentCheck
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.producer_state import ProducerStateEntry
+from odradek.log.records.batch import RecordBatch
+from odradek.log.records.old_formats import LegacyBatch
+from odradek.log.records.record import ControlType, EndTxnMarker, _marker_of, build_end_txn_marker
+
+Batch = RecordBatch | LegacyBatch
+
+
+def with_lost_markers(
+    log: PartitionLog, check: SegmentCheck, lost: Sequence[range], kept: Callable[[], Iterable[Batch]]
+) -> Iterator[Batch]:
+    """The batches that the checked segment keeps, and the new markers between them. Raises `OSError`."""
+    outcomes = _Outcomes(log, check, kept())
+    producers, ahead = producers_before(log, check.base_offset), list(lost)
+
+    def markers_below(offset: int) -> Iterator[RecordBatch]:
+        while ahead and ahead[0].start < offset:
+            for marker in outcomes.markers_in(ahead.pop(0), producers.entries()):
+                load_producers(producers, (marker,))
+                yield marker
+
+    for batch in kept():
+        yield from markers_below(batch.last_offset)
+        if isinstance(batch, RecordBatch):
+            load_producers(producers, (batch,))
+        yield batch
+    yield from markers_below(check.expected.offsets.stop)
+
+
+class _Outcomes:
+    """What the rest of the log knows about the transactions of a segment."""
+
+    def __init__(self, log: PartitionLog, check: SegmentCheck, batches: Iterable[Batch]) -> None:
+        self._log = log
+        self._knows_aborts = all(each.undecided_from < 0 for each in check.damage)
+        with log.lock:
+            later = [*(stored_producers(log, check.expected.offsets.stop) or ()), *log.producers.entries()]
+            self._outlasting = {(each.producer_id, each.current_txn_first_offset) for each in later}
+        self._markers: dict[int, list[tuple[int, ControlType]]] = {}
+        for batch in batches:
+            if isinstance(batch, RecordBatch) and batch.is_control and (found := _marker_of(batch)) is not None:
+                self._markers.setdefault(batch.producer_id, []).append((batch.base_offset, found[0].control_type))
+
+    def markers_in(self, lost: range, producers: Iterable[ProducerStateEntry]) -> list[RecordBatch]:
+        """`producers` are as before the lost offsets. Only an abort's offset is known."""
+        local, placed, unplaced = self._log.local, {}, []
+        for entry in producers:
+            if (first := entry.current_txn_first_offset) is None:
+                continue
+            aborts = local.collect_aborted(first, first + 1, local.segments.floor(lost.start))
+            abort = next((each for each in aborts if each.producer_id == entry.producer_id), None)
+            if abort is None and self._lacks_marker(entry, lost):
+                unplaced.append(entry)
+            elif abort is not None and abort.last_offset in lost:
+                placed[abort.last_offset] = entry, ControlType.ABORT
+        kind = ControlType.COMMIT if self._knows_aborts else ControlType.ABORT
+        free = (offset for offset in reversed(lost) if offset not in placed)
+        placed |= {offset: (entry, kind) for entry, offset in zip(unplaced, free, strict=False)}
+        return [self._marker(offset, *placed[offset]) for offset in sorted(placed)]
+
+    def _lacks_marker(self, entry: ProducerStateEntry, lost: range) -> bool:
+        """For a transaction that is not known to be aborted. A later commit serves it as well as its own."""
+        if (entry.producer_id, entry.current_txn_first_offset) in self._outlasting:
+            return False
+        later = (kind for offset, kind in self._markers.get(entry.producer_id, ()) if offset >= lost.stop)
+        return not (self._knows_aborts and next(later, None) is ControlType.COMMIT)
+
+    def _marker(self, offset: int, entry: ProducerStateEntry, kind: ControlType) -> RecordBatch:
+        epoch = self._log.leader_epoch_cache.epoch_at(offset)
+        return RecordBatch(
+            build_end_txn_marker(
+                entry.producer_id,
+                entry.producer_epoch,
+                EndTxnMarker(kind, max(0, entry.coordinator_epoch)),
+                entry.last_timestamp,
+                base_offset=offset,
+                partition_leader_epoch=-1 if epoch is None else epoch,
+            )
+        )

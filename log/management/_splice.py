@@ -1,0 +1,239 @@
+"""Puts records from another copy of a log in the place of damaged segments.
+
+1. New segments are written under `.cleaned` names and synced. They get their indexes from a replay of the producers.
+2. The damaged bytes are copied to `.salvaged` files.
+3. If the log's producer state was made without the damaged batches, it is made again, with what follows from it.
+4. The cleaner's swap puts the new segments in place. Only after its first step does a seal go, which may be all that
+   shows a loss.
+5. A check of each new segment seals it and clears the record of damage.
+
+So a crash leaves the damaged segments with their record, or the repaired ones.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Iterable, Iterator
+from contextlib import AbstractContextManager, ExitStack, suppress
+from itertools import pairwise
+
+from odradek.log.cleaner.output import new_cleaned_segment, write_batch
+from odradek.log.cleaner.swap import replace_segments
+from odradek.log.errors import CorruptRecordError, LogError
+from odradek.log.files._seals import UNKNOWN, Seal, unseal, write_seal
+from odradek.log.files.checkpoint import fsync_directory
+from odradek.log.files.file_records import parse_batch
+from odradek.log.files.names import CLEANED_SUFFIX, SWAP_SUFFIX
+from odradek.log.files.salvage import _salvage_range
+from odradek.log.files.segment import LogSegment, delete_segment_files
+from odradek.log.management.manager import LogManager
+from odradek.log.partition._producer_replay import (
+    _intact_batches,
+    load_producers,
+    producers_before,
+    rebuild_producer_state,
+    stored_producers,
+)
+from odradek.log.partition._scrubbing import inspect_segment, scrub_segment
+from odradek.log.partition._segment_check import SegmentCheck
+from odradek.log.partition.partition_log import PartitionLog
+from odradek.log.producers.producer_snapshot import encode_snapshot
+from odradek.log.producers.producer_state import ProducerStateManager
+from odradek.log.records._stored_checks import verified
+from odradek.log.records.batch import RecordBatch
+from odradek.log.records.old_formats import LegacyBatch
+from odradek.timer._disk import watched
+
+logger = logging.getLogger("log.management.repair")
+
+Batch = RecordBatch | LegacyBatch
+
+
+class LogChangedError(LogError):
+    """The log was cut, moved or deleted during a repair."""
+
+
+def holes_of(check: SegmentCheck, start: int) -> list[range]:
+    """The damaged offsets from `start` on that no intact batch has."""
+    holes = []
+    for damage in check.damage:
+        first, stop = max(start, damage.first_offset), damage.last_offset + 1
+        for _, offsets in check.intact:
+            if offsets.start < stop and first < offsets.stop:
+                holes.append(range(first, offsets.start))
+                first = offsets.stop
+        holes.append(range(first, stop))
+    return [each for each in dict.fromkeys(holes) if each]
+
+
+def intact_batches(segment: LogSegment, check: SegmentCheck) -> Iterator[Batch]:
+    """A splice verifies them again. Raises `CorruptRecordError` and `OSError`."""
+    for positions, _ in check.intact:
+        end = positions.start
+        for position, data in segment.records.batches(positions.start, positions.stop):
+            end = position + len(data)
+            yield parse_batch(data)
+        if end != positions.stop:
+            raise CorruptRecordError(f"{segment.path} has new damage at position {end}")
+
+
+def record_loss(log: PartitionLog, offset: int) -> None:
+    """Another replica has records at `offset`, in a gap after a segment: it becomes a lost segment of its own.
+
+    Raises `StorageError`.
+    """
+    segments = log.local.segments
+    before = segments.floor(offset)
+    check = None if before is None else scrub_segment(log, before.base_offset)
+    if check is None:
+        return
+    ends = [*(offsets.stop for _, offsets in check.intact), *(each.last_offset + 1 for each in check.damage)]
+    gap = range(max(ends, default=check.base_offset), check.expected.offsets.stop)
+    with log.io("recording damage"), log.lock, log.files_lock:
+        if not gap or segments.floor(gap.start) is not before or segments.get(gap.stop) is None:
+            return
+        write_seal(log.directory, gap.start, Seal(UNKNOWN, gap.stop, 0, -1))
+        if gap.start != check.base_offset:
+            lost = log.local.new_segment(gap.start)
+            lost.become_inactive()
+            segments.add(lost)
+    scrub_segment(log, gap.start)
+
+
+class Splice:
+    """Of consecutive segments below the checkpointed recovery point. Use it once."""
+
+    def __init__(self, logs: LogManager, log: PartitionLog, first_base_offset: int, end_offset: int) -> None:
+        self._logs = logs
+        self._log = log
+        with log.lock:
+            self.old = log.local.segments.between(first_base_offset, end_offset)
+            self._basis = log.directory, log.local.truncations
+        self.offsets = range(first_base_offset, end_offset)
+        self._new: list[LogSegment] = []
+        self._check_unchanged()
+
+    def run(
+        self, batches: Iterable[Batch], swapping: AbstractContextManager[object], *, is_mixed: bool = False
+    ) -> None:
+        """`swapping` is entered around the swap. `is_mixed`: the batches are of differently compacted copies.
+
+        Raises what `batches` raises, `LogError`, and `OSError` if the new files cannot be written. The log is then as
+        before, unless its directory has failed.
+        """
+        log, tp, cleaner = self._log, self._log.topic_partition, self._logs.cleaner
+        with ExitStack() as stack:
+            if cleaner is not None:
+                cleaner.manager.abort_and_pause(tp)
+                stack.callback(cleaner.manager.resume, tp)
+            stack.callback(self._discard_unused)
+            producers = log.reading(lambda: producers_before(log, self.offsets.start))
+            self._write(verified(batches, self.offsets), producers)
+            self._set_aside()
+            if not self._is_stored(producers, is_mixed):
+                self._rebuild_later_state(producers)
+            if cleaner is not None:
+                cleaner.manager.maybe_truncate_position(log.parent_dir, tp, self.offsets.start)
+            with swapping:
+                self._swap()
+            for base in sorted({each.base_offset for each in (*self.old, *self._new)}):
+                scrub_segment(log, base)
+
+    def _check_unchanged(self) -> None:
+        log, segments = self._log, self._log.local.segments
+        is_same = all(segments.get(each.base_offset) is each for each in self.old) and segments.get(self.offsets.stop)
+        if not (self.old and is_same) or log.offline or (log.directory, log.local.truncations) != self._basis:
+            raise LogChangedError(f"{log.topic_partition} has changed during its repair")
+
+    def _write(self, batches: Iterable[Batch], producers: ProducerStateManager) -> None:
+        """A segment of a compacted log is split where another copy has more than fits."""
+        limit = max(self._log.config.segment_bytes, *(each.size for each in self.old))
+        target = self._begin(self.offsets.start)
+        for batch in batches:
+            index, times = target.offset_index, target.time_index
+            is_full = target.size + batch.size_in_bytes > limit or index.is_full or times.is_full
+            if target.size and (is_full or not target.can_convert(batch.last_offset)):
+                target = self._begin(batch.base_offset if batch.magic == 2 else target.read_next_offset())
+            write_batch(target, batch, batch.view)
+            if isinstance(batch, RecordBatch):
+                load_producers(producers, (batch,), target.txn_index)
+        for segment in self._new:
+            segment.become_inactive()
+            segment.flush()
+            segment.set_modified(self.old[-1].modified_ms)
+
+    def _begin(self, base_offset: int) -> LogSegment:
+        log = self._log
+        delete_segment_files(log.directory, base_offset, CLEANED_SUFFIX)
+        now_ms = log.env.clock.wall_ms()
+        self._new.append(new_cleaned_segment(log.directory, base_offset, log.config, now_ms, log.env.bound))
+        return self._new[-1]
+
+    def _set_aside(self) -> None:
+        damaged = {each.segment for each in self._log.damage}
+        for segment in (each for each in self.old if each.base_offset in damaged):
+            check = inspect_segment(self._log, segment.base_offset)
+            self._check_unchanged()
+            kept = [] if check is None else [positions for positions, _ in check.intact]
+            size = watched(os.stat, segment.path).st_size  # the open log may think it longer or shorter
+            for before, after in pairwise([range(0), *kept, range(size, size)]):
+                if before.stop < after.start:
+                    _salvage_range(segment.records, range(before.stop, after.start))
+
+    def _is_stored(self, producers: ProducerStateManager, is_mixed: bool) -> bool:
+        """Whether the snapshot behind the segments was taken with their batches. It may know more than they do."""
+        entries = stored_producers(self._log, self.offsets.stop)
+        if entries is None:
+            return False
+        stored = {each.producer_id: each for each in entries}
+        now_ms = self._log.env.clock.wall_ms()
+        for entry in () if is_mixed else producers.entries():  # a mix can have a transaction without its marker
+            known = stored.pop(entry.producer_id, None)
+            if known is None:
+                if not self._log.producers.is_expired(entry, now_ms):
+                    return False
+            elif known.current_txn_first_offset != entry.current_txn_first_offset or (
+                (known.producer_epoch, known.last_data_offset) < (entry.producer_epoch, entry.last_data_offset)
+            ):
+                return False
+        return is_mixed or all(each.current_txn_first_offset is None for each in stored.values())
+
+    def _rebuild_later_state(self, producers: ProducerStateManager) -> None:
+        """The snapshot that `_is_stored` reads is written last, so a crash before that has this done again."""
+        log = self._log
+        logger.info("%s: rebuilding the producer state from offset %d on", log.topic_partition, self.offsets.stop)
+        later = log.local.segments.from_floor(self.offsets.stop)
+        snapshots = {self.offsets.stop: encode_snapshot(producers.entries())}
+        for segment, following in pairwise(later):
+            load_producers(producers, _intact_batches(segment, segment.base_offset, following.base_offset))
+            snapshots[following.base_offset] = encode_snapshot(producers.entries())
+        with log.io("rebuilding the producer state"), log.lock, log.files_lock:
+            self._check_unchanged()
+            damaged = {each.segment for each in log.damage}
+            later = [
+                each for each in log.local.segments.from_floor(self.offsets.stop) if each.base_offset not in damaged
+            ]
+            unseal(log.directory, (each.base_offset for each in later))  # a seal vouches for a transaction index
+            log.producers._replace_snapshots(snapshots)
+            now_ms = log.env.clock.wall_ms()
+            rebuild_producer_state(log.producers, log.local.segments, log.log_start_offset, log.log_end_offset, now_ms)
+            log.producers.on_high_watermark_updated(log.high_watermark)
+        for segment in later:
+            scrub_segment(log, segment.base_offset)
+
+    def _swap(self) -> None:
+        log = self._log
+        with log.io(f"repairing {log.topic_partition}"), log.lock:
+            self._check_unchanged()
+            for segment in reversed(self._new):
+                segment.change_suffix(SWAP_SUFFIX)
+            fsync_directory(log.directory)
+            log._first_unstable = None  # its position is one in the old files
+            replace_segments(log, self._new, self.old)
+
+    def _discard_unused(self) -> None:
+        for segment in self._new:
+            if segment.path.endswith(CLEANED_SUFFIX):
+                with suppress(OSError):  # a start removes them too
+                    segment.delete_files()
