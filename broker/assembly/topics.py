@@ -25,10 +25,17 @@ class _LocalAdmin(AdminZkClient):
     def __init__(self, log_dirs: Sequence[str], zk: ZkClient, **options: Any) -> None:
         super().__init__(zk, **options)
         self._log_dirs, self._zk = log_dirs, zk
+        self.known_case: bool | None = None
+        """The result of `ignores_case` at the start. Later a disk may hang, and must not hold up new topics."""
+
+    def ignores_case(self) -> bool:
+        if self.known_case is not None:
+            return self.known_case
+        return any(os.path.exists(os.path.join(each, "META.PROPERTIES")) for each in self._log_dirs)
 
     def validate_new_topic(self, topic: str, assignment: Assignment, config: Mapping[str, str]) -> None:
         super().validate_new_topic(topic, assignment, config)
-        if any(os.path.exists(os.path.join(each, "META.PROPERTIES")) for each in self._log_dirs):
+        if self.ignores_case():
             for other in self._zk.topic_names():
                 if other != topic and other.lower() == topic.lower():
                     raise ApiError(
@@ -52,6 +59,8 @@ def make_zk_admin(context: BrokerContext) -> AdminZkClient:
 def make_topic_admin(context: BrokerContext, scheduler: Scheduler | None = None) -> TopicAdmin:
     """Needs `context.zk_admin`; the caller shuts it down. With `scheduler`, a creation waits for a deletion."""
     config = context.config
+    if isinstance(context.zk_admin, _LocalAdmin):  # the log directories exist by now
+        context.zk_admin.known_case = context.zk_admin.ignores_case()
     purgatory: Purgatory[DelayedOperation] = Purgatory(
         "topic",
         SystemTimer("topic", context.clock, workers=context.workers),

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Final, cast
 
 from odradek.broker.cluster.metadata_cache import MetadataCache
+from odradek.broker.replication._reports import Reporter
 from odradek.broker.replication.partitions import Partitions
 from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log._stalls import DiskWatch
@@ -23,7 +24,7 @@ _REPEAT_MS: Final = 1_000
 class StalledReplicas:
     """`on_check` listens to the `DiskWatch`. Nothing here takes the lock of a partition, which a stuck call may hold.
 
-    `resign` asks the controller to take this broker out of the ISRs of some partitions.
+    `reporter` gives the way to a controller that takes reports, if there is one.
     """
 
     def __init__(
@@ -33,17 +34,17 @@ class StalledReplicas:
         delayed: DelayedOperations,
         scheduler: Scheduler,
         clock: Clock,
-        resign: Callable[[list[TopicPartition]], None],
+        reporter: Callable[[], Reporter | None],
     ) -> None:
         self._partitions = partitions
         self._metadata = metadata
         self._delayed = delayed
         self._scheduler = scheduler
         self._clock = clock
-        self._resign = resign
+        self._reporter = reporter
         self._seen: tuple[frozenset[str], int] = frozenset(), 0
         self._next_ms = 0
-        self._told: list[TopicPartition] = []
+        self._has_logged = False
 
     def on_check(self) -> None:
         disks = self._partitions._disks
@@ -51,10 +52,10 @@ class StalledReplicas:
         if seen != self._seen:
             self._scheduler.schedule_once("check-waiting-requests", self._check_waiting)
         if not disks.stalled:
-            self._told = []
-        elif (now := self._clock.monotonic_ms()) >= self._next_ms:
+            self._has_logged = False
+        elif (now := self._clock.monotonic_ms()) >= self._next_ms and (reporter := self._reporter()) is not None:
             self._next_ms = now + _REPEAT_MS
-            self._step_aside(disks)
+            self._step_aside(disks, reporter)
 
     def _check_waiting(self) -> None:
         """A stuck thread may have owed checks to other partitions, and a directory that is back has news."""
@@ -64,7 +65,7 @@ class StalledReplicas:
                 if self._partitions._held_in(partition.topic_partition) is None:
                     self._delayed.check_all(partition.topic_partition)
 
-    def _step_aside(self, disks: DiskWatch) -> None:
+    def _step_aside(self, disks: DiskWatch, reporter: Reporter) -> None:
         stalled = disks.stalled
         found = {
             each.topic_partition
@@ -78,10 +79,10 @@ class StalledReplicas:
             if (partition := self._partitions.get(tp)) is not None:
                 partition._resignations += 1
         if leaving:
-            if not self._told:
+            if not self._has_logged:
                 logger.warning("leaving the ISR of %s in a stalled log directory", counted(len(leaving), "partition"))
-            self._told = leaving
-            self._resign(leaving)
+            self._has_logged = True
+            reporter.resign(leaving)
 
     def _can_leave(self, tp: TopicPartition) -> bool:
         """Whether this broker is in the ISR beside another live one. The controller checks that again."""

@@ -126,7 +126,7 @@ class ReplicaManager:
         self._reporter: Reporter | None = None
         self._takes_reports = False
         """Whether the controller does."""
-        self._stalled = StalledReplicas(partitions, metadata_cache, delayed, scheduler, clock, self._resign)
+        self._stalled = StalledReplicas(partitions, metadata_cache, delayed, scheduler, clock, self._heard_reporter)
         self.log_dir_moves = LogDirMoves(config, partitions, log_manager, delayed.check_all, clock, metrics, workers)
         metrics.gauges_together("kafka.server", "ReplicaManager", COUNTS, partial(counts, partitions))
 
@@ -160,9 +160,8 @@ class ReplicaManager:
         for path in self.log_manager.live_log_dirs:
             self.log_manager.env.schedule_in(path, "highwatermark-checkpoint", partial(self._checkpoint, path))
 
-    def _resign(self, stalled: list[TopicPartition]) -> None:
-        if self._reporter is not None and self._takes_reports:
-            self._reporter.resign(stalled)
+    def _heard_reporter(self) -> Reporter | None:
+        return self._reporter if self._takes_reports else None
 
     def shutdown(self) -> None:
         """Stop fetching, drop waiting operations, write the last checkpoint."""

@@ -247,7 +247,7 @@ class FileRecords(MovableFile):
         while position < end and following < stop:
             at = position - chunk_start
             if at + header > len(chunk):
-                chunk = os.pread(fd, _ORDER_BYTES if 0 < size <= _SCAN_BYTES else header, position)
+                chunk = watched(os.pread, fd, _ORDER_BYTES if 0 < size <= _SCAN_BYTES else header, position)
                 chunk, chunk_start, at = chunk.ljust(header, b"\0"), position, 0  # the smallest message is shorter
             offset, length, epoch, magic, delta = fields(chunk, at)
             size, last = length + LOG_OVERHEAD, offset + delta if magic == 2 else offset

@@ -23,6 +23,7 @@ from odradek.log.files.open_file_bound import OpenFileBound, open_within, with_d
 from odradek.timer._disk import full_sync, watched, watched_close
 
 WARM_BYTES = 8192
+_READ_AHEAD_BYTES = 1 << 20
 
 
 class IndexFile(MovableFile):
@@ -208,9 +209,9 @@ class IndexFile(MovableFile):
             actual = watched(os.fstat, fd).st_size
             if actual < self._length:
                 raise CorruptIndexError(f"index file {self.path} has {actual} bytes where {self._length} were written")
-            # Start reading before the first page fault, which would stop every thread of the interpreter.
-            if hasattr(os, "posix_fadvise"):  # not on macOS
-                watched(os.posix_fadvise, fd, 0, self.used_bytes, os.POSIX_FADV_WILLNEED)
+            # Wait for the disk here: a page fault would stop every thread of the interpreter.
+            for position in range(0, self.used_bytes, _READ_AHEAD_BYTES):
+                watched(os.pread, fd, min(_READ_AHEAD_BYTES, self.used_bytes - position), position)
             mapping = with_descriptor(self._bound, self, lambda: mmap.mmap(fd, self._length, access=mmap.ACCESS_READ))
         finally:
             if opened:

@@ -370,7 +370,7 @@ def test_scheduler(loops: Loops) -> None:
 
 def test_log_cleaner_ends_as_kafkas_does_and_tells(loops: Loops, caplog: pytest.LogCaptureFixture) -> None:
     cleaner = LogCleaner(list, list, SystemClock(), CleanerConfig(threads=2), loops.metrics, workers=loops.workers)
-    cleaner.manager.grab_filthiest = Flaky(lambda: None)  # type: ignore[method-assign]
+    cleaner.manager.grab_filthiest = Flaky()  # type: ignore[method-assign]
     cleaner.startup()
     eventually(lambda: cleaner.dead_threads == 1, "a dead thread")
     assert loops.metrics.value("kafka.log", "LogCleaner", "DeadThreadCount") == 1
