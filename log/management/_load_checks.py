@@ -72,10 +72,13 @@ class LoadChecks:
         base, end = segment.base_offset, None
         with suppress(CorruptRecordError, CorruptIndexError):
             end = segment.read_next_offset()
-        is_at_its_end = end is not None and (end == recovery_point or recovery_point <= base)
+        limit = base + MAX_RELATIVE_OFFSET + 1
+        is_at_its_end = end is not None and (end == recovery_point or (recovery_point <= base and end <= limit))
         if is_at_its_end and self._has_sound_files(segment, end, names):
             return False
         check = self._check(segment, MAX_INT64)
+        if check.damage and _end_of(check) > limit:  # only old brokers wrote such offsets, in intact segments
+            check = self._check(segment, limit)
         if _end_of(check) > recovery_point > base:
             # Either the checkpoint is an old one, and a batch ends there, or the last batch's offset has changed.
             bounded = self._check(segment, recovery_point)

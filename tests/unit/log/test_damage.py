@@ -122,3 +122,20 @@ def test_a_damaged_active_segment_is_closed(log):
     scrub_segment(log, active.base_offset)
     assert [each[:3] for each in damage_of(log)] == [(active.base_offset, end - 1, end - 1)]
     assert log.active_segment.base_offset == end
+
+
+@pytest.mark.parametrize("is_checkpointed", [True, False])
+def test_a_changed_offset_of_the_last_batch_does_not_become_the_log_end(harness, is_checkpointed):
+    log = _open(harness)
+    for value in (b"first", b"second", b"third"):
+        _put(log, (b"k", value))
+    path, second, third = log.active_segment.path, *map(log.active_segment.position_of, (1, 2))
+    harness.stop(log)
+    data = bytearray(Path(path).read_bytes())
+    data[third + 1] ^= 0x04
+    if not is_checkpointed:  # alone, it could be a segment of an old broker, which is split
+        data[second - 1] ^= 0x01
+    Path(path).write_bytes(data)
+    log = _open(harness, recovery_point=3 if is_checkpointed else 0)
+    assert (log.log_end_offset, log.is_shortened) == (2, True)
+    assert next(harness.partition_dir.glob("*.salvaged")).read_bytes() == data[third:]
