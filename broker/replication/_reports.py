@@ -47,6 +47,12 @@ def reports_of(broker_epoch: int, asked: Iterable[tuple[Partition, int]]) -> Rep
     return reports
 
 
+def add_reports(reports: Reports, more: Reports) -> None:
+    reports.replicas += more.replicas
+    reports.topics += more.topics
+    reports.epochs += more.epochs
+
+
 def _report(partition: Partition, leader_epoch: int) -> Report:
     log, own, (topic, number) = partition.log, partition._completeness, partition.topic_partition
     report = Report(topic=topic, partition=number, leader_epoch=leader_epoch, doubt=Doubt.LOST, resigns=own.resigns)
@@ -130,10 +136,10 @@ class Reporter:
                 free.append((partition, partition.leader_epoch))
             else:  # the channel must stay free for the resignation
                 partition._when_free(partial(self.report, partition))
-        reports = reports_of(epoch, free)
-        for earlier in made:
-            if earlier.broker_epoch == epoch:
-                reports.replicas[:0], reports.topics[:0] = earlier.replicas, earlier.topics
+        reports = Reports(broker_epoch=epoch)
+        for each in (*made, reports_of(epoch, free)):
+            if each.broker_epoch == epoch:
+                add_reports(reports, each)
         reports.stalled = [StalledReplica(topic=topic, partition=number) for topic, number in stalled]
         return AlterPartitionRequest(broker_id=self._broker_id, broker_epoch=epoch, unknown_tags=tags_of(reports))
 

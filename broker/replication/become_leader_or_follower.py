@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from odradek.broker.cluster.metadata_cache import NO_LEADER
 from odradek.broker.replication._completeness import GUARDED, UNGUARDED
-from odradek.broker.replication._reports import reports_of
+from odradek.broker.replication._reports import add_reports, reports_of
 from odradek.broker.replication.follower.fetch_state import InitialFetchState
 from odradek.broker.replication.isr.changes import _release_eligible
 from odradek.broker.replication.partition import Partition
@@ -130,8 +130,7 @@ class RoleChanges:
         for part in applied:
             self._finish(part)
             errors.update(part.errors)
-            reports.replicas += part.reports.replicas
-            reports.topics += part.reports.topics
+            add_reports(reports, part.reports)
         response = _leader_and_isr_response(errors, version)
         if takes_reports:
             response.unknown_tags = tags_of(reports)
@@ -187,7 +186,7 @@ class RoleChanges:
     def _finish_late(self, part: _Part) -> None:
         """The controller has had its response. It learns of a storage error when the directory is reported."""
         self._finish(part)
-        if part.reports.replicas and self._manager._reporter is not None:
+        if (part.reports.replicas or part.reports.epochs) and self._manager._reporter is not None:
             self._manager._reporter.forward(part.reports)
 
     def _fence(self, partitions: Iterable[TopicPartition]) -> None:
