@@ -95,9 +95,10 @@ def _joined(spark: Any, table: Table, checkpoint: Checkpoint, options: ReadOptio
     start = note.position
     if start is not None:
         wanted = {each: at for each, at in start.offsets.items() if options.subscription.matches(each[0])}
-        if others := {topic for topic, _ in start.offsets.keys() - wanted.keys()}:
+        if others := {topic for topic, _ in start._whole().offsets if not options.subscription.matches(topic)}:
             stored = stored.where(~f.col(c.TOPIC).isin(sorted(others)))
-        start = Position(wanted, {topic: known for topic, known in start.topic_ids.items() if topic not in others})
+        ids = {topic: known for topic, known in start.topic_ids.items() if topic not in others}
+        start = Position(wanted, ids, left=start.left)
     records = _tail(spark, options, start)
     if records is None:
         return stored

@@ -6,12 +6,13 @@ connector and earlier releases read the key as a topic without partitions:
 
     "odradek/ids=clicks:ID,orders:ID": {}          the topic ids that the offsets belong to
     "odradek/start=clicks:0:17,clicks:1:0": {}     in batch 0 only, the offsets at which it starts
+    "odradek/left=views:0:9:ID": {}                the partitions that the query once read and no longer does
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
 
 from odradek.network.protocol import uuids
 from odradek.spark_jobs.options import Partition
@@ -22,6 +23,7 @@ INITIAL: OffsetJson = {"odradek/initial": {}}
 
 _IDS = "odradek/ids="
 _START = "odradek/start="
+_LEFT = "odradek/left="
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +33,8 @@ class Position:
     offsets: Offsets
     topic_ids: Mapping[str, bytes] = field(default_factory=dict)
     query_start: Offsets | None = field(default=None, compare=False)
+    left: Position | None = None
+    """Where the query left the partitions that it no longer reads. It continues there if they return."""
 
     @classmethod
     def parse(cls, stored: OffsetJson) -> Position:
@@ -38,7 +42,11 @@ class Position:
         ids = {topic: uuids.from_text(text) for topic, text in _entries(stored, _IDS) or ()}
         start = _entries(stored, _START)
         query_start = None if start is None else {(topic, int(number)): int(at) for topic, number, at in start}
-        return cls(from_json(stored), ids, query_start)
+        left = None
+        if entries := _entries(stored, _LEFT):
+            offsets = {(topic, int(number)): int(at) for topic, number, at, _ in entries}
+            left = cls(offsets, {topic: uuids.from_text(text) for topic, _, _, text in entries if text})
+        return cls(from_json(stored), ids, query_start, left)
 
     def to_json(self) -> OffsetJson:
         """The same text for the same position: Spark compares positions as text."""
@@ -49,6 +57,11 @@ class Position:
         if self.query_start is not None:
             starts = (f"{topic}:{number}:{at}" for (topic, number), at in sorted(self.query_start.items()))
             stored[_START + ",".join(starts)] = {}
+        if self.left is not None:
+            texts = {topic: uuids.to_text(each) for topic, each in self.left.topic_ids.items()}
+            places = sorted(self.left.offsets.items())
+            ends = (f"{topic}:{number}:{at}:{texts.get(topic, '')}" for (topic, number), at in places)
+            stored[_LEFT + ",".join(ends)] = {}
         return stored
 
     def recreated_in(self, later: Position) -> set[str]:
@@ -56,9 +69,31 @@ class Position:
         return {topic for topic, known in self.topic_ids.items() if later.topic_ids.get(topic, known) != known}
 
     def offsets_valid_in(self, later: Position) -> dict[Partition, int]:
-        """The offsets, except those of topics that were recreated before a later position."""
+        """The offsets, also of partitions that return at a later position, except those of recreated topics."""
         recreated = self.recreated_in(later)
-        return {partition: offset for partition, offset in self.offsets.items() if partition[0] not in recreated}
+        left = {} if self.left is None else self.left.offsets_valid_in(later)
+        returned = {partition: offset for partition, offset in left.items() if partition in later.offsets}
+        return returned | {each: offset for each, offset in self.offsets.items() if each[0] not in recreated}
+
+    def _whole(self) -> Position:
+        """With the partitions that were left among the others."""
+        if self.left is None:
+            return self
+        return Position({**self.left.offsets, **self.offsets}, {**self.left.topic_ids, **self.topic_ids})
+
+    def _leaving(self, earlier: Position, is_subscribed: Callable[[str], bool]) -> Position:
+        """With the partitions of an earlier position that it lacks as `left`.
+
+        A subscribed topic without an id is forgotten: it was deleted, and its successor could not be told from it.
+        """
+        known = earlier._whole()
+        offsets = {
+            (topic, number): at
+            for (topic, number), at in known.offsets_valid_in(self).items()
+            if (topic, number) not in self.offsets and (topic in known.topic_ids or not is_subscribed(topic))
+        }
+        ids = {topic: known.topic_ids[topic] for topic, _ in offsets if topic in known.topic_ids}
+        return replace(self, left=Position(offsets, ids) if offsets else None)
 
 
 def _entries(stored: OffsetJson, prefix: str) -> list[list[str]] | None:

@@ -57,8 +57,11 @@ class StreamPlanner:
         """End the query where the topics end when its first new batch is planned, as the connector does."""
         self._is_available_now = True
 
-    def latest_offset(self, start: OffsetJson, limit: ReadLimit) -> OffsetJson:
-        """Where the next batch ends; the start itself when there is nothing to do yet."""
+    def latest_offset(self, start: OffsetJson, limit: ReadLimit | None) -> OffsetJson:
+        """Where the next batch ends; the start itself when there is nothing to do yet.
+
+        The options limit the batch unless ``limit`` is ReadAllAvailable.
+        """
         is_first = start == INITIAL
         begin = self._initial() if is_first else Position.parse(start)
         end = self._end_after(begin)
@@ -70,6 +73,7 @@ class StreamPlanner:
             self._last_batch_ms = self._clock.monotonic_ms()
             offsets = self._limited(valid, end)
         following = Position(offsets, end.topic_ids, valid if is_first else None)
+        following = following._leaving(begin, self._options.subscription.matches)
         return start if following == begin and not is_first else following.to_json()
 
     def initial_offset(self) -> OffsetJson:

@@ -108,7 +108,10 @@ _MIXED = (
 SUITE_BY_FILE = {
     **{f"cluster/test_{name}.py": "mixed" for name in _MIXED},
     "cluster/test_benchmarks.py": "benchmarks",
-    **{f"spark/test_table_{name}.py": "spark-tables" for name in ("options", "recovery")},
+    **{
+        f"spark/test_table_{name}.py": "spark-tables"
+        for name in ("contract", "options", "recovery", "slips", "standalone")
+    },
 }
 """The files whose suite is not named after their folder."""
 

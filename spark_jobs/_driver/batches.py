@@ -1,4 +1,4 @@
-"""Runs the streaming query behind ``archive`` and ``table``: committed records, one micro-batch at a time."""
+"""Runs the streaming query behind ``archive``: committed records, one micro-batch at a time."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ import click
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.isolation import committed_by_default
 from odradek.spark_jobs._driver.session import Files, is_connect, say
-from odradek.spark_jobs.cluster import ClusterMetadata, SubscriptionError
+from odradek.spark_jobs.cluster import ClusterMetadata, DataLossError, SubscriptionError
 from odradek.spark_jobs.option_table import OptionError
 from odradek.spark_jobs.options import LATEST, Partition, ReadOptions
 from odradek.timer.clock import SystemClock, pause
@@ -62,9 +62,14 @@ class _Counting:
                 self.log_level = _set_log_level(frame.sparkSession, "OFF")
             raise
         self.totals.update({"batches": 1, **counts})
-        say(f"batch {batch_id}: " + ", ".join(f"{count} {name.replace('_', ' ')}" for name, count in counts.items()))
+        say_counts(batch_id, counts)
         if is_connect(frame.sparkSession):
             Files(frame.sparkSession, self._location).write(_TOTALS, json.dumps(self.totals))
+
+
+def say_counts(batch_id: int, counts: Mapping[str, int]) -> None:
+    """Report a batch that was written."""
+    say(f"batch {batch_id}: " + ", ".join(f"{count} {name.replace('_', ' ')}" for name, count in counts.items()))
 
 
 def _set_log_level(spark: Any, level: str) -> str:
@@ -82,12 +87,18 @@ def run_batches(
     from odradek.spark_jobs.compat import HAS_ADMISSION_CONTROL
 
     options = with_defaults(source_options)
-    await_open_transactions(ReadOptions.parse(options, streaming=True), checkpoint.offsets())
+    read = ReadOptions.parse(options, streaming=True)
+    await_open_transactions(read, checkpoint.offsets())
     # Before Spark 4.2, availableNow runs a single batch, which may be the replay of an interrupted one.
     is_twice = not HAS_ADMISSION_CONTROL and checkpoint.planned() != checkpoint.committed()
     totals = _run_query(spark, checkpoint, options, every, write)
     if is_twice:
         totals.update(_run_query(spark, checkpoint, options, every, write))
+    # Nor does it tell the source that this batch has succeeded.
+    if not HAS_ADMISSION_CONTROL and (reached := checkpoint.reached()) is not None:
+        with ClusterMetadata(read) as metadata:
+            if (group := metadata.group_commits()) is not None:
+                group.commit(reached.offsets)
     return totals
 
 
@@ -156,7 +167,7 @@ def reported_errors() -> Iterator[None]:
     """Report invalid options and failed queries as errors of the command, without the JVM's stack trace."""
     try:
         yield
-    except OptionError as error:
+    except (OptionError, DataLossError) as error:
         raise click.ClickException(str(error)) from None
     except SubscriptionError as error:
         raise _unreadable(str(error)) from None

@@ -51,7 +51,7 @@ class Checkpoint:
         except (ValueError, IndexError):
             return None
         offsets = found.query_start if committed is None else found.offsets
-        return None if offsets is None else Position(offsets, found.topic_ids)
+        return None if offsets is None else Position(offsets, found.topic_ids, left=found.left)
 
     def move_to(self, position: Position) -> None:
         """Make the next batch start at a position. Any other checkpoint is replaced by one of a new query."""

@@ -1,6 +1,6 @@
 """Keeps topics in a Delta Lake or Iceberg table, exactly once, with typed columns.
 
-Each commit holds the offsets that the table has reached. At every start, Spark's checkpoint is moved to them.
+Each commit holds the offsets that the table has reached. Every run continues from them.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from odradek.network.text_files import read_text
-from odradek.spark_jobs._driver.batches import reported_errors, run_batches, with_defaults
+from odradek.spark_jobs._driver.batches import reported_errors, with_defaults
 from odradek.spark_jobs._driver.checkpoint import Checkpoint
 from odradek.spark_jobs._driver.session import Files, Launch, kafka_options, pairs, spark_options, topic_options
 from odradek.spark_jobs.connection import BOOTSTRAP, connection_options
@@ -66,10 +66,13 @@ def run(
     properties: Mapping[str, str] | None = None,
     retention: str | None = None,
     keys: KeyOptions | None = None,
+    resume_from: str | None = None,
 ) -> dict[str, Any]:
     """Write new records to the table until caught up, or forever with ``every``. Raises click.ClickException."""
+    from odradek.spark_jobs.tables._batches import interval_ms, write_batches
     from odradek.spark_jobs.tables.writer import BatchWriter
 
+    every_ms = interval_ms(spark, every) if every else None
     settings = _settings(kind, partition_by, properties or {}, retention)
     keyed = (keys or KeyOptions()).keyed(values, upsert)
     dead_letters = _check_options(source_options, dead_letter_topic)
@@ -84,11 +87,12 @@ def run(
     if dead_letter_topic is not None:
         ensure_topics(connection_options(source_options), {dead_letter_topic: BROKER_DEFAULT}, {})
     write = BatchWriter(opener, files.uri, checkpoint.name, values, upsert, dead_letters, compact, bool(retention))
-    write.resume(spark, ReadOptions.parse(with_defaults(source_options), streaming=True))
+    options = ReadOptions.parse(with_defaults(source_options), streaming=True)
+    position = write.resume(spark, options, resume_from)
     if keyed is not None:
         keyed.prepare(table)
         write.keyed = keyed if keyed.options else None
-    totals = run_batches(spark, checkpoint, source_options, every, write)
+    totals = write_batches(spark, write, checkpoint, options, position, every_ms)
     compacted = write.maintain(table, has_grown=totals["records"] > 0)
     return {**{name: totals[name] for name in ("batches", "records", "dead_letters")}, "files_compacted": compacted}
 
@@ -257,6 +261,11 @@ def _values(
     help="Partition a new table by hour, day or month of the record time, by day(COLUMN), or by COLUMN; repeatable.",
 )
 @click.option("--table-property", multiple=True, metavar="KEY=VALUE", help="Property of a new table; repeatable.")
+@click.option(
+    "--resume-from",
+    type=click.Choice(["rows", "offsets"]),
+    help="What to trust if the table's history is gone and it lacks the rows of the last batch. Default: stop.",
+)
 @kafka_options
 @spark_options
 def main(
@@ -272,6 +281,7 @@ def main(
     retention: str | None,
     partition_by: tuple[str, ...],
     table_property: tuple[str, ...],
+    resume_from: str | None,
     kafka: dict[str, str],
     launch: Launch,
     **decoding: Any,
@@ -301,6 +311,7 @@ def main(
             properties=properties,
             retention=retention,
             keys=keys,
+            resume_from=resume_from,
         )
     launch.show(result)
 

@@ -40,6 +40,8 @@ class Batch:
     """The size of the largest rejected record."""
     layout: str | None = None
     """The new value of `LAYOUT_PROPERTY`, if any."""
+    first: tuple[str, int, int] | None = None
+    """The topic, partition and offset of an accepted record, if possible of one that is no tombstone."""
 
 
 @contextlib.contextmanager
@@ -78,6 +80,7 @@ def decode_batch(
     decoded = decode(records) if keyed is None else keyed.groups(records, table, keep, decode)
     groups = [each._replace(records=keep(_checked(table, each))) for each in decoded]
     usable: list[Group] = []
+    firsts = []
     accepted = failed = largest = 0
     for found in sorted(_summaries(groups), key=lambda each: tuple(each["first"] or ())):
         group, good = groups[found["group"]], found["records"] - found["failed"]
@@ -92,11 +95,13 @@ def decode_batch(
         largest = max(largest, (found["largest_failed"] or 0) if good else found["largest"])
         if good:
             usable.append(group)
+            firsts.append((group.schema is None, tuple(found["first"])))
     usable = usable or [undecoded(records.limit(0))]
     rows = [c.table_rows(each.records.where(f.isnull(ERROR)), DECODED, schema) for each in usable]
     reason = f.substring(ERROR, 1, REASON_CHARACTERS).alias(ERROR)
     rejected = _union([each.records.where(f.isnotnull(ERROR)).select(*RECORD, reason) for each in groups])
-    return Batch(schema, _union(rows), accepted, rejected, failed, largest, layout.changed())
+    first = min(firsts)[1] if firsts else None
+    return Batch(schema, _union(rows), accepted, rejected, failed, largest, layout.changed(), first)
 
 
 def _groups(records: Any, values: Values, upsert: bool, layout: Layout) -> list[Group]:

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from odradek.spark_jobs.position import Position
 
-_OFFSETS, _STATE = "odradek.offsets", "odradek.state"
-_FIRST_PAGE, _PAGE_GROWTH = 4, 32
+_OFFSETS, _STATE, _AFTER, _ATTEMPT = "odradek.offsets", "odradek.state", "odradek.after", "odradek.attempt"
+_FIRST_PAGE, _PAGE_GROWTH = 8, 16
+LOST = "(lost)"
+"""In place of the marker of a commit that is known to be the job's."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,18 +26,33 @@ class Head:
     """Whatever else the job has to remember with the offsets."""
     is_rolled_back: bool = False
     """Whether the offsets are missing because the table was rolled back to a version without any."""
+    base: int | None = field(default=None, compare=False)
+    """The version at which the offsets last changed. Other commits, such as compactions, leave it as it is."""
+    stray: int | None = None
+    """The version of the job's latest commit, if that does not continue the commit before it."""
 
 
-def marker(position: Position, state: Mapping[str, Any]) -> str:
-    """The text that a commit carries."""
-    return json.dumps({_OFFSETS: Position(position.offsets, position.topic_ids).to_json(), _STATE: state})
+def marker(position: Position, state: Mapping[str, Any], after: Head | None = None, attempt: str = "") -> str:
+    """The text that a commit carries. ``after`` is the head that it continues."""
+    link = {} if after is None else {_AFTER: _digest(after.position), _ATTEMPT: attempt}
+    return json.dumps({_OFFSETS: replace(position, query_start=None).to_json(), _STATE: state, **link})
 
 
-def _marked(version: int | None, text: str | None) -> Head | None:
-    if text is None or not text.startswith(f'{{"{_OFFSETS}"'):
-        return None
-    found = json.loads(text)
-    return Head(version, Position.parse(found[_OFFSETS]), found[_STATE])
+def _digest(position: Position | None) -> str:
+    return "" if position is None else hashlib.sha256(json.dumps(position.to_json()).encode()).hexdigest()[:16]
+
+
+def _is_marker(text: str | None) -> bool:
+    return text is not None and text.startswith(f'{{"{_OFFSETS}"')
+
+
+def _head(version: int | None, marked: Sequence[tuple[int, str]], base: int | None, is_whole: bool) -> Head:
+    """From the job's commits, newest first. ``is_whole`` says that the table has had no earlier ones."""
+    found = json.loads(marked[0][1])
+    before = Position.parse(json.loads(marked[1][1])[_OFFSETS]) if marked[1:] else None
+    is_stray = _AFTER in found and (is_whole or before is not None) and found[_AFTER] != _digest(before)
+    position = Position.parse(found[_OFFSETS])
+    return Head(version, position, found[_STATE], base=base, stray=marked[0][0] if is_stray else None)
 
 
 def delta_head(latest: Callable[[int], Sequence[Any]]) -> Head:
@@ -42,19 +60,24 @@ def delta_head(latest: Callable[[int], Sequence[Any]]) -> Head:
     limit = _FIRST_PAGE
     while True:
         commits = latest(limit)
-        wanted, is_restored = commits[0]["version"], False
-        for commit in commits:
-            if commit["version"] > wanted:
-                continue
-            if commit["version"] < wanted:
-                return Head(commits[0]["version"], is_rolled_back=is_restored)
-            if head := _marked(commits[0]["version"], commit["userMetadata"]):
-                return head
-            is_restored |= commit["operation"] == "RESTORE"
-            wanted = _restored(commit, commits) if commit["operation"] == "RESTORE" else wanted - 1
-        if len(commits) < limit:
-            return Head(commits[0]["version"], is_rolled_back=is_restored)
+        line, version = _delta_line(commits), commits[0]["version"]
+        marked = [(each["version"], each["userMetadata"]) for each in line if _is_marker(each["userMetadata"])]
+        if len(marked) > 1 or len(commits) < limit:
+            break
         limit *= _PAGE_GROWTH
+    restores, is_whole = [each["version"] for each in line if each["operation"] == "RESTORE"], line[-1]["version"] == 0
+    base = max([*restores, *(number for number, _ in marked)], default=0 if is_whole else version)
+    return _head(version, marked, base, is_whole) if marked else Head(version, None, {}, bool(restores), base)
+
+
+def _delta_line(commits: Sequence[Any]) -> list[Any]:
+    """The commits that made the current version, newest first, as far as they are known without a gap."""
+    line, wanted = [], commits[0]["version"]
+    for commit in commits:
+        if commit["version"] == wanted:
+            line.append(commit)
+            wanted = _restored(commit, commits) if commit["operation"] == "RESTORE" else wanted - 1
+    return line
 
 
 def _restored(restore: Any, commits: Sequence[Any]) -> int:
@@ -69,12 +92,16 @@ def _restored(restore: Any, commits: Sequence[Any]) -> int:
 def iceberg_head(current: int | None, snapshots: Iterable[Sequence[Any]]) -> Head:
     """The head of an Iceberg table, from the id, parent id and marker of each snapshot. Only ancestors count."""
     by_id = {number: (parent, text) for number, parent, text in snapshots}
-    ancestor, ancestors = current, set()
+    ancestor, line = current, {}
     while ancestor in by_id:
-        ancestors.add(ancestor)
-        ancestor, text = by_id.pop(ancestor)
-        if head := _marked(current, text):
-            return head
+        parent, line[ancestor] = by_id.pop(ancestor)
+        if line[ancestor] == LOST:
+            break
+        ancestor = parent
+    if marked := [(number, text) for number, text in line.items() if _is_marker(text)]:
+        return _head(current, marked, marked[0][0], is_whole=ancestor is None)
+    if ancestor in line:
+        return Head(current, base=ancestor)
     # A tag may keep an older commit of the job, but only a rollback leaves later ones behind.
-    has_fork = any(parent in ancestors for parent, _ in by_id.values())
-    return Head(current, is_rolled_back=has_fork and any(_marked(current, text) for _, text in by_id.values()))
+    has_fork = any(parent in line for parent, _ in by_id.values())
+    return Head(current, is_rolled_back=has_fork and any(_is_marker(text) for _, text in by_id.values()))

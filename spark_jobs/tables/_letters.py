@@ -73,7 +73,7 @@ class DeadLetterTopic:
         with self._reported(), ClusterMetadata(self._read) as metadata:
             return log_edges(metadata, self._read)[1]
 
-    def write(self, rejected: Any, largest: int, since: Position | None) -> None:
+    def write(self, rejected: Any, largest: int, since: Position) -> None:
         """Write records in one transaction, except those that have a letter at or after ``since``.
 
         ``largest`` is the highest `record_bytes` among them. Raises click.ClickException.
@@ -81,8 +81,7 @@ class DeadLetterTopic:
         with self._reported(), ClusterMetadata(self._read) as metadata:
             # This also ends the transaction of a run that was killed.
             _, marker = once.begin(metadata.client, SystemClock(), self._write, once.Place(self._name, sys.maxsize, 0))
-            if since is not None:
-                rejected = self._unwritten(metadata, rejected, since)
+            rejected = self._unwritten(metadata, rejected, since)
             limit = self._make_room(metadata, largest + _OVERHEAD_BYTES)
         options = replace(
             self._write,
@@ -110,8 +109,10 @@ class DeadLetterTopic:
         uncommitted = replace(self._read, read_committed=False)
         with ClusterMetadata(uncommitted) as other:
             first, end = log_edges(other, uncommitted)
+        if not (ranges := retained(since, first, end)):
+            return rejected
         await_open_transactions(self._read, end.offsets)
-        letters = read_ranges(rejected.sparkSession, metadata, self._read, retained(since, first, end), end)
+        letters = read_ranges(rejected.sparkSession, metadata, self._read, ranges, end)
         origin = [f.try_element_at("headers", f.lit(at))["value"] for at in range(-len(_ORIGIN), 0)]
         written = letters.select(_identity(*origin))
         return rejected.select("*", _identity(*map(_text, _ORIGIN))).join(written, "_identity", "left_anti")

@@ -2,7 +2,8 @@
 
 Every commit of the job carries the end offsets and topic ids of its batch, and the latest such commit is the truth.
 Maintenance can remove it from the table's history, so the job also keeps a `Note` that maintenance leaves alone. The
-note is not part of a commit. Where it cannot say whether a batch was committed, the rows decide.
+note is not part of a commit. Where it cannot say whether a batch was committed, the rows decide. Nor is it rolled back
+with the table, so it counts only while the table has a row of the last batch.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+import click
 from pyspark.sql import functions as f
 
 from odradek.spark_jobs.cluster import ClusterMetadata
@@ -20,13 +22,16 @@ from odradek.spark_jobs.planning import Range
 from odradek.spark_jobs.position import Position
 from odradek.spark_jobs.resolve import earliest, latest
 from odradek.spark_jobs.tables import columns as c
+from odradek.spark_jobs.tables.formats import Table, _sound
 from odradek.spark_jobs.tasks import read_range, spark_schema, tasks
 
 if TYPE_CHECKING:
     from odradek.spark_jobs.tables._head import Head
-    from odradek.spark_jobs.tables.formats import Table
 
 NOWHERE = Position({})
+WITNESS = "row"
+"""In the state: the topic, partition and offset of the first record of the last batch that had an accepted one."""
+ROWS, OFFSETS = "rows", "offsets"
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +40,14 @@ class Letters:
 
     since: Position
     until: Position
+
+    def including(self, other: Letters | None) -> Letters:
+        """What covers the letters of both."""
+        if other is None:
+            return self
+        return Letters(
+            other.since if is_ahead(self.since, other.since) else self.since, furthest(other.until, self.until)
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,8 +66,10 @@ class Note:
         return json.dumps({"position": position, "open": self.is_open, "letters": letters, "state": self.state})
 
     @classmethod
-    def parse(cls, text: str) -> Note:
+    def parse(cls, text: str | None) -> Note:
         """The reverse of `text`."""
+        if text is None:
+            return cls()
         found = json.loads(text)
         position = None if found["position"] is None else Position.parse(found["position"])
         letters = found["letters"] and Letters(*map(Position.parse, found["letters"]))
@@ -68,32 +83,53 @@ class Note:
 
 def is_ahead(one: Position | None, other: Position) -> bool:
     """Whether ``one`` is past ``other`` in some partition. Offsets of different topic ids are not compared."""
-    return one is not None and any(at > other.offsets.get(each, 0) for each, at in one.offsets_valid_in(other).items())
+    if one is None:
+        return False
+    other = other._whole()
+    return any(at > other.offsets.get(each, 0) for each, at in one.offsets_valid_in(other).items())
 
 
 def furthest(older: Position, newer: Position) -> Position:
     """The higher offset of each partition. Of a recreated topic, only the newer offsets count."""
+    older, newer = older._whole(), newer._whole()
     offsets = older.offsets_valid_in(newer)
     offsets |= {each: max(at, offsets.get(each, 0)) for each, at in newer.offsets.items()}
     return Position(offsets, {**older.topic_ids, **newer.topic_ids})
 
 
 def locate(
-    spark: Any, table: Table, options: ReadOptions, checkpoint: Position | None, *, upsert: bool = False
+    spark: Any,
+    table: Table,
+    options: ReadOptions,
+    checkpoint: Position | None,
+    *,
+    upsert: bool = False,
+    resume_from: str | None = None,
 ) -> tuple[Head, Note]:
     """The table's current version, and a closed note with the position at which to continue. Nothing is written.
 
     ``checkpoint`` is a position that the checkpoint says was reached. Earlier releases recorded no other.
+    ``resume_from`` decides where the rows and the note disagree. Raises click.ClickException.
     """
     text = table.note()  # before the head: a running job writes in the same order
-    noted = Note() if text is None else Note.parse(text)
-    head = table.head()
-    if head.is_rolled_back and noted.position is not None:  # the note and the checkpoint are of an abandoned version
+    noted, head = Note.parse(text), _sound(table.head())
+    is_abandoned = head.is_rolled_back and noted.position is not None
+    if not is_abandoned and resume_from != OFFSETS and not is_witnessed(table, head, noted):
+        if not upsert and resume_from != ROWS:  # an upsert may be repeated
+            raise click.ClickException(
+                "the table's history no longer has the job's commits, and the rows of its last batch are gone, from "
+                "{}-{} offset {} on. If the table was rolled back, add --resume-from rows to read these records again. "
+                "If the rows were deleted on purpose, add --resume-from offsets".format(*noted.state[WITNESS])
+            )
+        is_abandoned = True
+    if is_abandoned:  # the note and the checkpoint are of another version
         with ClusterMetadata(options) as metadata:
             first, end = log_edges(metadata, options)
             position = _by_rows(spark, metadata, options, table.read_at(head), None, first, end)
-        return head, Note(position or first, letters=Letters(NOWHERE, end))
+        return head, Note(position or first, letters=Letters(NOWHERE, end), state=_unwitnessed(noted.state))
     note = replace(noted, position=head.position, state=head.state) if head.position else noted
+    if head.position is None and resume_from == OFFSETS:
+        note = replace(note, state=_unwitnessed(note.state))
     # An earlier release wrote the table or has written to it since, or the table was rolled back.
     is_stale = text is None or any(is_ahead(each, note.position or NOWHERE) for each in (checkpoint, noted.position))
     # An upsert may be repeated, and only that restores the state of its commit.
@@ -103,6 +139,19 @@ def locate(
             position = _by_rows(spark, metadata, options, table.read_at(head), note.position or checkpoint, first, end)
         note = replace(note, position=position, letters=Letters(NOWHERE, end) if is_stale else note.letters)
     return head, replace(note, position=note.position or checkpoint, is_open=False)
+
+
+def is_witnessed(table: Table, head: Head, note: Note) -> bool:
+    """Whether the history or the rows show that the table has got as far as the note says."""
+    if head.position is not None or WITNESS not in note.state:
+        return True
+    topic, partition, offset = note.state[WITNESS]
+    is_later = (f.col(c.TOPIC) == topic) & (f.col(c.PARTITION) == partition) & (f.col(c.OFFSET) >= offset)
+    return not table.read_at(head).where(is_later).isEmpty()
+
+
+def _unwitnessed(state: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: each for name, each in state.items() if name != WITNESS}
 
 
 def _by_rows(
@@ -125,7 +174,9 @@ def _by_rows(
         return floor
     if floor is None:
         floor = Position({each: min(at, highest.get(each, at)) for each, at in first.offsets.items()}, end.topic_ids)
-    recreated = floor.recreated_in(end)
+    is_subscribed = options.subscription.matches
+    others = Position({each: at for each, at in highest.items() if not is_subscribed(each[0])})
+    recreated = floor._whole().recreated_in(end)
     highest = {each: at for each, at in highest.items() if each in end.offsets and each[0] not in recreated}
     found = {each: at for each, at in highest.items() if at <= first.offsets[each]}
     limit = Position({each: min(at, end.offsets[each]) for each, at in highest.items()}, end.topic_ids)
@@ -134,7 +185,10 @@ def _by_rows(
         same = [records[name].eqNullSafe(rows[name]) for name in rows.columns]
         found |= _ends(records.join(rows, same, "left_semi"))
     ids = {topic: end.topic_ids[topic] for topic, _ in found if topic in end.topic_ids}
-    return furthest(floor, Position(found, ids))
+    reached = furthest(floor, Position(found, ids))
+    offsets = {each: at for each, at in reached.offsets.items() if each in floor.offsets or each in found}
+    ids = {topic: reached.topic_ids[topic] for topic, _ in offsets if topic in reached.topic_ids}
+    return Position(offsets, ids)._leaving(furthest(others, reached), is_subscribed)
 
 
 def _ends(records: Any) -> dict[Partition, int]:

@@ -6,9 +6,10 @@ import functools
 import hashlib
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
+from urllib.parse import unquote
 
 import click
 from pyspark.sql import functions as f
@@ -17,12 +18,14 @@ from pyspark.sql import types as t
 from odradek.spark_jobs._driver.session import Files, class_is_there, is_connect
 from odradek.spark_jobs.position import Position
 from odradek.spark_jobs.tables import columns as c
-from odradek.spark_jobs.tables._head import Head, delta_head, iceberg_head, marker
+from odradek.spark_jobs.tables._compaction import size_limit
+from odradek.spark_jobs.tables._head import LOST, Head, delta_head, iceberg_head, marker
 from odradek.spark_jobs.tables._partitioning import Part, parse_levels, source_field
 from odradek.spark_jobs.tables._upsert import BY_KEY, Matching, merge
 from odradek.spark_jobs.tables.delta import has_commits, optimize, require_delta
 from odradek.spark_jobs.tables.jars import ICEBERG, format_jars
 from odradek.spark_jobs.tables.sql import SUBSTITUTION, _assignments, _configured, _literal, execute, quoted
+from odradek.timer.chance import SystemChance, random_uuid
 
 MODE_PROPERTY = "odradek.mode"
 _OWN = "odradek."
@@ -34,6 +37,14 @@ _ICEBERG_CATALOG = "org.apache.iceberg.spark.SparkCatalog"
 _HINT = "metadata/version-hint.text"
 # Delta Lake allows these in a column's name only with column mapping, which not every reader supports.
 _NEEDS_MAPPING = frozenset(" ,;{}()\n\t=")
+_STAGING, _STAGE_PREFIX = "write.wap.enabled", "odradek-after-"
+_SMALL_BYTES = "spark.databricks.delta.optimize.minFileSize"
+# Where no table has such a name yet, a catalog takes it for a part of another table.
+_METADATA_TABLE = re.compile(
+    r"(all_)?((data_|delete_)?files|manifests|entries)|history|snapshots|refs|partitions|position_deletes|"
+    r"metadata_log_entries",
+    re.IGNORECASE,
+)
 
 
 class Table(ABC):
@@ -161,6 +172,36 @@ class Table(ABC):
         """A block in which every commit of the session carries these offsets and this state."""
         return _configured(self._spark, {**self._WRITE_SETTINGS, self._MARKER_SETTING: marker(position, state)})
 
+    def _commit(
+        self, head: Head, position: Position, state: Mapping[str, Any], write: Callable[[], None] | None = None
+    ) -> None:
+        """Commit what `write` writes, with these offsets, if the table's offsets are still those of `head`.
+
+        Raises click.ClickException if they have become others.
+        """
+        text = marker(position, state, head, str(random_uuid(SystemChance())))
+        for step in filter(None, (write, lambda: self.add_rows(self.read().limit(0), head))):
+            try:
+                with _configured(self._spark, {**self._WRITE_SETTINGS, self._MARKER_SETTING: text}):
+                    self._write_after(head, step)
+            except Exception:  # each format has several exceptions for a conflict
+                if self.head().base == head.base:
+                    raise
+            found = _sound(self.head())
+            if found.base != head.base:  # a MERGE that changes no row need not commit
+                break
+        if found.position != position:
+            raise _overtaken()
+
+    def _write_after(self, head: Head, write: Callable[[], None]) -> None:
+        """Of all writes after one `Head.base`, only the first takes effect. The others fail or do nothing."""
+        raise NotImplementedError
+
+    def _check(self, head: Head) -> None:
+        """Raise click.ClickException unless the table's offsets are still those of `head`."""
+        if self.head().base != head.base:
+            raise _overtaken()
+
     def add_columns(self, added: list[tuple[tuple[str, ...], Any]]) -> None:
         """Add columns and nested fields, given by path and type, in one commit."""
         columns = ", ".join(f"{'.'.join(map(quoted, path))} {c.sql_type(kind)}" for path, kind in added)
@@ -188,6 +229,23 @@ class Table(ABC):
             levels = [quoted(part.derived or each.column) for part, each in zip(parts, named, strict=True)]
         partitioned = f"PARTITIONED BY ({', '.join(levels)}) " if levels else ""
         return f"USING {self._USING} {partitioned}TBLPROPERTIES {_stored(properties)}"
+
+
+def _overtaken() -> click.ClickException:
+    return click.ClickException(
+        "the table's offsets changed while the job ran: another job writes to it, or it was rolled back. "
+        "Run one job per table, and start it again to continue from the table's offsets"
+    )
+
+
+def _sound(head: Head) -> Head:
+    """Raises click.ClickException for a table that lacks records or has some twice."""
+    if head.stray is not None:
+        raise click.ClickException(
+            f"the job's commit {head.stray} does not continue the one before it: the table was rolled back or written "
+            "to at that moment. Roll the table back to the version before that commit, and start the job again"
+        )
+    return head
 
 
 def _is_encoded(key: str) -> bool:
@@ -256,8 +314,14 @@ class DeltaTable(Table):
         return self._spark.read.format("delta").option("versionAsOf", head.version).load(self._files.uri)
 
     def add_rows(self, rows: Any, head: Head) -> None:
-        # Of two jobs that have seen the same version, Delta Lake lets only one commit.
-        self.append(rows, "table", head.version or 0)
+        self.append(rows, "table", (head.version or 0) if head.base is None else head.base)
+
+    def _write_after(self, head: Head, write: Callable[[], None]) -> None:
+        """Delta Lake skips a transaction unless its number exceeds all earlier ones, and fails a concurrent one."""
+        self._check(head)
+        prefix = "spark.databricks.delta.write"
+        with _configured(self._spark, {f"{prefix}.txnAppId": "odradek-table", f"{prefix}.txnVersion": str(head.base)}):
+            write()
 
     def note(self) -> str | None:
         numbers = self._note_numbers()
@@ -270,7 +334,15 @@ class DeltaTable(Table):
         self._files.change([], [f"{_NOTES}/{each}" for each in numbers[:-3]])  # a reader may have listed the others
 
     def compact(self) -> int:
-        with self.writing():
+        paths = [re.sub(r"[][{}*?\\]", r"\\\g<0>", unquote(each)) for each in self.read().inputFiles()]
+        files = self._spark.read.format("binaryFile").load(paths).select("path", "length").collect() if paths else []
+        # With column mapping, directories have random names.
+        is_by_directory = self.partitioning and "delta.columnMapping.mode" not in self.properties()
+        sizes = [(path.rpartition("/")[0] if is_by_directory else "", length) for path, length in files]
+        limit = size_limit(sizes, int(self._spark.conf.get(_SMALL_BYTES, None) or 2**30))
+        if limit is None:
+            return 0
+        with self.writing(), _configured(self._spark, {_SMALL_BYTES: str(limit)}):
             return optimize(self._spark, self._files.uri)
 
     def expire(self) -> None:
@@ -313,7 +385,7 @@ class IcebergTable(Table):
             }
             for key, value in settings.items():
                 spark.conf.set(f"spark.sql.catalog.{catalog}{key}", value)
-            parts = [catalog, directory]
+            parts = [catalog, f"{directory}/" if _METADATA_TABLE.fullmatch(directory) else directory]
         else:
             parts = identifier.split(".")
             if len(parts) < 2 or not spark.conf.get(f"spark.sql.catalog.{parts[0]}", None):
@@ -330,7 +402,8 @@ class IcebergTable(Table):
         return bool(self._spark.catalog.tableExists(self.name))
 
     def create(self, mode: str, parts: Sequence[Part] = (), properties: Mapping[str, str] | None = None) -> None:
-        super().create(mode, parts, {"write.metadata.delete-after-commit.enabled": "true", **(properties or {})})
+        own = {"write.metadata.delete-after-commit.enabled": "true", _STAGING: "true"}
+        super().create(mode, parts, {**own, **(properties or {})})
 
     def properties(self) -> dict[str, str]:
         self._spark.catalog.refreshTable(self.name)  # a catalog caches its tables, and each session has its own
@@ -338,9 +411,33 @@ class IcebergTable(Table):
 
     def head(self) -> Head:
         current = self.properties()["current-snapshot-id"]
-        text = f.try_element_at("summary", f.lit(_SUMMARY_KEY))
-        snapshots = self._spark.table(f"{self.name}.snapshots").select("snapshot_id", "parent_id", text)
-        return Head(None) if current == "none" else iceberg_head(int(current), snapshots.collect())
+        return Head(None) if current == "none" else _head_among(int(current), self._snapshots())
+
+    def _snapshots(self) -> list[Any]:
+        keys = {
+            "text": _SUMMARY_KEY,
+            "staged": "wap.id",
+            "published": "published-wap-id",
+            "source": "source-snapshot-id",
+        }
+        summary = [f.try_element_at("summary", f.lit(key)).alias(name) for name, key in keys.items()]
+        return list(self._spark.table(f"{self.name}.snapshots").select("snapshot_id", "parent_id", *summary).collect())
+
+    def _write_after(self, head: Head, write: Callable[[], None]) -> None:
+        """The snapshot is staged, and then published. Iceberg publishes only one of those that have the same id."""
+        stage = f"{_STAGE_PREFIX}{head.base}"
+        if self.properties().get(_STAGING) != "true":
+            self.set_properties({_STAGING: "true"})
+        with _configured(self._spark, {"spark.wap.id": stage}):
+            write()
+        current, snapshots = self.properties()["current-snapshot-id"], self._snapshots()
+        if current != "none" and _head_among(int(current), snapshots).base != head.base:
+            return
+        staged = {each["text"]: each["snapshot_id"] for each in snapshots if each["staged"] == stage}
+        if (own := staged.get(self._spark.conf.get(self._MARKER_SETTING))) is not None:
+            self._call("cherrypick_snapshot", f", snapshot_id => {own}")
+        elif None in staged:
+            raise click.ClickException("this Iceberg runtime cannot store offsets with a MERGE; use a newer one")
 
     def read_at(self, head: Head) -> Any:
         if head.version is None:
@@ -389,7 +486,19 @@ class IcebergTable(Table):
         row = self._call("rewrite_data_files")
         return int(row["rewritten_data_files_count"] - row["added_data_files_count"])
 
-    def _call(self, procedure: str) -> Any:
-        self._spark.catalog.refreshTable(self.name)  # the streaming query wrote through a catalog of its own
-        (row,) = execute(self._spark, f"CALL {self._catalog}.system.{procedure}(table => {_literal(self.name)})")
+    def _call(self, procedure: str, arguments: str = "") -> Any:
+        self._spark.catalog.refreshTable(self.name)  # batches are written through a catalog of their own
+        call = f"CALL {self._catalog}.system.{procedure}(table => {_literal(self.name)}{arguments})"
+        (row,) = execute(self._spark, call)
         return row
+
+
+def _head_among(current: int, snapshots: Sequence[Any]) -> Head:
+    """A staged snapshot that another's commit has overtaken is published as a copy, which lacks the marker."""
+    texts = {str(each["snapshot_id"]): each["text"] for each in snapshots}
+
+    def text(snapshot: Any) -> Any:
+        is_copy = (snapshot["published"] or "").startswith(_STAGE_PREFIX)
+        return texts.get(snapshot["source"], LOST) if is_copy else snapshot["text"]
+
+    return iceberg_head(current, [(each["snapshot_id"], each["parent_id"], text(each)) for each in snapshots])

@@ -21,10 +21,10 @@ from odradek.spark_jobs.tables._identities import Keyed
 from odradek.spark_jobs.tables._layout import LAYOUT_PROPERTY
 from odradek.spark_jobs.tables._letters import DeadLetterTopic
 from odradek.spark_jobs.tables._partitioning import check_levels
-from odradek.spark_jobs.tables._progress import Letters, Note, furthest, locate
+from odradek.spark_jobs.tables._progress import NOWHERE, WITNESS, Letters, Note, is_witnessed, locate
 from odradek.spark_jobs.tables._upsert import BY_KEY
 from odradek.spark_jobs.tables.decoding import Values
-from odradek.spark_jobs.tables.formats import Table
+from odradek.spark_jobs.tables.formats import Table, _overtaken, _sound
 
 COMPACT_EVERY_BATCHES = 100
 
@@ -45,52 +45,53 @@ class BatchWriter:
     keyed: Keyed | None = None
     """What identifies the rows of an upsert, unless the bytes of their keys do."""
 
-    def resume(self, spark: Any, options: ReadOptions) -> None:
-        """Before the query starts: move the checkpoint to the table's position."""
+    def resume(self, spark: Any, options: ReadOptions, resume_from: str | None = None) -> Position | None:
+        """Before the first batch: find the table's position, and move the checkpoint to it."""
         table, checkpoint = self.open_table(spark), Checkpoint(Files(spark, self.path), self.checkpoint)
-        head, note = locate(spark, table, options, checkpoint.reached(), upsert=self.upsert)
+        head, note = locate(spark, table, options, checkpoint.reached(), upsert=self.upsert, resume_from=resume_from)
         if note.text() != table.note():
-            table.save_note(note.text())
-        if note.position is None:
-            return
-        if note.position != head.position:
-            _commit_offsets(table, head, note.position, note.state)
-        checkpoint.move_to(note.position)
+            _save(table, note)
+        if note.position is not None:
+            if note.position != head.position:
+                table._commit(head, note.position, note.state)
+            checkpoint.move_to(note.position)
+        return note.position
 
     def __call__(self, frame: Any, batch_id: int) -> dict[str, int]:
-        spark = frame.sparkSession
-        table, checkpoint = self.open_table(spark), Checkpoint(Files(spark, self.path), self.checkpoint)
-        end = checkpoint.position(batch_id)
-        head = table.head()
+        """Write a micro-batch of the streaming query that has the checkpoint."""
+        checkpoint = Checkpoint(Files(frame.sparkSession, self.path), self.checkpoint)
+        previous = checkpoint.position(batch_id - 1) if batch_id else None
+        return self._write(frame, previous, checkpoint.position(batch_id), batch_id)
+
+    def _write(self, frame: Any, previous: Position | None, end: Position, number: int) -> dict[str, int]:
+        """Write the records from ``previous`` to ``end``, unless another run has. Raises click.ClickException."""
+        table = self.open_table(frame.sparkSession)
+        head = _sound(table.head())
         with caching() as cached:
             records = cached(frame.select(*RECORD))
-            records.count()  # Spark expects every batch to be read
+            records.count()  # once, before several queries use them; a streaming query also expects it
             if head.position == end:
                 return {"records": 0, "dead_letters": 0}
-            note = _note_before(table, head, checkpoint.position(batch_id - 1) if batch_id else None, end)
+            note = _note_before(table, head, previous, end)
             batch = decode_batch(
                 records, self.values, table, table.read().schema, cached, upsert=self.upsert, keyed=self.keyed
             )
             if batch.failed and self.dead_letters is None:
                 raise _rejection(batch)
             # Before the letters, so that a repeated batch meets the same columns and rejects the same records.
-            rows = _make_columns(table, batch, note)
-            note = self._write_letters(table, batch, note, end)
+            rows, head = _make_columns(table, head, batch, note)
+            note = self._write_letters(table, head, batch, note, end)
+            state = {**note.state, WITNESS: batch.first} if batch.first else note.state
             if self.upsert and batch.accepted:
                 matching = BY_KEY
                 if self.keyed is not None:
-                    rows, matching, state = self.keyed.resolve(table, rows, note.state)
-                    note = replace(note, state=state)
-                with table.marked(end, note.state):
-                    table.upsert(rows, checkpoint.query_id(), matching)
-                if (head := table.head()).position != end:  # a MERGE that changes no row need not commit
-                    _commit_offsets(table, head, end, note.state)
+                    rows, matching, state = self.keyed.resolve(table, rows, state)
+                table._commit(head, end, state, lambda: table.upsert(rows, "batch", matching))
             else:
-                with table.marked(end, note.state):
-                    ordered = rows.repartition(c.TOPIC, c.PARTITION).sortWithinPartitions(*c.RECORD.names[:3])
-                    table.add_rows(ordered, head)
-            table.save_note(note.closed_at(Position(end.offsets, end.topic_ids)).text())
-        if batch_id % COMPACT_EVERY_BATCHES == COMPACT_EVERY_BATCHES - 1:
+                ordered = rows.repartition(c.TOPIC, c.PARTITION).sortWithinPartitions(*c.RECORD.names[:3])
+                table._commit(head, end, state, lambda: table.add_rows(ordered, head))
+            _save(table, Note(replace(end, query_start=None), False, note.letters, state))
+        if number % COMPACT_EVERY_BATCHES == COMPACT_EVERY_BATCHES - 1:
             self.maintain(table)
         return {"records": batch.accepted, "dead_letters": batch.failed}
 
@@ -101,36 +102,47 @@ class BatchWriter:
             table.expire()
         return compacted
 
-    def _write_letters(self, table: Table, batch: Batch, note: Note, end: Position) -> Note:
+    def _write_letters(self, table: Table, head: Head, batch: Batch, note: Note, end: Position) -> Note:
         """Store the open note, then write the batch's dead letters. Returns the note."""
         if not batch.failed or self.dead_letters is None:
-            table.save_note(note.text())
-            return note
-        topic, earlier = DeadLetterTopic(self.dead_letters, table.name), note.letters
-        letters = Letters(earlier.since, furthest(earlier.until, end)) if earlier else Letters(topic.end(), end)
-        note = replace(note, letters=letters)
+            return _save(table, note)
+        topic = DeadLetterTopic(self.dead_letters, table.name)
+        # Letters that another run has written before this moment are in its note, or it has committed.
+        note = _with_stored_letters(table, replace(note, letters=Letters(topic.end(), end).including(note.letters)))
+        table._check(head)
         table.save_note(note.text())
-        topic.write(batch.rejected, batch.largest, earlier.since if earlier else None)
+        topic.write(batch.rejected, batch.largest, note.letters.since if note.letters else NOWHERE)
         return note
+
+
+def _with_stored_letters(table: Table, note: Note) -> Note:
+    """The note with the letters that the table's note has, which may be those of another run."""
+    stored = Note.parse(table.note()).letters
+    return note if stored is None else replace(note, letters=stored.including(note.letters))
+
+
+def _save(table: Table, note: Note) -> Note:
+    note = _with_stored_letters(table, note)
+    if note.position is not None:
+        note = replace(note.closed_at(note.position), is_open=note.is_open)
+    table.save_note(note.text())
+    return note
 
 
 def _note_before(table: Table, head: Head, previous: Position | None, end: Position) -> Note:
     """The open note of the batch from ``previous`` to ``end``. Raises click.ClickException."""
-    text = table.note()
-    note = Note() if text is None else Note.parse(text)
+    note = Note.parse(table.note())
     if head.position is not None:
-        if head.position != previous:
-            raise click.ClickException(
-                "the table's offsets changed while the job ran: another job writes to it, or it was rolled back. "
-                "Run one job per table, and start it again to continue from the table's offsets"
-            )
-        note = replace(note, state=head.state)
+        note = replace(note, position=head.position, state=head.state)
+    is_known = head.position is not None or previous is not None
+    if is_known and (note.position != previous or head.is_rolled_back or not is_witnessed(table, head, note)):
+        raise _overtaken()
     offsets = (end.query_start or {}) if previous is None else previous.offsets_valid_in(end)
-    return replace(note.closed_at(Position(offsets, end.topic_ids)), is_open=True)
+    return replace(note.closed_at(Position(offsets, end.topic_ids, left=previous and previous.left)), is_open=True)
 
 
-def _make_columns(table: Table, batch: Batch, note: Note) -> Any:
-    """Add the batch's new columns, and partition the table if it was waiting for them. Returns the batch's rows."""
+def _make_columns(table: Table, head: Head, batch: Batch, note: Note) -> tuple[Any, Head]:
+    """Add the batch's new columns, and partition the table if it was waiting for them. Returns the rows and head."""
     has_values = any(not name.startswith(c.PREFIX) for name in batch.schema.names)
     is_due = has_values and table.awaits_columns()
     if is_due:
@@ -140,19 +152,16 @@ def _make_columns(table: Table, batch: Batch, note: Note) -> Any:
     if added := list(c.additions(table.read().schema, batch.schema)):
         table.add_columns(added)
     if not is_due:
-        return table.with_periods(batch.rows)
-    assert note.position is not None
-    with table.marked(table.head().position or note.position, note.state):
+        return table.with_periods(batch.rows), head
+    position = head.position or note.position
+    assert position is not None
+    table._check(head)
+    with table.marked(position, note.state):
         table.partition()
+    if (head := table.head()).position not in (None, position):
+        raise _overtaken()
     added_names = table.read().columns[len(batch.schema) :]
-    return table.with_periods(
-        batch.rows.withColumns(dict.fromkeys(added_names, f.lit(None))) if added_names else batch.rows
-    )
-
-
-def _commit_offsets(table: Table, head: Head, position: Position, state: Mapping[str, Any]) -> None:
-    with table.marked(position, state):
-        table.add_rows(table.read().limit(0), head)
+    return table.with_periods(batch.rows.withColumns(dict.fromkeys(added_names, f.lit(None)))), head
 
 
 def _rejection(batch: Batch) -> click.ClickException:

@@ -95,6 +95,11 @@ class Driver:
             raise RuntimeError(f"the driver survived: {self._ask(request)}")
         assert self._process.wait() == -signal.SIGKILL, self._log.read_text()[-4000:]
 
+    def interrupted(self, moment, other, *arguments):
+        """The outcome of a command in whose first batch, at one of `MOMENTS`, another command or a statement runs."""
+        other = other if isinstance(other, str) else [*other, *self._spark_arguments]
+        return Outcome(*self._ask({"at": moment, "other": other, "arguments": [*arguments, *self._spark_arguments]}))
+
     def call(self, function, *arguments):
         """The result of `function(spark, *arguments)`, in the session of the last command."""
         return self._ask({"call": f"{function.__module__}:{function.__name__}", "arguments": arguments})
@@ -155,6 +160,39 @@ def _crashing(step, is_kill=False):
         yield
 
 
+MOMENTS = ("decoded", "lettered", "committing")
+
+
+@contextlib.contextmanager
+def _interrupting(moment, other):
+    """The moment "committing" is after the job's last look at the table."""
+    from odradek.spark_jobs.tables import formats, writer
+
+    waiting = [other]
+
+    def before(owner, name, is_meant=lambda *_: True):
+        original = getattr(owner, name)
+
+        def replaced(*arguments):
+            if waiting and is_meant(*arguments):
+                response = _respond(waiting.pop())
+                assert isinstance(other, str) or response[0] == 0, response
+            return original(*arguments)
+
+        return mock.patch.object(owner, name, replaced)
+
+    with contextlib.ExitStack() as stack:
+        if moment == "committing":
+            stack.enter_context(before(formats.IcebergTable, "_call"))
+            stack.enter_context(before(formats.DeltaTable, "append"))
+            stack.enter_context(before(formats.DeltaTable, "upsert"))
+        else:
+            place = (writer, "_make_columns") if moment == "decoded" else (formats.Table, "_commit")
+            stack.enter_context(before(*place))
+        yield
+    assert not waiting, "the command had no batch"
+
+
 def _invoke(arguments):
     done = CliRunner().invoke(command, arguments)
     is_crash = done.exception is not None and not isinstance(done.exception, SystemExit)
@@ -162,21 +200,25 @@ def _invoke(arguments):
     return [done.exit_code, done.stdout, done.stderr + trace]
 
 
-def _serve():
+def _respond(request):
     from pyspark.sql import SparkSession
 
+    if isinstance(request, str):
+        return [row.asDict(True) for row in SparkSession.getActiveSession().sql(request).collect()]
+    if isinstance(request, list):
+        return _invoke(request)
+    if "call" in request:
+        return pkgutil.resolve_name(request["call"])(SparkSession.getActiveSession(), *request["arguments"])
+    if "at" in request:
+        with _interrupting(request["at"], request["other"]):
+            return _invoke(request["arguments"])
+    with _crashing(request["crash"], request.get("kill", False)):
+        return _invoke(request["arguments"])
+
+
+def _serve():
     for line in sys.stdin:
-        request = json.loads(line)
-        if isinstance(request, str):
-            response = [row.asDict(True) for row in SparkSession.getActiveSession().sql(request).collect()]
-        elif isinstance(request, list):
-            response = _invoke(request)
-        elif "call" in request:
-            response = pkgutil.resolve_name(request["call"])(SparkSession.getActiveSession(), *request["arguments"])
-        else:
-            with _crashing(request["crash"], request.get("kill", False)):
-                response = _invoke(request["arguments"])
-        print("RESULT " + json.dumps(response, default=str), flush=True)
+        print("RESULT " + json.dumps(_respond(json.loads(line)), default=str), flush=True)
 
 
 if __name__ == "__main__":

@@ -3,7 +3,7 @@
 python -m tests.spark.table_kills [--rounds 3] [--format delta] [--store s3] [--mode upsert] [--spark 4.0] [--seed 1]
 
 Without options it runs both formats, on local disk and S3, with and without --upsert. Kills take turns: right after the
-table has a new commit, which is before the checkpoint has it, and at a random moment of a batch.
+table has a new commit, which Iceberg has only staged then, and at a random moment of a batch.
 """
 
 import argparse
@@ -80,8 +80,9 @@ class Scenario:
         with self.files.open_input_stream(versions[max(versions)].path) as stream:
             return len(json.loads(stream.read())["snapshots"])
 
-    def logged(self, log):
-        return self.count(f"_odradek_table/{self.kind}/{log}")
+    def batches(self):
+        """The number of batches that all drivers have reported."""
+        return len(re.findall(r"batch \d+: ", self.log.read_text(errors="replace"))) if self.log.exists() else 0
 
     @contextlib.contextmanager
     def running(self, *arguments):
@@ -101,21 +102,17 @@ class Scenario:
 
     def kill(self, number):
         """Let a driver complete one batch, and kill it in the next. Returns the state that it was killed in."""
-        completed = self.logged("commits")
-        if self.logged("offsets") == completed:
-            self.produce()
+        completed = self.batches()
+        self.produce()
         with self.running("--every", "100 milliseconds") as job:
-            self.wait(
-                job, lambda: self.logged("commits") > completed and self.logged("offsets") == self.logged("commits")
-            )
-            commits, planned = self.commits(), self.logged("offsets")
+            self.wait(job, lambda: self.batches() > completed)
+            commits, completed = self.commits(), self.batches()
             self.produce()
-            self.wait(job, lambda: self.logged("offsets") > planned)
             if number % 2:
                 time.sleep(self.chance.uniform(0, 4))
             else:
                 self.wait(job, lambda: self.commits() > commits)
-        if self.logged("offsets") == self.logged("commits"):
+        if self.batches() > completed:
             return "between batches"
         return "after the table's commit" if self.commits() > commits else "before the table's commit"
 

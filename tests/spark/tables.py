@@ -125,6 +125,15 @@ def _sql_name(spark, kind, path):
     return open_table(kind, path, None, spark).name
 
 
+def way_back(job, kind, path):
+    """The statement that will roll the table back to its current version."""
+    name = sql_name(job, kind, path)
+    if kind == "delta":
+        return f"RESTORE {name} TO VERSION AS OF {job.sql(f'DESCRIBE HISTORY {name} LIMIT 1')[0]['version']}"
+    (row,) = job.sql(f"SELECT snapshot_id FROM {name}.refs")
+    return f"CALL {name.partition('.')[0]}.system.set_current_snapshot('{name}', {row['snapshot_id']})"
+
+
 def erase_history(job, kind, path):
     """Maintenance by someone else, after which none of the job's commits is in the table's history."""
     job.call(_erase_history, kind, path)

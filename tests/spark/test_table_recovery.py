@@ -17,6 +17,7 @@ from tests.spark.tables import (
     send,
     sql_name,
     table_command,
+    way_back,
 )
 from tests.spark.test_table import job, kind  # noqa: F401
 from tests.spark.topics import make_topic
@@ -115,19 +116,14 @@ def test_a_table_that_was_rolled_back_catches_up(job, kind, cluster, tmp_path):
     pipeline = Pipeline(cluster, kind, tmp_path)
     pipeline.produce(0)
     job.run(*pipeline.command)
-    name = sql_name(job, kind, pipeline.path)
-    if kind == "delta":
-        back = f"RESTORE {name} TO VERSION AS OF {job.sql(f'DESCRIBE HISTORY {name}')[0]['version']}"
-    else:
-        (row,) = job.sql(f"SELECT snapshot_id FROM {name}.refs")
-        back = f"CALL {name.partition('.')[0]}.system.rollback_to_snapshot('{name}', {row['snapshot_id']})"
+    back = way_back(job, kind, pipeline.path)
     pipeline.produce(1, -1)
     job.run(*pipeline.command)
     job.sql(back)
     assert job.run(*pipeline.command)["records"] == 1
     pipeline.check()
     if kind == "delta":  # an empty Iceberg table has no snapshot to return to
-        job.sql(f"RESTORE {name} TO VERSION AS OF 0")
+        job.sql(f"RESTORE {sql_name(job, kind, pipeline.path)} TO VERSION AS OF 0")
         assert job.run(*pipeline.command)["records"] == 2
         pipeline.check()
 

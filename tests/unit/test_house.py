@@ -106,6 +106,7 @@ SOURCES = {
     "odradek/dev/_faults/chaos.py": 1,
     "controller/zk/embedded/service.py": 1,
     "spark_jobs/sink.py": 1,  # an executor's task
+    "spark_jobs/tables/formats.py": 1,  # tells apart the attempts of two runs
     # A sequence of its own, so that a sample disturbs nobody's draws.
     "broker/metrics.py": 1,
 }

@@ -1,0 +1,92 @@
+"""Operators' slips: runs that overlap, rollbacks at bad moments, and topics that leave the job and return."""
+
+from confluent_kafka import Consumer, TopicPartition
+
+from tests.spark.table_driver import MOMENTS
+from tests.spark.tables import Record, erase_history, read_table, send, sql_name, table_command, way_back
+from tests.spark.test_table import job, kind  # noqa: F401
+from tests.spark.test_table_recovery import Pipeline, both_modes
+from tests.spark.topics import make_topic
+
+# ruff: noqa: F811
+
+
+@both_modes
+def test_a_second_run_starts_during_a_batch(job, kind, cluster, tmp_path, mode):
+    pipeline = Pipeline(cluster, kind, tmp_path, mode)
+    for number, moment in enumerate(MOMENTS[::-1][: 1 if mode else None]):  # the first has no commit before it
+        pipeline.produce(10 * number, -10 * number - 1, 10 * number + 2, -10 * number - 3)
+        first = job.interrupted(moment, pipeline.command, *pipeline.command, "--option", "maxOffsetsPerTrigger=2")
+        assert "another job writes to it" in first.stderr
+        pipeline.check()
+    assert job.run(*pipeline.command)["batches"] == 0
+
+
+def test_others_commit_while_the_job_does(job, kind, cluster, tmp_path):
+    pipeline = Pipeline(cluster, kind, tmp_path)
+    pipeline.produce(0, 1)
+    job.run(*pipeline.command)
+    name, back = sql_name(job, kind, pipeline.path), way_back(job, kind, pipeline.path)
+    pipeline.produce(2)
+    assert job.interrupted("committing", f"DELETE FROM {name} WHERE value = 0", *pipeline.command).exit_code == 0
+    pipeline.sent.remove(0)
+    pipeline.check()
+
+    pipeline.produce(3)
+    assert "does not continue the one before it" in job.interrupted("committing", back, *pipeline.command).stderr
+    assert "Roll the table back" in job.fail(*pipeline.command)
+    job.sql(back)
+    pipeline.sent.append(0)
+    assert job.run(*pipeline.command)["records"] == 2
+    pipeline.check()
+
+
+@both_modes
+def test_a_rollback_whose_traces_have_expired(job, kind, cluster, tmp_path, mode):
+    pipeline = Pipeline(cluster, kind, tmp_path, mode)
+    pipeline.produce(0)
+    job.run(*pipeline.command)
+    back = way_back(job, kind, pipeline.path)
+    pipeline.produce(1, -1)
+    job.run(*pipeline.command)
+    job.sql(back)
+    erase_history(job, kind, pipeline.path)
+    pipeline.produce(2)
+    if not mode:
+        assert "-0 offset 1 on. If the table was rolled back, add --resume-from rows" in job.fail(*pipeline.command)
+    job.run(*pipeline.command, *[] if mode else ["--resume-from", "rows"])
+    pipeline.check()
+    if not mode:
+        job.sql(f"DELETE FROM {sql_name(job, kind, pipeline.path)} WHERE value > 0")
+        erase_history(job, kind, pipeline.path)
+        assert job.run(*pipeline.command, "--resume-from", "offsets")["records"] == 0
+        assert read_table(kind, pipeline.path)["value"].to_pylist() == [0]
+
+
+def test_a_topic_is_removed_from_the_job_and_added_again(job, kind, cluster, tmp_path):
+    first, second, path = make_topic(cluster, 1), make_topic(cluster, 1), tmp_path / "files"
+
+    def run(*topics):
+        job.run(*table_command(cluster, kind, path, ",".join(topics), "--option", "failOnDataLoss=false"))
+        return sorted(read_table(kind, path)["value"].to_pylist())
+
+    send(cluster, first, [Record(None, b"a")])
+    send(cluster, second, [Record(None, b"b")])
+    assert run(first, second) == run(first) == [b"a", b"b"]
+    send(cluster, second, [Record(None, b"c")])
+    assert run(first, second) == [b"a", b"b", b"c"]
+
+
+def test_a_backlog_in_steps_with_a_group_and_little_copying(job, kind, cluster, tmp_path):
+    topic, path = make_topic(cluster, 1), tmp_path / "history"
+    command = table_command(cluster, kind, path, topic, "--option", f"odradek.group.id={topic}")
+    assert "--every is 'often'" in job.fail(*command, "--every", "often")
+    send(cluster, topic, [Record(None, b"%d" % n) for n in range(5)])
+    result = job.run(*command, "--option", "maxOffsetsPerTrigger=1")
+    assert result == {"batches": 5, "records": 5, "dead_letters": 0, "files_compacted": 4}
+    send(cluster, topic, [Record(None, b"5")])
+    assert job.run(*command)["files_compacted"] == 0
+    assert read_table(kind, path)["value"].to_pylist() == [b"%d" % n for n in range(6)]
+    consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": topic})
+    assert consumer.committed([TopicPartition(topic, 0)], 60)[0].offset == 6
+    consumer.close()
