@@ -23,12 +23,13 @@ from odradek.spark_jobs.position import INITIAL, Position
 from odradek.spark_jobs.resolve import earliest
 from odradek.spark_jobs.stream import StreamPlanner
 from odradek.spark_jobs.tables import columns as c
-from odradek.spark_jobs.tables._batch import RECORD, caching, decode_batch
+from odradek.spark_jobs.tables._batch import RECORD, decode_batch
+from odradek.spark_jobs.tables._contract import check_values
 from odradek.spark_jobs.tables._progress import locate, read_ranges
 from odradek.spark_jobs.tables.decoding import JsonValues, RawValues, RegistryValues, Values
 from odradek.spark_jobs.tables.formats import Table
 from odradek.spark_jobs.tables.jars import DELTA, ICEBERG
-from odradek.spark_jobs.tables.sql import SUBSTITUTION, _configured, quoted
+from odradek.spark_jobs.tables.sql import SUBSTITUTION, _caching, _configured, quoted
 from odradek.timer.clock import SystemClock
 
 if TYPE_CHECKING:
@@ -92,6 +93,7 @@ def _joined(spark: Any, table: Table, checkpoint: Checkpoint, options: ReadOptio
     typed = [each for each in stored.schema if not each.name.startswith(c.PREFIX)]
     if isinstance(values, RawValues) and any((each.name, each.dataType) != ("value", t.BinaryType()) for each in typed):
         raise ValueError("the table has decoded columns; pass the registry or json_schema that it is written with")
+    check_values(table, values)
     start = note.position
     if start is not None:
         wanted = {each: at for each, at in start.offsets.items() if options.subscription.matches(each[0])}
@@ -102,7 +104,7 @@ def _joined(spark: Any, table: Table, checkpoint: Checkpoint, options: ReadOptio
     records = _tail(spark, options, start)
     if records is None:
         return stored
-    with caching() as cached:
+    with _caching() as cached:
         batch = decode_batch(cached(records), values, table, stored.schema, cached)
         tail = table.with_periods(batch.rows).localCheckpoint()
     if batch.failed:

@@ -67,14 +67,17 @@ def run(
     retention: str | None = None,
     keys: KeyOptions | None = None,
     resume_from: str | None = None,
+    migrate: bool = False,
+    schema_columns: bool | None = None,
 ) -> dict[str, Any]:
     """Write new records to the table until caught up, or forever with ``every``. Raises click.ClickException."""
     from odradek.spark_jobs.tables._batches import interval_ms, write_batches
+    from odradek.spark_jobs.tables._contract import bind
     from odradek.spark_jobs.tables.writer import BatchWriter
 
     every_ms = interval_ms(spark, every) if every else None
     settings = _settings(kind, partition_by, properties or {}, retention)
-    keyed = (keys or KeyOptions()).keyed(values, upsert)
+    keyed = (keys or KeyOptions()).keyed(values, upsert, migrate)
     dead_letters = _check_options(source_options, dead_letter_topic)
     files = Files(spark, path.rstrip("/"))
     checkpoint = Checkpoint(files, checkpoint_name(kind))
@@ -84,14 +87,13 @@ def run(
     if kind == ICEBERG:
         _bind(checkpoint, identifier or "")
     table.recover()
+    bind(table, values, keyed, migrate=migrate, schema_columns=schema_columns)
     if dead_letter_topic is not None:
         ensure_topics(connection_options(source_options), {dead_letter_topic: BROKER_DEFAULT}, {})
     write = BatchWriter(opener, files.uri, checkpoint.name, values, upsert, dead_letters, compact, bool(retention))
     options = ReadOptions.parse(with_defaults(source_options), streaming=True)
     position = write.resume(spark, options, resume_from)
-    if keyed is not None:
-        keyed.prepare(table)
-        write.keyed = keyed if keyed.options else None
+    write.keyed = keyed if keyed is not None and keyed.options else None
     totals = write_batches(spark, write, checkpoint, options, position, every_ms)
     compacted = write.maintain(table, has_grown=totals["records"] > 0)
     return {**{name: totals[name] for name in ("batches", "records", "dead_letters")}, "files_compacted": compacted}
@@ -240,6 +242,11 @@ def _values(
 @click.option("--registry-ca", metavar="FILE", help="PEM file with the certificate authority of the registry.")
 @click.option("--registry-context", metavar="NAME", help="Registry context in which schema ids are looked up.")
 @click.option("--message", metavar="NAME", help="Protobuf message type. Default: the first in each schema.")
+@click.option(
+    "--schema-columns/--no-schema-columns",
+    default=None,
+    help="Store each row's schema id and name. Default: in new tables with a registry.",
+)
 @click.option("--upsert", is_flag=True, help="Keep the latest row of each key; a tombstone deletes it.")
 @key_options
 @click.option(
@@ -261,6 +268,7 @@ def _values(
     help="Partition a new table by hour, day or month of the record time, by day(COLUMN), or by COLUMN; repeatable.",
 )
 @click.option("--table-property", multiple=True, metavar="KEY=VALUE", help="Property of a new table; repeatable.")
+@click.option("--migrate", is_flag=True, help="Accept options and keys that differ from the table's contract.")
 @click.option(
     "--resume-from",
     type=click.Choice(["rows", "offsets"]),
@@ -282,6 +290,8 @@ def main(
     partition_by: tuple[str, ...],
     table_property: tuple[str, ...],
     resume_from: str | None,
+    migrate: bool,
+    schema_columns: bool | None,
     kafka: dict[str, str],
     launch: Launch,
     **decoding: Any,
@@ -312,6 +322,8 @@ def main(
             retention=retention,
             keys=keys,
             resume_from=resume_from,
+            migrate=migrate,
+            schema_columns=schema_columns,
         )
     launch.show(result)
 

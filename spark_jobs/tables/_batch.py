@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import inspect
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 import click
 from pyspark.sql import functions as f
+from pyspark.sql import types as t
 
 from odradek.schemas.registry import RegistryError
 from odradek.spark_jobs.schemas.apply import ERROR
@@ -18,7 +18,7 @@ from odradek.spark_jobs.schemas.decoders import MissingPackageError
 from odradek.spark_jobs.tables import columns as c
 from odradek.spark_jobs.tables._identities import Keyed
 from odradek.spark_jobs.tables._keys import NO_KEY
-from odradek.spark_jobs.tables._layout import LAYOUT_PROPERTY, Layout
+from odradek.spark_jobs.tables._layout import Layout, layout_of
 from odradek.spark_jobs.tables._letters import REASON_CHARACTERS, record_bytes
 from odradek.spark_jobs.tables._partitioning import refusal
 from odradek.spark_jobs.tables.decoding import DECODED, Group, Values, undecoded
@@ -38,22 +38,10 @@ class Batch:
     failed: int
     largest: int
     """The size of the largest rejected record."""
-    layout: str | None = None
-    """The new value of `LAYOUT_PROPERTY`, if any."""
-    first: tuple[str, int, int] | None = None
+    properties: Mapping[str, str]
+    """The table's properties that need new values."""
+    first: tuple[str, int, int] | None
     """The topic, partition and offset of an accepted record, if possible of one that is no tombstone."""
-
-
-@contextlib.contextmanager
-def caching() -> Iterator[Callable[[Any], Any]]:
-    """Yields a function that caches a DataFrame until the end of the block."""
-    with contextlib.ExitStack() as stack:
-
-        def cached(rows: Any) -> Any:
-            stack.callback(rows.unpersist)
-            return rows.persist()
-
-        yield cached
 
 
 def decode_batch(
@@ -71,13 +59,12 @@ def decode_batch(
     Schemas add their columns in the order of their first decoded records, so batch boundaries do not change the result
     within a partition.
     """
-    try:
-        periods = [each.derived for each in table.partitioning if each.derived and not table.has_hidden_partitioning]
-        layout = Layout(table.read().drop(*periods), table.properties().get(LAYOUT_PROPERTY))
-    except c.SchemaConflictError as error:
-        raise click.ClickException(str(error)) from None
+    own = [each.name for each in keyed.fields] if keyed else []
+    layout = layout_of(table, own, upsert=upsert)
+    if layout.has_schema_columns:
+        schema = c.merged(schema, t.StructType([t.StructField(name, t.StringType()) for name in c._SCHEMA_COLUMNS]))
     decode = functools.partial(_groups, values=values, upsert=upsert and keyed is None, layout=layout)
-    decoded = decode(records) if keyed is None else keyed.groups(records, table, keep, decode)
+    decoded = decode(records) if keyed is None else keyed.groups(records, table, keep, layout, decode)
     groups = [each._replace(records=keep(_checked(table, each))) for each in decoded]
     usable: list[Group] = []
     firsts = []
@@ -86,7 +73,7 @@ def decode_batch(
         group, good = groups[found["group"]], found["records"] - found["failed"]
         try:
             if good and group.schema is not None:
-                schema = _fitted(table, schema, group, upsert)
+                schema = _fitted(layout, schema, group)
         except c.SchemaConflictError as error:
             reason = f.coalesce(ERROR, f.lit(f"{group.schema} does not fit the table: {error}"))
             groups[found["group"]] = Group(group.records.withColumn(ERROR, reason), None)
@@ -99,9 +86,9 @@ def decode_batch(
     usable = usable or [undecoded(records.limit(0))]
     rows = [c.table_rows(each.records.where(f.isnull(ERROR)), DECODED, schema) for each in usable]
     reason = f.substring(ERROR, 1, REASON_CHARACTERS).alias(ERROR)
-    rejected = _union([each.records.where(f.isnotnull(ERROR)).select(*RECORD, reason) for each in groups])
+    rejected = _union([each.records.where(f.isnotnull(ERROR)).select(*RECORD, *own, reason) for each in groups])
     first = min(firsts)[1] if firsts else None
-    return Batch(schema, _union(rows), accepted, rejected, failed, largest, layout.changed(), first)
+    return Batch(schema, _union(rows), accepted, rejected, failed, largest, layout.changed_properties(), first)
 
 
 def _groups(records: Any, values: Values, upsert: bool, layout: Layout) -> list[Group]:
@@ -149,15 +136,11 @@ def _summaries(groups: list[Group]) -> list[Any]:
     return list(summary.collect())
 
 
-def _fitted(table: Table, schema: Any, group: Group, upsert: bool) -> Any:
+def _fitted(layout: Layout, schema: Any, group: Group) -> Any:
     """The table's schema with the group's new fields. Raises SchemaConflictError."""
     columns = c.value_columns(group.records.schema[DECODED].dataType)
-    taken = c.RESERVED.intersection(group.records.columns) | {each.derived for each in table.partitioning}
     for name in columns.names:
-        if name.lower() in taken:
-            raise c.SchemaConflictError(f"the field name {name!r} is reserved")
-        if upsert and not table.can_upsert(name):
-            raise c.SchemaConflictError(f"this table format cannot upsert a column named {name!r}")
+        layout.check_name(name)
     return c.merged(schema, columns)
 
 

@@ -19,9 +19,12 @@ from odradek.schemas.errors import MissingPackageError, RecordError, UnknownSche
 from odradek.schemas.registry import AVRO, JSON, Registry, Schema
 from odradek.spark_jobs.tables._connect_columns import Column, Type, column, column_name, inferred
 from odradek.spark_jobs.tables._connect_schemas import ConnectSchema, from_avro, from_json_converter, from_json_schema
-from odradek.spark_jobs.tables._keys import NO_KEY, Lookups, identity_text
+from odradek.spark_jobs.tables._key_contract import KeyShape
+from odradek.spark_jobs.tables._keys import NO_KEY, Lookups, identity_text, renamed, shape_of
 
 SNAPSHOT, CREATE, UPDATE, DELETE, TRUNCATE = "r", "c", "u", "d", "t"
+REJECTED = "x"
+"""In place of the operation of an event that was not applied."""
 PLACEHOLDER = "__debezium_unavailable_value"
 _MALFORMED = (ValueError, TypeError, LookupError, AttributeError, ArithmeticError, RecursionError)
 _NOT_AN_EVENT = (
@@ -30,6 +33,7 @@ _NOT_AN_EVENT = (
 )
 _MAX_TIME_MS = 253_402_300_799_999
 _DECODER = json.JSONDecoder(parse_float=decimal.Decimal)
+_Identity = tuple[str, KeyShape]
 _SCHEMA_START, _PAYLOAD_START = '{"schema":', ',"payload":'
 
 
@@ -46,6 +50,15 @@ class Event(NamedTuple):
     row: Mapping[str, Any] = {}
     unavailable: tuple[str, ...] = ()
     """The columns for which the event has Debezium's placeholder. They are not in `row`."""
+    key_shape: KeyShape | None = None
+
+
+class RejectedEventError(RecordError):
+    """The row of an event cannot be stored. `event` has the rest."""
+
+    def __init__(self, reason: str, event: Event) -> None:
+        super().__init__(reason)
+        self.event = event
 
 
 class _Struct:
@@ -78,7 +91,14 @@ class _Struct:
 class EventReader:
     """`id_columns` replace the key's fields as the identity. `placeholder` is ``unavailable.value.placeholder``."""
 
-    def __init__(self, registry: Registry | None, id_columns: tuple[str, ...] = (), placeholder: str = PLACEHOLDER):
+    def __init__(
+        self,
+        registry: Registry | None,
+        id_columns: tuple[str, ...] = (),
+        placeholder: str = PLACEHOLDER,
+        renames: Mapping[str, str] | None = None,
+    ) -> None:
+        self._renames = renames or {}
         self._registry = None if registry is None else Lookups(registry)
         self._id_columns = id_columns
         self._placeholders = _placeholders(placeholder)
@@ -96,10 +116,20 @@ class EventReader:
         except _MALFORMED as error:
             raise RecordError(f"the change event is malformed: {type(error).__name__} {error}") from None
 
+    def outline(self, error: RecordError, key: bytes | None, headers: Headers) -> Event:
+        """As much as is known of a record for which `read` has raised this error."""
+        if isinstance(error, RejectedEventError):
+            return error.event._replace(op=REJECTED)
+        try:
+            return Event(REJECTED, self.read(key, None, headers).identity)
+        except RecordError:
+            return Event(REJECTED, None)
+
     def _event(self, key: bytes | None, value: bytes | None, headers: Headers) -> Event:
         struct, envelope = (_Struct(None), None) if value is None else self._parse(value, headers, "value")
         if value is None or (envelope is None and key is not None):
-            return Event(DELETE, self._key_identity(key, headers))
+            identity, shape = self._key_identity(key, headers)
+            return Event(DELETE, identity, key_shape=shape)
         if not isinstance(envelope, dict) or "op" not in envelope or not isinstance(envelope.get("source"), dict):
             raise RecordError(_NOT_AN_EVENT)
         op, (table, position, time_ms) = envelope["op"], _origin(envelope["source"])
@@ -112,29 +142,34 @@ class EventReader:
         after: Any = envelope.get("after")
         if op != DELETE and not isinstance(after, dict):
             raise RecordError("the event has no row in `after`; only relational databases are supported")
-        identity = self._row_identity(struct, envelope) if key is None else self._key_identity(key, headers)
+        identity, shape = self._row_identity(struct, envelope) if key is None else self._key_identity(key, headers)
+        event = Event(op, identity, table, position, time_ms, key_shape=shape)
         if op == DELETE:
-            return Event(op, identity, table, position, time_ms)
+            return event
         unavailable = tuple(_name(name) for name, each in after.items() if each in self._placeholders)
         after = after | dict.fromkeys(unavailable)
-        columns = struct.after.columns(after)
-        row = {name: _in_column(name, each, after.get(name)) for name, each in columns.items()}
+        try:
+            columns = struct.after.columns(after)
+            row = {name: _in_column(name, each, after.get(name)) for name, each in columns.items()}
+        except RecordError as error:
+            raise RejectedEventError(str(error), event._replace(unavailable=unavailable)) from None
         types = tuple((name, each.type) for name, each in columns.items())
-        return Event(op, identity, table, position, time_ms, types, row, unavailable)
+        return event._replace(types=types, row=row, unavailable=unavailable)
 
-    def _key_identity(self, key: bytes | None, headers: Headers) -> str:
+    def _key_identity(self, key: bytes | None, headers: Headers) -> _Identity:
         if key is None:
             raise RecordError(NO_KEY)
         if not head(framed(key, headers, "key")) and not key.lstrip().startswith(b"{") and not self._id_columns:
-            return f"0x{key.hex()}"  # StringConverter, or a transformation that extracts the key's only field
+            # StringConverter, or a transformation that extracts the key's only field
+            return f"0x{key.hex()}", KeyShape("", (("", "bytes"),))
         struct, values = self._parse(key, headers, "key")
         if not isinstance(values, dict):
             if self._id_columns or values is None:
                 raise RecordError("the key has no fields")
-            return identity_text(values)
+            return identity_text(values), shape_of(values)
         return self._identity(struct, values, "the key")
 
-    def _row_identity(self, struct: _Struct, envelope: Mapping[str, Any]) -> str:
+    def _row_identity(self, struct: _Struct, envelope: Mapping[str, Any]) -> _Identity:
         op = envelope["op"]
         if not self._id_columns:
             raise RecordError("the event has no key; give the table a primary key, or use --id-columns")
@@ -143,17 +178,20 @@ class EventReader:
             if not isinstance(envelope.get(part), dict):
                 raise RecordError("the event has neither a key nor the old row; set REPLICA IDENTITY FULL")
             found.add(self._identity(getattr(struct, part), envelope[part], "the row"))
-        if len(found) > 1:
+        if len({identity for identity, _ in found}) > 1:
             raise RecordError("the update changes an id column; name these columns in Debezium's message.key.columns")
         return found.pop()
 
-    def _identity(self, struct: _Struct, values: Mapping[str, Any], subject: str) -> str:
-        columns, found = struct.columns(values), {}
+    def _identity(self, struct: _Struct, values: Mapping[str, Any], subject: str) -> _Identity:
+        columns, values = renamed(struct.columns(values), self._renames), renamed(values, self._renames)
+        found, rests = {}, {}
         for name in self._id_columns or columns:
             if values.get(name) in self._placeholders or (self._id_columns and values.get(name) is None):
                 raise RecordError(f"{subject} has no value for the id column {name}")
             found[name] = _in_column(name, columns[name], values.get(name))
-        return identity_text(found)
+            if found[name] is not None and (nanos := columns[name].rest(values[name])):
+                rests[name] = [found[name], nanos]
+        return identity_text(found | rests), shape_of(dict.fromkeys(() if self._id_columns else values) | found)
 
     def _parse(self, data: bytes, headers: Headers, part: str) -> tuple[_Struct, Any]:
         data = framed(data, headers, part)
@@ -222,6 +260,12 @@ def _origin(source: Mapping[str, Any]) -> tuple[str, str | None, int]:
     time_ms = source.get("ts_ms")
     if type(time_ms) is not int or not 0 <= time_ms <= _MAX_TIME_MS:
         raise RecordError("the event has no valid source.ts_ms")
+    if source.get("commit_lsn"):  # SQL Server, in hexadecimal digits of a fixed width
+        return (
+            table,
+            f"{source['commit_lsn']}/{source.get('change_lsn') or ''}".encode(errors="replace").decode(),
+            time_ms,
+        )
     if source.get("file"):  # MySQL and MariaDB
         numbers = [str(source["file"]).rpartition(".")[2], source.get("pos"), source.get("row")]
     else:

@@ -6,6 +6,7 @@ import base64
 import decimal
 import json
 import math
+import re
 import struct
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -16,13 +17,15 @@ import pyarrow as pa
 
 from odradek.schemas.avro_scalars import MAX_DECIMAL_DIGITS
 from odradek.schemas.decimals import MAX_PRECISION, unscaled_decimal
+from odradek.spark_jobs.schemas._shapes import ARRAY, MAP, RECORD, SCALAR, Branch, Shape
 from odradek.spark_jobs.tables._connect_schemas import DECIMAL, PRECISION, ConnectSchema
+from odradek.spark_jobs.tables._scalars import DIGITS
 
 Type = str | tuple[Any, ...]
 """A scalar's name in Spark SQL, or a tuple that starts with ``decimal``, ``array``, ``map`` or ``struct``."""
 
-MAYBE_DOUBLE = {"integer or double": "bigint", "word or double": "string"}
-"""The types of JSON values that also fit a ``double`` column, and the column that they otherwise get."""
+_SMALL_INTEGER, _WORD, _JSON_STRING = "integer or double", "word or double", "JSON string"
+"""The types of values without a schema. The first two also fit a ``double`` column."""
 
 _NOT_FINITE = ("NaN", "Infinity", "-Infinity")
 _DOUBLE_DIGITS = 17
@@ -35,6 +38,8 @@ _ARROW = {
     "double": pa.float64(),
     "boolean": pa.bool_(),
     "string": pa.string(),
+    **dict.fromkeys((DIGITS, _WORD, _JSON_STRING), pa.string()),
+    _SMALL_INTEGER: pa.int64(),
     "binary": pa.binary(),
     "date": pa.date32(),
     "timestamp": pa.timestamp("us", tz="UTC"),
@@ -48,6 +53,8 @@ class Column:
 
     type: Type
     convert: Callable[[Any], Any]
+    rest: Callable[[Any], int] = lambda _: 0
+    """The nanoseconds of a valid value that `convert` cuts off. They still tell keys apart."""
 
     def __call__(self, value: Any) -> Any:
         return None if value is None else self.convert(value)
@@ -89,24 +96,40 @@ def inferred(value: Any) -> Column:
     if isinstance(value, bool):
         return _PLAIN["boolean"]
     if isinstance(value, int):
-        return Column("integer or double" if abs(value) <= 2**53 else "bigint", _integer)
+        return Column(_SMALL_INTEGER if abs(value) <= 2**53 else "bigint", _integer)
     if isinstance(value, float | decimal.Decimal):
         return Column("double", _exact_double)
     if isinstance(value, str):
-        return Column("word or double" if value in _NOT_FINITE else "string", _text)
-    return Column("string", lambda value: _text(_json_text(value)))
+        return Column(_WORD if value in _NOT_FINITE else _JSON_STRING, _text)
+    return Column(_JSON_STRING, lambda value: _text(_json_text(value)))
 
 
 def arrow_type(kind: Type) -> pa.DataType:
     """The Arrow type of a column."""
     if isinstance(kind, str):
-        return _ARROW[MAYBE_DOUBLE.get(kind, kind)]
+        return _ARROW[kind]
     name, *parts = kind
     if name == "decimal":
         return pa.decimal128(MAX_PRECISION, parts[0])
     if name == "struct":
         return pa.struct([(part, arrow_type(each)) for part, each in parts])
     return pa.list_(arrow_type(parts[0])) if name == "array" else pa.map_(*map(arrow_type, parts))
+
+
+def shape(kind: Type, *, is_double: bool = False) -> Shape:
+    """What `place` needs to know of a type. `is_double` says that the field has other values that are doubles."""
+    if kind == _WORD and is_double:
+        return Shape((Branch(SCALAR, pa.float64()),), lambda value: (0, float(value)))
+    if kind == _SMALL_INTEGER:  # like a 32-bit integer, it is exact in a double
+        return Shape((Branch(SCALAR, pa.float64() if is_double else pa.int32()),), is_json=True)
+    if isinstance(kind, str) or kind[0] == "decimal":
+        branch = Branch(SCALAR, arrow_type(kind), unit=DIGITS if kind == DIGITS else "")
+        return Shape((branch,), is_json=kind in (_WORD, _JSON_STRING))
+    name, *parts = kind
+    if name == "struct":
+        return Shape((Branch(RECORD, fields={part: shape(each) for part, each in parts}),))
+    keys = None if name == "array" else arrow_type(parts[0])
+    return Shape((Branch(ARRAY if name == "array" else MAP, keys, item=shape(parts[-1])),))
 
 
 def _of(kind: type, value: Any) -> Any:
@@ -182,7 +205,7 @@ def _digits(number: decimal.Decimal) -> str:
 def _decimal(scale: int, precision: int) -> Column:
     stored = max(scale, 0)
     if max(precision + stored - scale, scale) > MAX_PRECISION:
-        return Column("string", lambda value: _digits(_number(value, scale)))
+        return Column(DIGITS, lambda value: _digits(_number(value, scale)))
     exact = decimal.Context(prec=MAX_PRECISION, traps=[decimal.Inexact, decimal.InvalidOperation])
 
     def convert(value: Any) -> decimal.Decimal:
@@ -203,28 +226,28 @@ def _in_range(convert: Callable[[Any], Any]) -> Callable[[Any], Any]:
         try:
             return convert(value)
         except (OverflowError, ValueError):
-            raise ValueError(f"{value!r:.60} is not a time in the years 1 to 9999, in whole microseconds") from None
+            raise ValueError(f"{value!r:.60} is not a time in the years 1 to 9999") from None
 
     return checked
 
 
 def _timestamp(per_second: int) -> Column:
     def convert(value: Any) -> datetime:
-        micros, rest = divmod(_of(int, value) * 10**6, per_second)
-        if rest:
-            raise ValueError
-        return _EPOCH + timedelta(microseconds=micros)
+        return _EPOCH + timedelta(microseconds=_of(int, value) * 10**6 // per_second)
 
-    return Column("timestamp_ntz", _in_range(convert))
+    return Column("timestamp_ntz", _in_range(convert), lambda value: int(value * (_NANOS // per_second) % 1000))
 
 
 def _instant(value: Any) -> datetime:
-    fraction = _of(str, value).partition(".")[2]
-    digits = fraction[: len(fraction) - len(fraction.lstrip("0123456789"))]
-    parsed = datetime.fromisoformat(value)
-    if parsed.tzinfo is None or digits[6:].strip("0"):
+    parsed = datetime.fromisoformat(_of(str, value))
+    if parsed.tzinfo is None:
         raise ValueError
     return parsed.astimezone(UTC)
+
+
+def _nanos(value: str) -> int:
+    found = re.search(r"\.[0-9]{6}([0-9]{1,3})", value)
+    return int(found[1].ljust(3, "0")) if found else 0
 
 
 def _time(per_second: int) -> Column:
@@ -253,10 +276,12 @@ _LOGICAL = {
     **{f"{prefix}Time": _time(per_second) for prefix, per_second in _UNITS.items()},
     f"{_CONNECT}Date": _DATE,
     f"{_TIME}Date": _DATE,
-    f"{_TIME}ZonedTimestamp": Column("timestamp", _in_range(_instant)),
+    f"{_TIME}ZonedTimestamp": Column("timestamp", _in_range(_instant), _nanos),
     f"{_TIME}IsoDate": Column("date", _in_range(lambda value: date.fromisoformat(_text(value).removesuffix("Z")))),
     f"{_TIME}IsoTime": Column("string", lambda value: _text(value).removesuffix("Z")),
-    f"{_TIME}IsoTimestamp": Column("timestamp_ntz", _in_range(lambda value: _instant(value).replace(tzinfo=None))),
-    "io.debezium.data.VariableScaleDecimal": Column("string", _variable_decimal),
+    f"{_TIME}IsoTimestamp": Column(
+        "timestamp_ntz", _in_range(lambda value: _instant(value).replace(tzinfo=None)), _nanos
+    ),
+    "io.debezium.data.VariableScaleDecimal": Column(DIGITS, _variable_decimal),
 }
 _STORED_AS_WRITTEN = ("ZonedTime", "Interval", "MicroDuration", "NanoDuration", "Year")

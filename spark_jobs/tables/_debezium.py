@@ -1,34 +1,46 @@
-"""Turns a micro-batch of Debezium's change events into the rows that one MERGE applies."""
+"""Turns a micro-batch of Debezium's change events into the rows that one MERGE applies.
+
+Offsets order the events of a key within a partition. Across partitions the database's time does, and then its log
+position, which starts again after a restore. Kafka's timestamps say only when the connector ran.
+"""
 
 from __future__ import annotations
 
 import functools
-import itertools
 import json
 import pickle
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, ClassVar, NamedTuple
+from typing import Any, ClassVar
 
 import click
 import pyarrow as pa
+from pyspark.sql import Window
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
 from odradek.schemas._identity import Headers
-from odradek.spark_jobs._driver.session import say
+from odradek.schemas.errors import RecordError
+from odradek.spark_jobs._driver.session import Files, say
+from odradek.spark_jobs.schemas._shapes import RECORD, Branch, Shape
 from odradek.spark_jobs.schemas.apply import ERROR, spark_type
 from odradek.spark_jobs.tables import columns as c
-from odradek.spark_jobs.tables._change_events import CREATE, DELETE, PLACEHOLDER, SNAPSHOT, TRUNCATE, EventReader
-from odradek.spark_jobs.tables._connect_columns import MAYBE_DOUBLE, Type, arrow_type
-from odradek.spark_jobs.tables._identities import ID, Keep, Keyed, Reading, State, collected, extended
-from odradek.spark_jobs.tables._upsert import Matching, detached
+from odradek.spark_jobs.tables._change_events import CREATE, DELETE, PLACEHOLDER, REJECTED, TRUNCATE, EventReader
+from odradek.spark_jobs.tables._connect_columns import shape
+from odradek.spark_jobs.tables._identities import ID, NEWS, Keep, Keyed, News, Reading, State, _Known
+from odradek.spark_jobs.tables._layout import Column, Layout, layout_of
+from odradek.spark_jobs.tables._memory import DIRECTORY, Memory, expired
+from odradek.spark_jobs.tables._placement import place
+from odradek.spark_jobs.tables._settings import retention_ms
+from odradek.spark_jobs.tables._stores import Store
+from odradek.spark_jobs.tables._unavailable import CHANGE, EVENT, MOVING, REFUSED, REMEMBERED, ROLE, STORED, fill
+from odradek.spark_jobs.tables._upsert import Matching, detached, rank
 from odradek.spark_jobs.tables.decoding import DECODED, Group, undecoded
 from odradek.spark_jobs.tables.formats import Table
 from odradek.spark_jobs.tables.sql import quoted
+from odradek.timer.clock import SystemClock
 from odradek.timer.plurals import counted
 
-CHANGE = f"{c.PREFIX}change"
 _CHANGE_TYPE = pa.struct(
     [
         ("op", pa.string()),
@@ -40,14 +52,17 @@ _CHANGE_TYPE = pa.struct(
 )
 _OP, _TABLE, _POSITION, _TIME, _UNAVAILABLE = (f"{CHANGE}.{each.name}" for each in _CHANGE_TYPE)
 _TYPES, _ROW = "_types", "_row"
-_BUCKET, _IS_STORED = f"{ID}_bucket", f"{ID}_is_stored"
-_BUCKETS = 256
-_TRUNCATES = "truncates"
-# Positions start again in a database that was restored or replaced, so beyond this distance the time decides.
-_NEAR_MS = 3_600_000
+_SUBJECT = "the change event"
+_BUCKET, _BUCKETS = f"{ID}_bucket", 256
+_TRUNCATES, _MEMORY = "truncates", "keys"
+_NEW_KEY_HEADER = "__debezium.newkey"
+_REMEMBER_MS = 7 * 86_400_000
+# Positions start again in a database that was restored or replaced, so beyond such a distance the time decides.
+# PostgreSQL gives the time of the commit, and MySQL that at which the statement began, perhaps to wait for a lock.
+_NEAR_MS, _NEAR_COMMIT_MS = 3_600_000, 1_000
 _MATCHING = Matching(
     ID,
-    (f"coalesce({{row}}{_TIME}, {{row}}{c.TIMESTAMP})", f"coalesce({{row}}{_POSITION}, '')"),
+    (f"coalesce({{row}}{_TIME}, timestamp_millis(-1))", f"coalesce({{row}}{_POSITION}, '')"),
     f"({{row}}{_OP} = '{DELETE}')",
 )
 
@@ -58,101 +73,148 @@ class Debezium(Keyed):
 
     placeholder: str = PLACEHOLDER
     fields: ClassVar[tuple[pa.Field, ...]] = (pa.field(ID, pa.string()), pa.field(CHANGE, _CHANGE_TYPE))
+    _passing: ClassVar[tuple[pa.Field, ...]] = (pa.field(_TYPES, pa.string()), pa.field(_ROW, pa.binary()))
 
     @property
     def options(self) -> str:
         return f"--debezium{self._id_option}"
 
-    def groups(self, records: Any, table: Table, keep: Keep, decode: Callable[[Any], list[Group]]) -> list[Group]:
-        added = [*self.fields, pa.field(_TYPES, pa.string()), pa.field(_ROW, pa.binary()), pa.field(ERROR, pa.string())]
-        events = keep(extended(records, added, self._reading))
-        first = f.min(f.struct("topic", "partition", "offset")).alias("first")
-        shapes = sorted(collected(events.dropna(subset=_TYPES).groupBy(_TYPES).agg(first)), key=lambda each: each[1])
-        groups = [undecoded(events.where(f.isnull(_TYPES)).drop(_TYPES, _ROW), f.col(ERROR))]
-        for texts, types in _compatible([each[0] for each in shapes], table.read().schema):
-            groups.append(Group(_typed(events.where(f.col(_TYPES).isin(texts)), types), "the change event"))
-        return groups
+    def groups(
+        self, records: Any, table: Table, keep: Keep, layout: Layout, decode: Callable[[Any], list[Group]]
+    ) -> list[Group]:
+        events = self._checked(records, table, keep)
+        first = f.min(f.struct("topic", "partition", "offset"))
+        found = sorted(events.dropna(subset=_TYPES).groupBy(_TYPES).agg(first).collect(), key=lambda each: each[1])
+        rows = RowMapper(layout, [each[0] for each in found])
+        others = undecoded(events.where(f.isnull(_TYPES)).drop(_TYPES, _ROW), f.col(ERROR))
+        return [others, Group(_typed(events.dropna(subset=_TYPES), rows), _SUBJECT)] if found else [others]
 
-    def resolve(self, table: Table, rows: Any, state: State) -> tuple[Any, Matching, State]:
-        """A truncate goes to one partition, so rows from before it may come in later batches. The state has it."""
+    def resolve(
+        self, table: Table, files: Files, rows: Any, rejected: Any, state: State
+    ) -> tuple[Any, Matching, State]:
+        """A truncate or a delete goes to one partition, so events from before it may come in later batches."""
         is_truncate = f.col(_OP) == TRUNCATE
+        is_delete = (f.col(_OP) == DELETE) & f.isnotnull(_TIME)
         last = f.max(f.when(is_truncate, f.struct(f.unix_millis(_TIME), _POSITION)))
-        found = rows.groupBy(c.TOPIC, _TABLE).agg(last, f.max(f.size(_UNAVAILABLE))).collect()
-        new = {(topic, name): tuple(at) for topic, name, at, _ in found if at is not None}
+        found = (
+            rows.groupBy(c.TOPIC, _TABLE).agg(last, f.bool_or(_lacks() | _is_moving()), f.bool_or(is_delete)).collect()
+        )
+        new = {(topic, name): tuple(at) for topic, name, at, *_ in found if at is not None}
         truncates = {(topic, name): tuple(at) for topic, name, *at in state.get(_TRUNCATES, ())}
         truncates |= {source: max(at, truncates.get(source, at)) for source, at in new.items()}
         is_current = ~f.expr(_is_truncated(truncates).format(row=""))
-        rows = rows.where(~is_truncate & is_current)
-        if any((each[3] or 0) > 0 for each in found):
-            rows = detached(_completed(rows, table.read().where(is_current)))
-            if count := rows.where(f.size(_UNAVAILABLE) > 0).count():
-                say(
-                    f"{counted(count, 'change event')} had unavailable values that no earlier row has. They are null, "
-                    f"and {_UNAVAILABLE} names their columns; REPLICA IDENTITY FULL prevents this"
-                )
-        if truncates:
-            state = {**state, _TRUNCATES: [[*source, *at] for source, at in sorted(truncates.items())]}
-        return rows, _MATCHING._replace(is_truncated=_is_truncated(new) if new else None), state
+        memory, stored = Memory(files, state.get(_MEMORY, ()), may_be_lost=self.is_migrating), table.read()
+        earlier, refused = memory.read(stored).where(is_current), _as_versions(rejected, rows)
+        rows = _not_deleted(rows.where(~is_truncate & is_current), earlier)
+        kept = [refused] if rejected is not None else []
+        if any(each[4] for each in found):
+            kept.append(rows.where(is_delete))
+        if any(each[3] for each in found):
+            fields = layout_of(table).root.fields_of_columns()
+            completed = detached(_completed(rows, refused, earlier, stored.where(is_current), fields))
+            rows = completed.where(f.col(ROLE) != REMEMBERED).drop(ROLE)
+            is_awaiting = (f.col(ROLE) == EVENT) & (f.col(_OP) == CREATE) & _lacks()
+            if not (halves := completed.where((f.col(ROLE) == REMEMBERED) | is_awaiting).drop(ROLE)).isEmpty():
+                kept.append(halves)
+            _warn_of_unavailable(rows)
+        if kept:
+            versions = functools.reduce(lambda one, other: one.union(other), kept)
+            memory.add(versions, functools.partial(_needed, stored))
+        own = {_TRUNCATES: [[*source, *at] for source, at in sorted(truncates.items())], _MEMORY: memory.names}
+        return _dated(rows), _MATCHING._replace(is_truncated=_is_truncated(new) if new else None), {**state, **own}
 
-    def _identify_rows(self, table: Table, unidentified: Any, extend: Callable[[], None]) -> None:
+    def expire(self, table: Table, files: Files) -> None:
+        head, retention = table.head(), retention_ms(table.properties())
+        if head.position is not None and retention is not None:
+            names = expired(files.children(DIRECTORY), head.state.get(_MEMORY, ()), SystemClock().wall_ms() - retention)
+            files.change([], [f"{DIRECTORY}/{name}" for name in names])
+
+    def _identify_rows(self, rows: Any, keep: Keep, known: _Known) -> tuple[Any, _Known]:
         raise click.ClickException("the table has rows that were written without --debezium; use a new table")
 
-    def _reading(self) -> Reading:
-        reader = EventReader(self.rule.registry, self.rule.id_columns, self.placeholder)
-        as_text = functools.lru_cache(maxsize=64)(json.dumps)
+    def _reading(self, known: _Known) -> Reading:
+        reader = EventReader(self.rule.registry, self.rule.id_columns, self.placeholder, known.keys.renames)
+        as_text, first = functools.lru_cache(maxsize=64)(json.dumps), News()
 
-        def read(key: bytes | None, value: bytes | None, headers: Headers) -> Mapping[str, Any]:
-            event = reader.read(key, value, headers)
+        def read(topic: str, key: bytes | None, value: bytes | None, headers: Headers) -> Mapping[str, Any]:
+            try:
+                event = reader.read(key, value, headers)
+                more = {_TYPES: as_text(event.types), _ROW: pickle.dumps(event.row)} if event.types else {}
+            except RecordError as error:
+                event, more = reader.outline(error, key, headers), {ERROR: str(error)}
             time = None if event.time_ms is None else event.time_ms * 1000
             change = (event.op, event.table, event.position, time, event.unavailable)
-            row = {_TYPES: as_text(event.types), _ROW: pickle.dumps(event.row)} if event.types else {}
-            return {ID: event.identity, CHANGE: change, **row}
+            return {ID: event.identity, CHANGE: change, NEWS: first(topic, event.key_shape, None, {}), **more}
 
         return read
 
 
-def _compatible(shapes: Sequence[str], schema: Any) -> list[tuple[list[str], dict[str, Type]]]:
-    """Lists of events' types, in sets that become one group, each with its columns.
+class RowMapper:
+    """Puts the rows of events into the table's columns, by the rules for all values. It travels to the executors.
 
-    Without schemas, every combination of nulls is another list. Those that differ in the same way from the table's
-    types, or else from the first ones, are one set, so a column that conflicts rejects only the events that have it.
+    `types` has each `Event.types` of the batch as JSON, in the order of their first events. The layout gains their
+    columns. Without schemas, every combination of nulls is another one.
     """
-    parsed = [json.loads(each) for each in shapes]
-    text_of = functools.cache(lambda kind: spark_type(arrow_type(json.loads(kind))).simpleString())
-    expected = {each.name.lower(): (each.name, each.dataType.simpleString()) for each in schema}
-    for name, kind in (pair for each in parsed for pair in each):
-        if str(kind) not in MAYBE_DOUBLE:
-            expected.setdefault(name.lower(), (name, text_of(json.dumps(kind))))
-    sets: dict[frozenset[Any], tuple[list[str], dict[str, Type]]] = {}
-    for shape, pairs in zip(shapes, parsed, strict=True):
-        types, differences = {}, set()
-        for name, kind in pairs:
-            is_double = str(kind) in MAYBE_DOUBLE and expected.get(name.lower(), ("", ""))[1] == "double"
-            types[name] = "double" if is_double else MAYBE_DOUBLE.get(str(kind), kind)
-            own = (name, text_of(json.dumps(types[name])))
-            if expected.setdefault(name.lower(), own) != own or name.lower().startswith(c.PREFIX) or "`" in name:
-                differences.add(own)
-        members, columns = sets.setdefault(frozenset(differences), ([], {}))
-        members.append(shape)
-        columns |= types
-    return list(sets.values())
+
+    def __init__(self, layout: Layout, types: Sequence[str]) -> None:
+        root = self._columns = layout.root
+        own = {name.lower(): each.type for name, each in root.children.items()}
+        # A field has doubles if its column has or, before it has a column, if any event has.
+        self._doubles = {
+            name.lower()
+            for each in types
+            for name, kind in json.loads(each)
+            if own.get(root.name_for(name).lower(), pa.float64() if kind == "double" else None) == pa.float64()
+        }
+        self._conflicts: dict[str, str] = {}
+        self._stores: dict[str, Store] = {}
+        for each in types:
+            try:
+                for name, _ in json.loads(each):
+                    layout.check_name(name)
+                self._columns = self._placed(each)[0]
+            except c.SchemaConflictError as error:
+                self._conflicts[each] = f"{_SUBJECT} does not fit the table: {error}"
+        layout.root = self._columns.unused()
+        is_used = len(self._conflicts) < len(types)
+        self.arrow_type = self._columns.arrow_type() if is_used else pa.struct([("none", pa.bool_())])
+
+    def row(self, types: str, values: Mapping[str, Any]) -> dict[str, Any]:
+        """Raises RecordError."""
+        if types in self._conflicts:
+            raise RecordError(self._conflicts[types])
+        if types not in self._stores:
+            self._stores[types] = self._placed(types)[1]
+        row: dict[str, Any] = {}
+        try:
+            self._stores[types](values, row)
+        except (ValueError, OverflowError, TypeError) as error:
+            raise RecordError(str(error)) from None
+        return row
+
+    def _placed(self, types: str) -> tuple[Column, Store]:
+        fields = {name: shape(kind, is_double=name.lower() in self._doubles) for name, kind in json.loads(types)}
+        return place(self._columns, Shape((Branch(RECORD, fields=fields),)), lambda _: False)
 
 
-def _typed(events: Any, types: Mapping[str, Type]) -> Any:
-    """The events with their rows as the column `DECODED`."""
-    kind = arrow_type(("struct", *types.items()))
-    doubles = [name for name, each in types.items() if each == "double"]
+def _typed(events: Any, mapper: RowMapper) -> Any:
+    """The events with their rows as the column `DECODED`, or with an error."""
 
     def work(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         for batch in batches:
-            rows = [pickle.loads(each) for each in batch.column(_ROW).to_pylist()]
-            for row in rows:
-                row.update({name: float(row[name]) for name in doubles if row.get(name) is not None})
-            yield batch.drop_columns([_ROW]).append_column(DECODED, pa.array(rows, kind))
+            rows: list[Any] = [None] * batch.num_rows
+            errors: list[str | None] = [None] * batch.num_rows
+            for at, (types, row) in enumerate(zip(*(batch[name].to_pylist() for name in (_TYPES, _ROW)), strict=True)):
+                try:
+                    rows[at] = mapper.row(types, pickle.loads(row))
+                except RecordError as error:
+                    errors[at] = str(error)
+            kept = batch.drop_columns([_TYPES, _ROW]).append_column(DECODED, pa.array(rows, mapper.arrow_type))
+            yield kept.append_column(ERROR, pa.array(errors, pa.string()))
 
-    events = events.drop(_TYPES)
-    schema = t.StructType([*events.drop(_ROW).schema, t.StructField(DECODED, spark_type(kind))])
-    return events.mapInArrow(work, schema.toNullable())
+    events = events.drop(ERROR)
+    added = [t.StructField(DECODED, spark_type(mapper.arrow_type)), t.StructField(ERROR, t.StringType())]
+    return events.mapInArrow(work, t.StructType([*events.drop(_TYPES, _ROW).schema, *added]).toNullable())
 
 
 def _is_truncated(truncates: Mapping[tuple[str, str], tuple[Any, ...]]) -> str:
@@ -160,10 +222,11 @@ def _is_truncated(truncates: Mapping[tuple[str, str], tuple[Any, ...]]) -> str:
     cases = ["false"]
     for (topic, table), (time_ms, position) in truncates.items():
         later_ms = f"unix_millis({{row}}{_TIME}) - {time_ms}"
+        limit_ms = _NEAR_MS if "." in position else _NEAR_COMMIT_MS
         cases.append(
             f"{{row}}{c.TOPIC} = {_text(topic)} AND {{row}}{_TABLE} = {_text(table)} AND "
-            f"if({{row}}{_POSITION} IS NULL OR abs({later_ms}) > {_NEAR_MS}, {later_ms} < 0, "
-            f"{{row}}{_POSITION} < {_text(position)})"
+            f"if({{row}}{_POSITION} IS NOT NULL AND {later_ms} BETWEEN {-_NEAR_MS} AND {limit_ms}, "
+            f"{{row}}{_POSITION} < {_text(position)}, {later_ms} < 0)"
         )
     return f"coalesce({' OR '.join(cases)}, false)"
 
@@ -172,110 +235,84 @@ def _text(value: str) -> str:
     return f"CAST(X'{value.encode().hex()}' AS string)"
 
 
-def _completed(rows: Any, stored: Any) -> Any:
-    """The events with the values that they lack, taken from earlier events and from the stored rows."""
+def _lacks() -> Any:
+    return f.size(_UNAVAILABLE) > 0
+
+
+def _is_moving() -> Any:
+    """Whether an event deletes the old key of a row whose key changes."""
+    return (f.col(_OP) == DELETE) & f.coalesce(f.array_contains(f"{c.HEADERS}.key", _NEW_KEY_HEADER), f.lit(False))
+
+
+def _as_versions(rejected: Any, rows: Any) -> Any:
+    """The rejected records whose keys are known, with the columns of the rows."""
+    if rejected is None:
+        return rows.limit(0)
+    known = rejected.dropna(subset=ID).withColumn(CHANGE, f.col(CHANGE).withField("op", f.lit(REJECTED)))
+    return c.table_rows(undecoded(known).records, DECODED, rows.schema)
+
+
+def _not_deleted(rows: Any, earlier: Any) -> Any:
+    """Without the events that precede a delete that an earlier batch has read from another partition."""
+    deletes = earlier.where(f.col(_OP) == DELETE).select(c.TOPIC, ID, c.PARTITION, CHANGE)
+    is_late = (
+        f"e.{c.TOPIC} = d.{c.TOPIC} AND e.{ID} = d.{ID} AND e.{c.PARTITION} != d.{c.PARTITION} AND "
+        f"e.{_TIME} IS NOT NULL AND {rank(_MATCHING, 'e.')} < {rank(_MATCHING, 'd.')}"
+    )
+    return rows.alias("e").join(deletes.alias("d"), f.expr(is_late), "left_anti")
+
+
+def _dated(rows: Any) -> Any:
+    """A tombstone takes the time and position of the event before it. Without one, it affects only its partition."""
+    before = Window.partitionBy(c.TOPIC, ID, c.PARTITION).orderBy(c.OFFSET)
+    last = f.last(f.when(f.isnotnull(_TIME), f.col(CHANGE)), ignorenulls=True).over(before)
+    dated = f.coalesce(last.withField("op", f.col(_OP)), CHANGE)
+    return rows.repartition(c.TOPIC, ID).withColumn(CHANGE, dated)
+
+
+def _completed(rows: Any, refused: Any, earlier: Any, stored: Any, fields: Mapping[str, str]) -> Any:
+    """The result of `fill` for the keys that need it, and the other events."""
     names, key = list(map(quoted, rows.columns)), [c.TOPIC, ID]
-    lacking = rows.where(f.size(_UNAVAILABLE) > 0)
-    places = lacking.where(f.col(_OP) == CREATE).select(c.TOPIC, f.col(_POSITION).alias("position"))
-    every = rows.select(*key, f.col(_POSITION).alias("position"))
+    known = rows.union(earlier)
+    is_half = (f.col(_OP) == CREATE) & _lacks()
+    places = rows.where(_is_moving()).union(known.where(is_half)).select(c.TOPIC, f.col(_POSITION).alias("position"))
+    every = known.select(*key, f.col(_POSITION).alias("position"))
     # Both rows of a change of the primary key must be in one bucket.
     moved = every.join(places, [c.TOPIC, "position"], "left_semi").select(*key, f.lit(-1).alias(_BUCKET))
-    buckets = moved.union(lacking.select(*key, f.pmod(f.hash(ID), f.lit(_BUCKETS))))
+    buckets = moved.union(rows.where(_lacks()).select(*key, f.pmod(f.hash(ID), f.lit(_BUCKETS))))
     buckets = buckets.groupBy(key).agg(f.min(_BUCKET).alias(_BUCKET))
-    both = rows.withColumn(_IS_STORED, f.lit(False)).union(stored.select(*names, f.lit(True)))
-    involved = both.join(buckets, key).select(*names, _IS_STORED, _BUCKET)
+    both = rows.withColumn(ROLE, f.when(_is_moving(), MOVING).otherwise(EVENT))
+    for versions, role in ((refused, REFUSED), (earlier, REMEMBERED), (stored, STORED)):
+        both = both.union(versions.select(*names, f.lit(role)))
+    involved = both.join(buckets, key).select(*names, ROLE, _BUCKET)
     # applyInArrow takes a dot in a column's name for a nested field, so the columns travel by position.
     own, numbered = involved.columns, [f"_{at}" for at in range(len(involved.columns))]
     groups = involved.toDF(*numbered).groupBy(numbered[own.index(c.TOPIC)], numbered[-1])
-    filled = groups.applyInArrow(lambda versions: _fill(versions.rename_columns(own)), rows.schema.toNullable())
-    return rows.join(buckets, key, "left_anti").select(names).union(filled)
-
-
-def _fill(versions: pa.Table) -> pa.Table:
-    """The events of one bucket, complete as far as possible."""
-    versions = versions.take(_order(versions))
-    changes = versions.column(CHANGE).to_pylist()
-    pairs = zip(versions.column(ID).to_pylist(), changes, strict=True)
-    lacks = [{name.lower() for name in each["unavailable"]} for each in changes]
-    found = origins(
-        [Version(each, it["op"], it["position"], names) for (each, it), names in zip(pairs, lacks, strict=True)]
+    filled = groups.applyInArrow(
+        lambda versions: fill(versions.rename_columns(own).drop_columns([_BUCKET]), fields), both.schema.toNullable()
     )
-    columns = {name: versions.column(name) for name in versions.column_names if name not in (_IS_STORED, _BUCKET)}
-    for name, values in columns.items():
-        if name.lower() in found:
-            columns[name] = values.take(pa.array(found[name.lower()], pa.int64()))
-    for at, each in enumerate(changes):
-        each["unavailable"] = [name for name in each["unavailable"] if found[name.lower()][at] is None]
-    columns[CHANGE] = pa.array(changes, versions.schema.field(CHANGE).type)
-    is_event = pa.array([not each for each in versions.column(_IS_STORED).to_pylist()])
-    return pa.table(columns).filter(is_event)
+    return rows.join(buckets, key, "left_anti").select(*names, f.lit(EVENT).alias(ROLE)).union(filled)
 
 
-def _order(versions: pa.Table) -> list[int]:
-    """For each identity the stored row, then the events by offset. A partition ranks by its first event."""
-    columns = (versions.column(name).to_pylist() for name in (ID, _IS_STORED, c.PARTITION, c.OFFSET, CHANGE))
-    rows = list(zip(*columns, strict=True))
-    starts: dict[tuple[str, int], tuple[float, str]] = {}
-    for identity, is_stored, partition, _, change in rows:
-        if not is_stored and change["time"] is not None:
-            start = (change["time"].timestamp(), change["position"] or "")
-            starts[identity, partition] = min(start, starts.get((identity, partition), start))
-    ranks = [(each[0], not each[1], starts.get((each[0], each[2]), ()), each[2], each[3]) for each in rows]
-    return sorted(range(len(rows)), key=ranks.__getitem__)
+def _warn_of_unavailable(rows: Any) -> None:
+    if count := rows.where(_lacks()).count():
+        say(
+            f"{counted(count, 'change event')} had unavailable values that no earlier row has. They are null, "
+            f"and {_UNAVAILABLE} names their columns; REPLICA IDENTITY FULL prevents this"
+        )
 
 
-class Version(NamedTuple):
-    """A stored row or an event."""
-
-    identity: str
-    op: str
-    position: str | None
-    unavailable: Collection[str]
-
-
-def origins(versions: Sequence[Version]) -> dict[str, list[int | None]]:
-    """For each column that a version lacks, the index of the version with each one's value; None if there is none.
-
-    The versions of one identity must be adjacent and in order.
-    """
-    previous = _previous(versions)
-    found: dict[str, list[int | None]] = {}
-    for name in {name for each in versions for name in each.unavailable}:
-        known: dict[int | None, int | None] = {None: None}
-        known |= {at: at for at, each in enumerate(versions) if name not in each.unavailable}
-        for start in range(len(versions)):
-            chain: list[int] = []
-            at: int | None = start
-            while at is not None and at not in known:
-                known[at] = None  # ends a cycle
-                chain.append(at)
-                at = previous[at]
-            known |= dict.fromkeys(chain, known[at])
-        found[name] = [known[at] for at in range(len(versions))]
-    return found
-
-
-def _previous(versions: Sequence[Version]) -> list[int | None]:
-    """The version that each one changes.
-
-    A change of the primary key is a delete and a create at the same position, so that create continues the deleted
-    row. A connector that restarts may send both again; the deleted row is then gone or newer than the change.
-    """
-    previous: list[int | None] = [None]
-    for at, (first, second) in enumerate(itertools.pairwise(versions)):
-        previous.append(at if first.identity == second.identity and first.op != DELETE else None)
-    deleted: dict[str, dict[str, int]] = {}
-    for each, old in zip(versions, previous, strict=False):
-        if each.op == DELETE and each.position and old is not None and not _is_from(versions[old], each.position):
-            deleted.setdefault(each.position, {}).setdefault(each.identity, old)
-    for at, each in enumerate(versions):
-        if each.op == CREATE:
-            own, rows = previous[at], list(deleted.get(each.position or "", {}).values())
-            is_repeated = own is not None and _is_from(versions[own], each.position)
-            previous[at] = rows[0] if len(rows) == 1 else own if is_repeated else None
-    return previous
-
-
-def _is_from(version: Version, position: str | None) -> bool:
-    """Whether a version is from that position or a later one. A snapshot's may be ahead of later changes."""
-    return bool(version.op != SNAPSHOT and version.position and position and version.position >= position)
+def _needed(stored: Any, versions: Any) -> Any:
+    """A rejected event matters until its row is complete again; the rest for `_REMEMBER_MS` of source time."""
+    is_delete, millis = f.col(_OP) == DELETE, f.unix_millis(_TIME)
+    (newest,) = versions.agg(f.max(f.when(is_delete, millis))).first()
+    # An old row that awaits its new key remains as long as the key's delete.
+    of_key = f.max(millis).over(Window.partitionBy(c.TOPIC, ID))
+    is_recent = (f.col(_OP) == REJECTED) | (of_key >= (newest or 0) - _REMEMBER_MS)
+    recent = versions.withColumn(ROLE, is_recent).where(ROLE).drop(ROLE)
+    complete = stored.where(~_lacks()).select(c.TOPIC, ID, c.PARTITION, c.OFFSET)
+    same = " AND ".join(f"v.{name} = s.{name}" for name in (c.TOPIC, ID, c.PARTITION))
+    is_overwritten = f"{same} AND v.{c.OFFSET} < s.{c.OFFSET}"
+    return recent.alias("v").join(
+        complete.alias("s"), f.expr(f"v.{_OP} = '{REJECTED}' AND {is_overwritten}"), "left_anti"
+    )

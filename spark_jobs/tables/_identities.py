@@ -5,9 +5,10 @@ from __future__ import annotations
 import functools
 import json
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any, ClassVar
+from dataclasses import dataclass, field
+from typing import Any, ClassVar, NamedTuple
 
 import click
 import pyarrow as pa
@@ -16,21 +17,28 @@ from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
 from odradek.schemas._identity import Headers
-from odradek.schemas.errors import RecordError
+from odradek.schemas.errors import RecordError, RegistryError, UnknownSchemaError
+from odradek.spark_jobs._driver.session import Files, say
 from odradek.spark_jobs.schemas.apply import ERROR, spark_type
 from odradek.spark_jobs.tables import columns as c
-from odradek.spark_jobs.tables._keys import AUTO, LONG_BYTES, KeyReader, KeyRule
+from odradek.spark_jobs.tables._key_contract import KEYS_PROPERTY, MAX_SHAPES, KeyContract, KeyShape, Seen
+from odradek.spark_jobs.tables._keys import KeyReader, KeyRule
+from odradek.spark_jobs.tables._layout import Layout
 from odradek.spark_jobs.tables._upsert import Matching, detached, latest, merge_view
 from odradek.spark_jobs.tables.decoding import Group, undecoded
-from odradek.spark_jobs.tables.formats import Table
+from odradek.spark_jobs.tables.formats import Table, _overtaken
+from odradek.spark_jobs.tables.sql import _caching, execute
 
 ID, KEY_JSON = f"{c.PREFIX}id", f"{c.PREFIX}key_json"
-_OPTIONS, _DEFAULTS = "odradek.identity", "odradek.identity.defaults"
-_UNSEEN, _IS_LATEST = "_unseen", "_is_latest"
+OPTIONS, _DEFAULTS = "odradek.identity", "odradek.identity.defaults"
+NEWS, _IS_LATEST = "_news", "_is_latest"
+_OWN = (c.TOPIC, c.PARTITION, c.OFFSET, c.TIMESTAMP, c.KEY)
 
 Keep = Callable[[Any], Any]
 """Caches a DataFrame until the batch ends."""
 State = Mapping[str, Any]
+Reading = Callable[[str, bytes | None, bytes | None, Headers], Mapping[str, Any]]
+"""From a record's topic, key, value and headers to the values of added columns. It may raise RecordError."""
 
 
 @dataclass(frozen=True)
@@ -38,12 +46,17 @@ class Keyed:
     """An upsert whose rows are identified by `rule`. It holds no session."""
 
     rule: KeyRule
+    renames: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    """From the old name of a key's field to its new one."""
+    is_migrating: bool = field(default=False, kw_only=True)
     fields: ClassVar[tuple[pa.Field, ...]] = (pa.field(ID, pa.string()), pa.field(KEY_JSON, pa.string()))
     """The columns that it adds to the table."""
+    _passing: ClassVar[tuple[pa.Field, ...]] = ()
+    """Further columns of `_reading`."""
 
     @property
     def options(self) -> str:
-        """The options that decide identities, which a table keeps for good. Empty if the key's bytes do."""
+        """The options that decide identities, which a table keeps. Empty if the key's bytes do."""
         return "" if self.rule.is_bytes else f"--key-format {self.rule.key_format}{self._id_option}"
 
     @property
@@ -52,117 +65,192 @@ class Keyed:
 
     def prepare(self, table: Table) -> None:
         """Tie the table to the options, and identify the rows that have no identity. Raises click.ClickException."""
-        stored = table.properties().get(_OPTIONS)
-        if stored not in (None, self.options):
-            needs = " and --registry" if stored == "--key-format auto" else ""
-            raise click.ClickException(
-                f"the table's rows are identified by {stored}{needs}; run the command that way, or use a new table"
-            )
-        if not self.options:
-            return
-        rows = table.read()
-        present = {name.lower() for name in rows.columns}
-        missing = [each for each in self.fields if each.name not in present]
-        if stored is None and len(missing) < len(self.fields):
-            name = next(each.name for each in self.fields if each not in missing)
-            raise click.ClickException(f"the table has a column {name} of its own; use --key-format bytes")
-
-        def extend() -> None:
-            if stored is None:
-                table.set_properties({_OPTIONS: self.options})
+        with _caching() as keep, table.writing():
+            properties = table.properties()
+            stored = properties.get(OPTIONS)
+            if stored not in (None, self.options):
+                self._forget_identities(table, stored or "", keep)
+            if not self.options:
+                return
+            rows = table.read()
+            present = {name.lower() for name in rows.columns}
+            missing = [each for each in self.fields if each.name not in present]
+            if stored is None and len(missing) < len(self.fields):
+                name = next(each.name for each in self.fields if each not in missing)
+                raise click.ClickException(f"the table has a column {name} of its own; use --key-format bytes")
+            if stored == self.options and KEYS_PROPERTY not in properties:  # an earlier release has decoded them all
+                self._learn(table, self._identified(_as_records(rows), keep, _Known.of(table), lambda _: True)[1])
+            known = _Known.of(table)
+            known = known._replace(keys=known.keys.renamed(self.renames))
+            unidentified, found = rows if missing else rows.where(f.isnull(ID)), None
+            if not unidentified.isEmpty():
+                found, known = self._identify_rows(unidentified, keep, known)
+            self._learn(table, known)
             if missing:
                 table.add_columns([((each.name,), spark_type(each.type)) for each in missing])
+            if found is not None:
+                _store_identities(table, found)
 
-        unidentified = rows if missing else rows.where(f.isnull(ID))
-        if unidentified.isEmpty():
-            extend()
-        else:
-            with table.writing():
-                self._identify_rows(table, unidentified, extend)
-
-    def groups(self, records: Any, table: Table, keep: Keep, decode: Callable[[Any], list[Group]]) -> list[Group]:
+    def groups(
+        self, records: Any, table: Table, keep: Keep, layout: Layout, decode: Callable[[Any], list[Group]]
+    ) -> list[Group]:
         """Every record in exactly one group. `decode` makes the groups of those that have an identity."""
-        identified = self._identified(records, table, keep)
+        identified = self._checked(records, table, keep)
         refused = undecoded(identified.where(f.isnotnull(ERROR)), f.col(ERROR))
         return [refused, *decode(identified.where(f.isnull(ERROR)).drop(ERROR))]
 
-    def resolve(self, table: Table, rows: Any, state: State) -> tuple[Any, Matching, State]:
-        """The rows to merge, how they match the table's, and the state for the commit."""
+    def resolve(
+        self, table: Table, files: Files, rows: Any, rejected: Any, state: State
+    ) -> tuple[Any, Matching, State]:
+        """The rows to merge, how they match the table's, and the state for the commit. `rejected` may be None."""
         return rows, Matching(ID), state
 
-    def _identified(self, records: Any, table: Table, keep: Keep) -> Any:
-        """The records with `fields` and an error. The defaults of new key fields are stored before they are used."""
-        added = [*self.fields, pa.field(ERROR, pa.string()), pa.field(_UNSEEN, pa.string())]
-        defaults = json.loads(table.properties().get(_DEFAULTS, "{}"))
+    def expire(self, table: Table, files: Files) -> None:
+        """Delete what only the states of versions older than the table's retention need."""
+
+    def _checked(self, records: Any, table: Table, keep: Keep) -> Any:
+        """The records with `fields` and an error. What they teach about the keys is stored before it is used."""
+        known = _Known.of(table)
+        found, learnt = self._identified(records, keep, known)
+        if learnt != known:
+            if _Known.of(table) not in (known, learnt):
+                raise _overtaken()
+            self._learn(table, learnt)
+        return found
+
+    def _learn(self, table: Table, known: _Known) -> None:
+        wanted = {OPTIONS: self.options, _DEFAULTS: json.dumps(known.defaults), KEYS_PROPERTY: known.keys.text()}
+        if not wanted.items() <= table.properties().items():
+            table.set_properties(wanted)
+
+    def _identified(
+        self, records: Any, keep: Keep, known: _Known, is_registered: Callable[[str], bool] | None = None
+    ) -> tuple[Any, _Known]:
+        """With `is_registered`, the records are those of rows, and have whatever shapes the table has accepted."""
+        added = [*self.fields, *self._passing, pa.field(ERROR, pa.string()), pa.field(NEWS, pa.string())]
         while True:
-            found = keep(extended(records, added, functools.partial(_key_reading, self.rule, dict(defaults))))
-            unseen = [json.loads(each) for (each,) in sorted(collected(found.select(_UNSEEN).dropna().distinct()))]
-            if not unseen:
-                return found.drop(_UNSEEN)
-            news = {path: default for each in unseen for path, default in each.items()}
-            defaults |= news
-            table.set_properties({_DEFAULTS: json.dumps(defaults)})
-            if all(default is None for default in news.values()):  # as the reader assumed
-                return found.drop(_UNSEEN)
+            found = keep(extended(records, added, functools.partial(self._reading, known)))
+            firsts = sorted(collected(found.dropna(subset=NEWS).select("topic", "partition", "offset", NEWS)))
+            news = [(each[:3], *json.loads(each[3])) for each in firsts]
+            seen = [Seen(*place, shape and KeyShape.parse(shape), certainty) for place, shape, certainty, _ in news]
+            keys = known.keys.with_formats(seen, is_registered or self._is_registered)
+            if any(each and topic not in known.keys.are_numbers for topic, each in keys.are_numbers.items()):
+                known = known._replace(keys=keys)
+                continue
+            defaults = {path: default for *_, unseen in reversed(news) for path, default in unseen.items()}
+            known = _Known({**known.defaults, **defaults}, keys)
+            if all(default is None for default in defaults.values()):  # as the reader assumed
+                keys = keys.with_shapes(seen, accepts_any=self.is_migrating or is_registered is not None)
+                return found.drop(NEWS), known._replace(keys=keys)
 
-    def _identify_rows(self, table: Table, unidentified: Any, extend: Callable[[], None]) -> None:
-        """Identify rows that were matched by their key's bytes, and keep the latest of each identity, in one commit."""
-        own = [c.TOPIC, c.PARTITION, c.OFFSET, c.TIMESTAMP, c.KEY]
-        records = unidentified.select(
-            *own,
-            f.col(c.KEY).alias("key"),
-            f.lit(None).cast("binary").alias("value"),
-            f.col(c.HEADERS).alias("headers"),
-        )
-        kept: list[Any] = []
-
-        def keep(rows: Any) -> Any:
-            kept.append(rows.persist())
-            return rows
-
+    def _is_registered(self, topic: str) -> bool:
+        assert self.rule.registry is not None
         try:
-            found = self._identified(records, table, keep)
-            if (failed := found.where(f.isnotnull(ERROR)).select(*own, ERROR).first()) is not None:
-                raise click.ClickException(
-                    f"the table has rows that {self.options} cannot identify by their keys, such as that of "
-                    f"{failed[c.TOPIC]}-{failed[c.PARTITION]} offset {failed[c.OFFSET]}: {failed[ERROR]}. "
-                    "Run the command as before, or use a new table"
-                )
-            if self.rule.key_format == AUTO and _may_be_numbers(found):
-                raise click.ClickException(
-                    "the table's keys look like 64-bit numbers, of which only some decode with the registry; choose "
-                    "with --key-format bytes or --key-format registry"
-                )
-            extend()
-            names = [*own, ID, KEY_JSON]
-            rows = found.select(names).union(table.read().where(f.isnotnull(ID)).select(names))
-            winners = latest(rows, Matching(ID)).select(*own, f.lit(True).alias(_IS_LATEST))
-            ranked = rows.alias("r").join(winners.alias("w"), f.expr(_same(own, "r", "w")), "left")
-            merge_view(
-                rows.sparkSession,
-                table.name,
-                detached(ranked.select("r.*", _IS_LATEST)),
-                "identities",
-                f"{_same(own, 't', 's')} WHEN MATCHED AND s.{_IS_LATEST} IS NULL THEN DELETE WHEN MATCHED AND "
-                f"t.{ID} IS NULL THEN UPDATE SET {ID} = s.{ID}, {KEY_JSON} = s.{KEY_JSON}",
+            self.rule.registry.by_subject(f"{topic}-key", "latest")
+        except UnknownSchemaError:
+            say(
+                f"the registry has no subject {topic}-key, so the topic's 8-byte keys are compared as bytes, although "
+                "some would decode. If they have a schema, add --key-format registry --migrate"
             )
-        finally:
-            for each in kept:
-                each.unpersist()
+            return False
+        except RegistryError as error:
+            raise click.ClickException(str(error)) from None
+        return True
+
+    def _reading(self, known: _Known) -> Reading:
+        reader, first = KeyReader(self.rule, known.defaults, known.keys.renames), News()
+
+        def read(topic: str, key: bytes | None, value: bytes | None, headers: Headers) -> Mapping[str, Any]:
+            found = reader.read(key, value, headers, has_numbers=known.keys.are_numbers.get(topic, False))
+            news = first(topic, found.shape, found.certainty, reader.unseen)
+            return {ID: found.identity, KEY_JSON: found.json, NEWS: news}
+
+        return read
+
+    def _forget_identities(self, table: Table, stored: str, keep: Keep) -> None:
+        """Prepare for other options. After a crash, a run with either options identifies the rows again."""
+        if not self.is_migrating or any(each.startswith("--debezium") for each in (stored, self.options)):
+            raise other_identity(stored, self.options)
+        known = _Known({}, KeyContract())
+        if self.options:
+            self._identify_rows(table.read(), keep, known)  # changes nothing, but stops if that is impossible
+        execute(table._spark, f"UPDATE {table.name} SET {ID} = NULL, {KEY_JSON} = NULL")
+        self._learn(table, known)
+
+    def _identify_rows(self, rows: Any, keep: Keep, known: _Known) -> tuple[Any, _Known]:
+        """The identities of rows, from their keys alone."""
+        found, known = self._identified(_as_records(rows), keep, known, self._is_registered)
+        if (failed := found.where(f.isnotnull(ERROR)).select(*_OWN, ERROR).first()) is not None:
+            raise click.ClickException(
+                f"the table has rows that {self.options} cannot identify by their keys, such as that of "
+                f"{failed[c.TOPIC]}-{failed[c.PARTITION]} offset {failed[c.OFFSET]}: {failed[ERROR]}. "
+                "Run the command as before, or use a new table"
+            )
+        return found, known
 
 
-def _may_be_numbers(identified: Any) -> bool:
-    """Whether, of the 8-byte keys that begin like a schema id, some were decoded and others were not."""
-    suspects = identified.where((f.octet_length(c.KEY) == LONG_BYTES) & f.hex(c.KEY).startswith("00"))
-    return bool(suspects.select(f.isnull(KEY_JSON)).distinct().count() > 1)
+class _Known(NamedTuple):
+    """What identities depend on, beside the options."""
+
+    defaults: Mapping[str, Any]
+    keys: KeyContract
+
+    @classmethod
+    def of(cls, table: Table) -> _Known:
+        properties = table.properties()
+        return cls(json.loads(properties.get(_DEFAULTS, "{}")), KeyContract.parse(properties.get(KEYS_PROPERTY)))
 
 
-def _same(names: Sequence[str], first: str, second: str) -> str:
-    return " AND ".join(f"{first}.{name} <=> {second}.{name}" for name in names)
+class News:
+    """Gives the column `NEWS`, which is null for a record that says nothing new about the keys within its task."""
+
+    def __init__(self) -> None:
+        self._told: set[tuple[Any, ...]] = set()
+        self._counts: Counter[str] = Counter()
+
+    def __call__(self, topic: str, shape: KeyShape | None, certainty: str | None, unseen: State) -> str | None:
+        news = (topic, shape if self._counts[topic] <= 2 * MAX_SHAPES else None, certainty, len(unseen))
+        if news in self._told:
+            return None
+        self._told.add(news)
+        self._counts[topic] += 1
+        return json.dumps([*news[1:3], unseen])
 
 
-Reading = Callable[[bytes | None, bytes | None, Headers], Mapping[str, Any]]
-"""From a record's key, value and headers to the values of added columns. It may raise RecordError."""
+def other_identity(stored: str, given: str) -> click.ClickException:
+    """The error for a run whose options identify rows in another way than the table's."""
+    needs = " and --registry" if stored == "--key-format auto" else ""
+    is_fixed = any(each.startswith("--debezium") for each in (stored, given))
+    return click.ClickException(
+        f"the table's rows are identified by {stored or '--key-format bytes'}{needs}; run the command that way, "
+        f"{'' if is_fixed else 'add --migrate to identify them again and keep the latest row of each identity, '}"
+        "or use a new table"
+    )
+
+
+def _as_records(rows: Any) -> Any:
+    parts = (f.col(name).alias(name.removeprefix(c.PREFIX)) for name in (*_OWN, c.HEADERS))
+    return rows.select(*_OWN, *parts, f.lit(None).cast("binary").alias("value"))
+
+
+def _store_identities(table: Table, found: Any) -> None:
+    """Give rows the identities that were found for them, and keep the latest of each identity, in one commit."""
+    names = [*_OWN, ID, KEY_JSON]
+    rows = found.select(names).union(table.read().where(f.isnotnull(ID)).select(names))
+    winners = latest(rows, Matching(ID)).select(*_OWN, f.lit(True).alias(_IS_LATEST))
+    ranked = rows.alias("r").join(winners.alias("w"), f.expr(_same("r", "w")), "left")
+    merge_view(
+        rows.sparkSession,
+        table.name,
+        detached(ranked.select("r.*", _IS_LATEST)),
+        "identities",
+        f"{_same('t', 's')} WHEN MATCHED AND s.{_IS_LATEST} IS NULL THEN DELETE WHEN MATCHED AND "
+        f"t.{ID} IS NULL THEN UPDATE SET {ID} = s.{ID}, {KEY_JSON} = s.{KEY_JSON}",
+    )
+
+
+def _same(first: str, second: str) -> str:
+    return " AND ".join(f"{first}.{name} <=> {second}.{name}" for name in _OWN)
 
 
 def extended(records: Any, fields: Sequence[pa.Field], start: Callable[[], Reading]) -> Any:
@@ -172,10 +260,10 @@ def extended(records: Any, fields: Sequence[pa.Field], start: Callable[[], Readi
         read = start()
         for batch in batches:
             results: list[Mapping[str, Any]] = []
-            parts = (batch.column(name).to_pylist() for name in ("key", "value", "headers"))
-            for key, value, headers in zip(*parts, strict=True):
+            parts = (batch.column(name).to_pylist() for name in ("topic", "key", "value", "headers"))
+            for topic, key, value, headers in zip(*parts, strict=True):
                 try:
-                    results.append(read(key, value, [(each["key"], each["value"]) for each in headers or ()]))
+                    results.append(read(topic, key, value, [(each["key"], each["value"]) for each in headers or ()]))
                 except RecordError as error:
                     results.append({ERROR: str(error)})
             added = [pa.array([each.get(field.name) for each in results], field.type) for field in fields]
@@ -195,17 +283,3 @@ def collected(summary: Any) -> list[Any]:
         if found is None:
             raise
         raise click.ClickException(found[1]) from None
-
-
-def _key_reading(rule: KeyRule, defaults: Mapping[str, Any]) -> Reading:
-    reader = KeyReader(rule, defaults)
-    reported = 0
-
-    def read(key: bytes | None, value: bytes | None, headers: Headers) -> Mapping[str, Any]:
-        nonlocal reported
-        identity, text = reader.read(key, value, headers)
-        unseen = json.dumps(reader.unseen) if len(reader.unseen) > reported else None
-        reported = len(reader.unseen)
-        return {ID: identity, KEY_JSON: text, _UNSEEN: unseen}
-
-    return read

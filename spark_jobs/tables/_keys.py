@@ -22,11 +22,12 @@ from odradek.schemas.framing import message_path
 from odradek.schemas.protobuf import compile_schema, messages_by_path
 from odradek.schemas.registry import AVRO, PROTOBUF, Registry, Schema
 from odradek.schemas.values import ValueDecoder, ValueEncoder
+from odradek.spark_jobs.tables._key_contract import DOUBTFUL, OPTIONAL, SURE, KeyShape
 
 AUTO, BYTES, STRING, JSON, REGISTRY = KEY_FORMATS = ("auto", "bytes", "string", "json", "registry")
 NO_KEY = "the record has no key, which --upsert needs"
 _INTEGER = re.compile(r"0|-?[1-9][0-9]{0,19}")
-LONG_BYTES = 8
+_LONG_BYTES = 8
 
 
 @dataclass(frozen=True)
@@ -49,6 +50,9 @@ class Key(NamedTuple):
 
     identity: str
     json: str | None
+    shape: KeyShape | None = None
+    certainty: str | None = None
+    """Set if ``auto`` has decoded the key."""
 
 
 class Lookups:
@@ -76,9 +80,11 @@ class KeyReader:
 
     A field with that value is left out of the identity, so a key equals its form from before the field was added.
     Fields that `defaults` lacks are collected in `unseen`; the identities are valid only if there are none.
+    `renames` and `has_numbers` are those of the `KeyContract`.
     """
 
-    def __init__(self, rule: KeyRule, defaults: Mapping[str, Any]) -> None:
+    def __init__(self, rule: KeyRule, defaults: Mapping[str, Any], renames: Mapping[str, str] | None = None) -> None:
+        self._renames = renames or {}
         self._rule = rule
         self._defaults = defaults
         self._decoder = None if rule.registry is None else ValueDecoder(Lookups(rule.registry))
@@ -86,16 +92,21 @@ class KeyReader:
         self._encoders: dict[int, ValueEncoder] = {}
         self.unseen: dict[str, Any] = {}
 
-    def read(self, key: bytes | None, value: bytes | None, headers: Headers = ()) -> Key:
+    def read(self, key: bytes | None, value: bytes | None, headers: Headers = (), *, has_numbers: bool = False) -> Key:
         """Raises RecordError, and RegistryError or MissingPackageError if the record is not at fault."""
         try:
-            decoded = self._key(key, headers)
+            is_auto = self._rule.key_format == AUTO
+            is_doubtful = is_auto and len(key or b"") == _LONG_BYTES and schema_header(headers, "key") is None
+            decoded = None if is_doubtful and has_numbers else self._key(key, headers)
             text = None if decoded is None else _json(decoded.value)
             if self._rule.id_columns:
                 return Key(self._of_columns(decoded, value, headers), text)
             if key is None:
                 raise RecordError(NO_KEY)
-            return Key(f"0x{key.hex()}" if decoded is None else identity_text(self._essence(decoded)), text)
+            if decoded is None:
+                return Key(f"0x{key.hex()}", None)
+            essence, shape = self._essence(decoded)
+            return Key(identity_text(essence), text, shape, (DOUBTFUL if is_doubtful else SURE) if is_auto else None)
         except RecursionError:
             raise RecordError("the key is nested too deeply") from None
 
@@ -118,7 +129,7 @@ class KeyReader:
     def _guessed(self, key: bytes) -> _Decoded | None:
         """A 64-bit number begins like a schema id, and a decoder may ignore the bytes that tell two numbers apart."""
         found = self._registered(key) if head(key) else None
-        if found is None or len(key) != LONG_BYTES:
+        if found is None or len(key) != _LONG_BYTES:
             return found
         assert found.schema is not None
         assert self._rule.registry is not None
@@ -136,9 +147,9 @@ class KeyReader:
     def _of_columns(self, key: _Decoded | None, value: bytes | None, headers: Headers) -> str:
         """Each id column comes from the key if that has it, so that a tombstone finds its row."""
         names = self._rule.id_columns
-        fields = {} if key is None else key.fields()
+        fields = {} if key is None else renamed(key.fields(), self._renames)
         if not fields.keys() >= set(names) and value is not None:
-            fields = self._value(value, headers).fields() | fields
+            fields = renamed(self._value(value, headers).fields(), self._renames) | fields
         for name in names:
             if name not in fields:
                 where = "the decoded key" if value is None else "the decoded key or in the value"
@@ -155,17 +166,30 @@ class KeyReader:
         except (ValueError, UnsupportedSchemaError) as error:
             raise RecordError(str(error)) from None
 
-    def _essence(self, key: _Decoded) -> Any:
+    def _essence(self, key: _Decoded) -> tuple[Any, KeyShape]:
         """The key without what a compatible schema may add. A record keeps its name: a topic may have several."""
-        if key.schema is None or key.schema.kind not in (AVRO, PROTOBUF):
-            return key.value
-        compiled = remembered(self._compiled, key.schema, _compile)
-        if key.schema.kind == AVRO:
-            root = _optional(compiled)
+        kind = None if key.schema is None else key.schema.kind
+        compiled = remembered(self._compiled, key.schema, _compile) if key.schema and kind in (AVRO, PROTOBUF) else None
+        kinds: dict[str, str | None]
+        if compiled is not None and kind == PROTOBUF:
+            message = compiled[message_path(key.payload)[0]]
+            name, kept = message.name, _integers(_without_zeros(message, key.value))
+            if not isinstance(kept, dict):  # a well-known type
+                return {name: kept}, KeyShape(name, ())
+            kinds = {each.name: None if kept.get(each.name) is None else OPTIONAL for each in message.fields}
+        elif compiled is not None and (root := _optional(compiled)).fields:
             name = root.name.rpartition(".")[2]
-            return {name: self._without_defaults(root, key.value, name)} if root.fields else key.value
-        message = compiled[message_path(key.payload)[0]]
-        return {message.name: _integers(_without_zeros(message, key.value))}
+            if (kept := self._without_defaults(root, key.value, name)) is None:
+                return {}, KeyShape(name, ())
+            marks = {each.name: "" if each.default is NO_DEFAULT else OPTIONAL for each in root.fields}
+            kinds = {each: _kind(key.value[each]) if each in kept else None for each in marks}
+            kinds = {each: found and found + marks[each] for each, found in kinds.items()}
+        else:
+            value = renamed(key.value, self._renames) if isinstance(key.value, dict) else key.value
+            return value, shape_of(value)
+        return {name: renamed(kept, self._renames)}, KeyShape(
+            name, tuple(sorted(renamed(kinds, self._renames).items()))
+        )
 
     def _without_defaults(self, avro: AvroType, value: Any, path: str) -> Any:
         if not avro.fields or not isinstance(value, dict):
@@ -190,6 +214,23 @@ class _Decoded(NamedTuple):
         """Those that are not null."""
         value = _integers(self.value) if self.schema and self.schema.kind == PROTOBUF else self.value
         return {name: each for name, each in value.items() if each is not None} if isinstance(value, dict) else {}
+
+
+def renamed(fields: Mapping[str, Any], renames: Mapping[str, str]) -> dict[str, Any]:
+    """The fields under their names in identities. One that has such a name itself keeps it."""
+    return {name if renames.get(name) in fields else renames.get(name, name): each for name, each in fields.items()}
+
+
+def shape_of(value: Any) -> KeyShape:
+    """The shape of a key that has neither a name nor defaults."""
+    fields = value if isinstance(value, dict) else {"": value}
+    return KeyShape("", tuple((name, _kind(fields[name])) for name in sorted(fields)))
+
+
+def _kind(value: Any) -> str | None:
+    if isinstance(value, int | float | decimal.Decimal) and not isinstance(value, bool):
+        return "number"
+    return None if value is None else "string" if isinstance(value, str | bytes) else type(value).__name__
 
 
 def identity_text(value: Any) -> str:

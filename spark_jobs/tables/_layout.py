@@ -6,20 +6,27 @@ Columns of earlier releases have no entry until a schema is matched to them.
 
 from __future__ import annotations
 
+import contextlib
+import hashlib
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+import click
 import pyarrow as pa
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
+from odradek.schemas.registry import PROTOBUF, Schema
 from odradek.spark_jobs.schemas._shapes import ARRAY, MAP, RECORD, SCALAR, TIMESTAMP
-from odradek.spark_jobs.tables.columns import RESERVED, SchemaConflictError
+from odradek.spark_jobs.tables.columns import _SCHEMA_COLUMNS, RESERVED, SchemaConflictError
+from odradek.spark_jobs.tables.columns import RECORD as _RECORD_COLUMNS
+from odradek.spark_jobs.tables.formats import Table
 from odradek.spark_jobs.tables.sql import quoted
 
 LAYOUT_PROPERTY = "odradek.columns"
+SCHEMAS_PROPERTY, SCHEMA_COLUMNS_PROPERTY = "odradek.contract.schemas", "odradek.contract.schema-columns"
 ITEM = "item"
 """The name of an array's or map's only child."""
 _SAMPLE_ROWS = 1000
@@ -50,6 +57,19 @@ class Column:
     """The field whose values it stores, if that is not its own name. Empty for a whole value at the top level."""
     is_used: bool = field(default=False, compare=False)
     """Whether the schema at hand writes to it."""
+    avoided: frozenset[str] = field(default=frozenset(), compare=False)
+    """Of the top-level record: the names, in lower case, that the table format keeps for itself."""
+
+    def name_for(self, field_name: str) -> str:
+        """The name of a field's own column."""
+        is_free = field_name.lower() not in self.avoided or field_name.lower() in map(str.lower, self.children)
+        return field_name if is_free else f"{field_name}_"
+
+    def fields_of_columns(self) -> dict[str, str]:
+        """For each child, the field whose values it stores, in lower case."""
+        names = {name: (each.of or name).lower() for name, each in self.children.items()}
+        own = {self.name_for(each): each for each in self.avoided}
+        return {name: own.get(each, each) for name, each in names.items()}
 
     def with_child(self, name: str, child: Column) -> Column:
         return replace(self, children={**self.children, name: child})
@@ -75,8 +95,20 @@ class Layout:
     that a crash kept from being added; those entries are ignored. Raises SchemaConflictError if it is invalid.
     """
 
-    def __init__(self, rows: Any, recorded: str | None) -> None:
+    def __init__(
+        self,
+        rows: Any,
+        recorded: str | None,
+        properties: Mapping[str, str] | None = None,
+        avoided: frozenset[str] = frozenset(),
+        check_name: Callable[[str], None] = lambda _: None,
+    ) -> None:
         self._rows = rows
+        self.check_name = check_name
+        """Raises SchemaConflictError for a name that no top-level column can have."""
+        self.has_schema_columns = SCHEMA_COLUMNS_PROPERTY in (properties or {})
+        self._pinned: dict[str, str] = json.loads((properties or {}).get(SCHEMAS_PROPERTY, "{}"))
+        self._new_pins: dict[str, str] = {}
         own = t.StructType([each for each in rows.schema if each.name not in RESERVED])
         try:
             self.root = _column(own, json.loads(recorded or "{}"))
@@ -84,7 +116,24 @@ class Layout:
             raise SchemaConflictError(f"the table property {LAYOUT_PROPERTY} is invalid: {error}") from None
         if not self.root.children:
             self.root = Column(RECORD, holds=frozenset())
-        self._loaded = self.root
+        self._loaded = self.root = replace(self.root, avoided=avoided)
+
+    def pin(self, number: int, schema: Schema | None) -> None:
+        """Note what the registry has under an id. Raises click.ClickException if the table has seen something else."""
+        digest = schema and _digest(schema)
+        if self._pinned.get(str(number), digest) != digest:
+            raise click.ClickException(
+                f"the registry {'has another' if schema else 'no longer has'} schema {number} "
+                f"{'than the one ' * bool(schema)}that the table was written with; the batch was not written. Check "
+                "--registry and --registry-context, or run once with --migrate if the registry is the right one"
+            )
+        if digest and str(number) not in self._pinned:
+            self._new_pins[str(number)] = digest
+
+    def changed_properties(self) -> dict[str, str]:
+        """The table's properties that need new values."""
+        pins = json.dumps(self._pinned | self._new_pins) if self._new_pins else None
+        return {key: text for key, text in ((LAYOUT_PROPERTY, self.changed()), (SCHEMAS_PROPERTY, pins)) if text}
 
     def changed(self) -> str | None:
         """The new value of `LAYOUT_PROPERTY`; None if the table's is still right."""
@@ -101,6 +150,38 @@ class Layout:
         except (ValueError, RecursionError):
             return False
         return True
+
+
+def layout_of(table: Table, own: Collection[str] = (), *, upsert: bool = False) -> Layout:
+    """A table's layout. `own` has the columns that identify its rows. Raises click.ClickException."""
+    properties, periods = table.properties(), [each.derived for each in table.partitioning if each.derived]
+    taken = {
+        *_RECORD_COLUMNS.names,
+        *own,
+        *periods,
+        *(_SCHEMA_COLUMNS if SCHEMA_COLUMNS_PROPERTY in properties else ()),
+    }
+
+    def check_name(name: str) -> None:
+        if name.lower() in taken:
+            raise SchemaConflictError(f"the field name {name!r} is reserved")
+        if upsert and not table.can_upsert(name):
+            raise SchemaConflictError(f"this table format cannot upsert a column named {name!r}")
+
+    rows = table.read() if table.has_hidden_partitioning else table.read().drop(*periods)
+    try:
+        return Layout(rows, properties.get(LAYOUT_PROPERTY), properties, table._avoided(properties), check_name)
+    except SchemaConflictError as error:
+        raise click.ClickException(str(error)) from None
+
+
+def _digest(schema: Schema) -> str:
+    """It ignores what registries format differently."""
+    text = schema.text
+    if schema.kind != PROTOBUF:
+        with contextlib.suppress(ValueError, RecursionError):
+            text = json.dumps(json.loads(text), sort_keys=True)
+    return hashlib.sha256("".join(text.split()).encode(errors="replace")).hexdigest()[:12]
 
 
 def _values(value: Any, path: tuple[str, ...]) -> Iterator[str]:

@@ -40,7 +40,7 @@ REASON_CHARACTERS = 1000
 """A decoder's message may quote the value, so it is cut to this length."""
 _ORIGIN = ("topic", "partition", "offset")
 _LIMIT = "max.message.bytes"
-# The batch header and the four added headers, generously.
+# The batch header and the five added headers, generously.
 _OVERHEAD_BYTES = 4 * REASON_CHARACTERS + 1024
 # A record above this size may have reached its topic only because it was compressed.
 _COMPRESS_BYTES = 1024 * 1024
@@ -89,7 +89,8 @@ class DeadLetterTopic:
             codec=Codec.GZIP if largest > _COMPRESS_BYTES else self._write.codec,
         )
         place = once.Place(self._name, 0 if marker is None else marker.batch + 1, 0)
-        sources = {"error": ERROR, **{name: name for name in _ORIGIN}}
+        # The letter's own timestamp is the present, or retention might delete it at once.
+        sources = {"timestamp": f.unix_millis("timestamp"), "error": ERROR, **{name: name for name in _ORIGIN}}
         added = [f.struct(f.lit(name).alias("key"), _text(column).alias("value")) for name, column in sources.items()]
         headers = f.concat(f.coalesce("headers", f.array()), f.array(*added))
         letters = (
@@ -143,8 +144,8 @@ class DeadLetterTopic:
         return click.ClickException(f"cannot write to the dead-letter topic {self._topic}: {reason}")
 
 
-def _text(column: str) -> Any:
-    return f.col(column).cast("string").cast("binary")
+def _text(column: Any) -> Any:
+    return (f.col(column) if isinstance(column, str) else column).cast("string").cast("binary")
 
 
 def _identity(*origin: Any) -> Any:

@@ -17,7 +17,7 @@ from odradek.spark_jobs.schemas._json_shapes import as_text
 from odradek.spark_jobs.schemas._shapes import ARRAY, JSON_TEXT, MAP, RECORD, SCALAR, Branch, Shape
 from odradek.spark_jobs.schemas.apply import spark_type
 from odradek.spark_jobs.tables._layout import ITEM, Column
-from odradek.spark_jobs.tables._scalars import Conversion, are_related, conversion, stored
+from odradek.spark_jobs.tables._scalars import DIGITS, Conversion, are_related, conversion, stored
 from odradek.spark_jobs.tables._stores import ItemsConverter, Path, RecordConverter, Slot, Store, by_branch, routed
 from odradek.spark_jobs.tables.columns import SchemaConflictError
 
@@ -274,9 +274,11 @@ class _Site:
     def _fit_fields(self, branch: Branch, column: Column, path: Path) -> tuple[Column, Conversion]:
         if len({name.lower() for name in branch.fields}) < len(branch.fields):
             raise SchemaConflictError(f"field names differ only in case: {', '.join(branch.fields)}")
+        if len({column.name_for(name).lower() for name in branch.fields}) < len(branch.fields):
+            raise SchemaConflictError("a reserved field name, with '_' added, is the name of another field")
         stores = []
         for name, shape in branch.fields.items():
-            site = _Site(column, name, shape, path, self.holds_json)
+            site = _Site(column, column.name_for(name), shape, path, self.holds_json)
             stores.append((name, shape.default, site.place()))
             column = site.record
         return column, Conversion(RecordConverter(stores))
@@ -316,6 +318,8 @@ def _are_related(branch: Branch, column: Column) -> bool:
     """Whether a branch that does not fit a column is a widening of it, not a different type."""
     if branch.kind == JSON_TEXT or (column.holds or frozenset()) & (_JSON | _NULL):
         return True
+    if branch.unit == DIGITS:
+        return column.kind == SCALAR and column.type is not None and are_related(pa.int64(), column.type)
     if branch.kind in (RECORD, MAP):
         return column.kind in (RECORD, MAP) or column.unit == _NO_FIELDS
     return branch.kind == column.kind == SCALAR and column.type is not None and are_related(branch.type, column.type)

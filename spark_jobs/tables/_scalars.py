@@ -16,6 +16,8 @@ from odradek.spark_jobs.schemas._shapes import TIMESTAMP
 Convert = Callable[[Any], Any]
 MISFIT: Any = object()
 """The result of converting a value that the column cannot hold."""
+DIGITS = "digits"
+"""The unit of a string that holds a number."""
 _LONG_DIGITS = 19
 
 

@@ -81,6 +81,12 @@ def _retention(kind: str, text: str) -> dict[str, str]:
     )
 
 
+def retention_ms(properties: Mapping[str, str]) -> int | None:
+    """The retention in a table's properties, if it has the form that ``--retention`` gives it."""
+    hours, millis = _comparable(properties.get(_DELTA_RETENTION, "")), properties.get(_ICEBERG_RETENTION, "")
+    return hours * _HOUR_MS if isinstance(hours, int) else int(millis) if millis.isdigit() else None
+
+
 def _comparable(value: str) -> str | int:
     """The hours of an interval, however it is written; any other value as it is."""
     found = re.fullmatch(r"(?:interval +)?([0-9]+) +(hour|day|week)s?", value.strip().lower())

@@ -28,7 +28,7 @@ BY_KEY = Matching()
 
 def merge(spark: Any, table: str, rows: Any, query: str, matching: Matching) -> None:
     """Apply the last record of each key to the table with that identifier in SQL."""
-    is_newer = f"s.{c.PARTITION} = t.{c.PARTITION} OR {_rank(matching, 's.')} > {_rank(matching, 't.')}"
+    is_newer = f"s.{c.PARTITION} = t.{c.PARTITION} OR {rank(matching, 's.')} > {rank(matching, 't.')}"
     truncate = ""
     if matching.is_truncated is not None:
         is_truncated = matching.is_truncated.format(row="t.")
@@ -50,11 +50,11 @@ def merge(spark: Any, table: str, rows: Any, query: str, matching: Matching) -> 
 def latest(rows: Any, matching: Matching) -> Any:
     """The last row of each identity. Offsets order the rows of one partition, and `Matching.order` the rest."""
     in_partition = Window.partitionBy(c.TOPIC, matching.identity, c.PARTITION).orderBy(f.desc(c.OFFSET))
-    across = Window.partitionBy(c.TOPIC, matching.identity).orderBy(f.expr(_rank(matching, "")).desc())
+    across = Window.partitionBy(c.TOPIC, matching.identity).orderBy(f.expr(rank(matching, "")).desc())
     rows = rows.repartition(c.TOPIC, matching.identity)
-    rank = "_" * max(map(len, rows.columns)) + "rank"
+    number = "_" * max(map(len, rows.columns)) + "rank"
     for window in (in_partition, across):
-        rows = rows.withColumn(rank, f.row_number().over(window)).where(f.col(rank) == 1).drop(rank)
+        rows = rows.withColumn(number, f.row_number().over(window)).where(f.col(number) == 1).drop(number)
     return rows
 
 
@@ -76,6 +76,7 @@ def merge_view(spark: Any, table: str, rows: Any, name: str, clauses: str) -> No
         spark.catalog.dropTempView(view)
 
 
-def _rank(matching: Matching, row: str) -> str:
+def rank(matching: Matching, row: str) -> str:
+    """SQL for what orders rows of different partitions."""
     parts = [*(each.format(row=row) for each in matching.order), f"{row}{c.PARTITION}"]
     return "named_struct(" + ", ".join(f"'_{at}', {each}" for at, each in enumerate(parts)) + ")"

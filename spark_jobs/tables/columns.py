@@ -27,8 +27,9 @@ RECORD = t.StructType(
     ]
 )
 """The columns that every table starts with."""
-RESERVED = frozenset({*RECORD.names, f"{PREFIX}id", f"{PREFIX}key_json", f"{PREFIX}change"})
-"""The last three are the job's only in an upsert that adds them to its records."""
+_SCHEMA_COLUMNS = (f"{PREFIX}schema_id", f"{PREFIX}schema_name")
+RESERVED = frozenset({*RECORD.names, f"{PREFIX}id", f"{PREFIX}key_json", f"{PREFIX}change", *_SCHEMA_COLUMNS})
+"""Those beyond `RECORD` are the job's only in a table that adds them to its records."""
 
 
 class SchemaConflictError(Exception):

@@ -6,21 +6,26 @@ was read. The decoders are those of ``from_schema_registry``; here the reason fo
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
+import pyarrow as pa
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
 from odradek.schemas._identity import HEAD_SIZES, HEADER_NAMES, invalid_header, split
+from odradek.schemas.avro import parse_avro
+from odradek.schemas.avro_tree import avro_type
 from odradek.schemas.framing import frame_head
+from odradek.schemas.protobuf import chosen_message, compile_schema
 from odradek.schemas.registry import JSON, PROTOBUF, FolderRegistry, Registry, Schema, UnknownSchemaError
 from odradek.spark_jobs.schemas.apply import ERROR, NULL, Decode, make_decoder, spark_type
 from odradek.spark_jobs.schemas.decoders import MissingPackageError, UnsupportedSchemaError
 from odradek.spark_jobs.tables._layout import Column, Layout
 from odradek.spark_jobs.tables._table_decoder import DecodeForTable, grown
-from odradek.spark_jobs.tables.columns import SchemaConflictError, value_columns
+from odradek.spark_jobs.tables.columns import _SCHEMA_COLUMNS, SchemaConflictError, value_columns
 
 DECODED = "_decoded"
 _FILE_SCHEMA_ID = 0
@@ -70,7 +75,8 @@ class JsonValues:
     def __init__(self, text: str) -> None:
         self._schema = Schema(_FILE_SCHEMA_ID, JSON, text)
         self._registry = FolderRegistry({_FILE_SCHEMA_ID: self._schema}, {}, "--json-schema")
-        make_decoder(self._registry.place, self._schema, None)
+        kind = make_decoder(self._registry.place, self._schema, None).arrow_type
+        self._fields = tuple(each.name.lower() for each in kind) if pa.types.is_struct(kind) else ()
 
     def groups(self, records: Any, layout: Layout | None = None) -> Iterator[Group]:
         """One group."""
@@ -98,7 +104,7 @@ class RegistryValues:
                 rejected[each] = _NO_SCHEMA[each]
                 continue
             try:
-                schema = self.registry.by_id(split(bytes.fromhex(each))[0])
+                schema = self._schema(split(bytes.fromhex(each))[0], layout)
                 message = self.message if schema.kind == PROTOBUF else None
                 make_decoder(self.registry.place, schema, message)
             except MissingPackageError:
@@ -108,11 +114,35 @@ class RegistryValues:
             else:
                 work = Decode(self.registry, schema, message, DECODED, DECODED, NULL, None, "value")
                 own = records.where(name == each).withColumn(DECODED, f.col("value"))
+                if layout is not None and layout.has_schema_columns:
+                    texts = (f.lit(text).cast("string") for text in (str(schema.id), _type_name(schema, message)))
+                    own = own.withColumns(dict(zip(_SCHEMA_COLUMNS, texts, strict=True)))
                 written.append(_Written(own, work, f"schema {schema.id}"))
         yield from _decoded(written, layout)
         if rejected:
             reasons = f.create_map(*(f.lit(part) for pair in rejected.items() for part in pair))
             yield undecoded(records.where(name.isin(list(rejected))), reasons[name])
+
+    def _schema(self, number: int, layout: Layout | None) -> Schema:
+        try:
+            schema = self.registry.by_id(number)
+        except UnknownSchemaError:
+            if layout is not None:
+                layout.pin(number, None)
+            raise
+        if layout is not None:
+            layout.pin(number, schema)
+        return schema
+
+
+def _type_name(schema: Schema, message: str | None) -> str | None:
+    """The full name of an Avro type or a Protobuf message, or the title of a JSON Schema."""
+    if schema.kind == PROTOBUF:
+        return chosen_message(schema, compile_schema(schema), message)
+    if schema.kind != JSON:
+        return avro_type(*parse_avro(schema)).name or None
+    root = json.loads(schema.text)
+    return str(root["title"]) if isinstance(root, dict) and "title" in root else None
 
 
 def _schema_name(records: Any) -> Any:

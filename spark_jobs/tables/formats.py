@@ -24,7 +24,7 @@ from odradek.spark_jobs.tables._partitioning import Part, parse_levels, source_f
 from odradek.spark_jobs.tables._upsert import BY_KEY, Matching, merge
 from odradek.spark_jobs.tables.delta import has_commits, optimize, require_delta
 from odradek.spark_jobs.tables.jars import ICEBERG, format_jars
-from odradek.spark_jobs.tables.sql import SUBSTITUTION, _assignments, _configured, _literal, execute, quoted
+from odradek.spark_jobs.tables.sql import SUBSTITUTION, _assignments, _configured, _literal, _unglobbed, execute, quoted
 from odradek.timer.chance import SystemChance, random_uuid
 
 MODE_PROPERTY = "odradek.mode"
@@ -38,6 +38,10 @@ _HINT = "metadata/version-hint.text"
 # Delta Lake allows these in a column's name only with column mapping, which not every reader supports.
 _NEEDS_MAPPING = frozenset(" ,;{}()\n\t=")
 _STAGING, _STAGE_PREFIX = "write.wap.enabled", "odradek-after-"
+_ICEBERG_COLUMNS = ("_file", "_pos", "_deleted", "_spec_id", "_partition", "_row_id", "_last_updated_sequence_number")
+_SPARK_MERGE_COLUMNS = ("__row_operation", "__row_from_source", "__row_from_target", "__row_id")
+_DELTA_MERGE_COLUMNS = ("_source_row_present_", "_target_row_present_", "_row_dropped_", "_row_id_", "_file_name_")
+_CHANGE_FEED_COLUMNS = ("_change_type", "_commit_version", "_commit_timestamp")
 _SMALL_BYTES = "spark.databricks.delta.optimize.minFileSize"
 # Where no table has such a name yet, a catalog takes it for a part of another table.
 _METADATA_TABLE = re.compile(
@@ -109,6 +113,10 @@ class Table(ABC):
     def can_upsert(self, column: str) -> bool:
         """Whether the format's MERGE accepts a column of this name."""
         return True
+
+    def _avoided(self, properties: Mapping[str, str]) -> frozenset[str]:
+        """The names that the format uses for top-level columns of its own, in a table with these properties."""
+        return frozenset()
 
     def mode(self) -> str | None:
         """The mode that it was created with; None for a table that something else created."""
@@ -296,6 +304,12 @@ class DeltaTable(Table):
     def can_upsert(self, column: str) -> bool:
         return "`" not in column
 
+    def _avoided(self, properties: Mapping[str, str]) -> frozenset[str]:
+        has_feed = properties.get("delta.enableChangeDataFeed", "").lower() == "true"
+        return frozenset(
+            _CHANGE_FEED_COLUMNS * has_feed + _DELTA_MERGE_COLUMNS * (properties[MODE_PROPERTY] == "upsert")
+        )
+
     def append(self, rows: Any, query: str, batch: int) -> None:
         options = {"txnAppId": f"odradek-{query}", "txnVersion": str(batch)}
         rows.write.format("delta").mode("append").options(**options).save(self._files.uri)
@@ -334,7 +348,7 @@ class DeltaTable(Table):
         self._files.change([], [f"{_NOTES}/{each}" for each in numbers[:-3]])  # a reader may have listed the others
 
     def compact(self) -> int:
-        paths = [re.sub(r"[][{}*?\\]", r"\\\g<0>", unquote(each)) for each in self.read().inputFiles()]
+        paths = [_unglobbed(unquote(each)) for each in self.read().inputFiles()]
         files = self._spark.read.format("binaryFile").load(paths).select("path", "length").collect() if paths else []
         # With column mapping, directories have random names.
         is_by_directory = self.partitioning and "delta.columnMapping.mode" not in self.properties()
@@ -461,8 +475,16 @@ class IcebergTable(Table):
     def read(self) -> Any:
         return self._spark.table(self.name)
 
+    def _avoided(self, properties: Mapping[str, str]) -> frozenset[str]:
+        return frozenset(_ICEBERG_COLUMNS + _SPARK_MERGE_COLUMNS * (properties[MODE_PROPERTY] == "upsert"))
+
     def recover(self) -> None:
-        """A Hadoop table updates its version hint after the commit. Readers other than Spark trust the hint."""
+        """A Hadoop table updates its version hint after the commit. Readers other than Spark trust the hint.
+
+        Earlier releases also gave columns the names of Iceberg's own, after which Spark could not read the table.
+        """
+        for name in sorted(set(self.read().columns).intersection(_ICEBERG_COLUMNS)):
+            execute(self._spark, f"ALTER TABLE {self.name} RENAME COLUMN {name} TO {name}_")
         names = (re.fullmatch(r"v(\d+)(\.gz)?\.metadata\.json", name) for name in self._files.children("metadata"))
         latest = max((int(found[1]) for found in names if found), default=None)
         if latest is not None and not (self._files.exists(_HINT) and self._files.read(_HINT).strip() == str(latest)):

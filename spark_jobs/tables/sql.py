@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 SUBSTITUTION = "spark.sql.variable.substitute"
@@ -48,3 +49,20 @@ def _configured(spark: Any, settings: Mapping[str, str]) -> Iterator[None]:
                 spark.conf.unset(key)
             else:
                 spark.conf.set(key, old)
+
+
+@contextlib.contextmanager
+def _caching() -> Iterator[Callable[[Any], Any]]:
+    """Yields a function that caches a DataFrame until the end of the block."""
+    with contextlib.ExitStack() as stack:
+
+        def cached(rows: Any) -> Any:
+            stack.callback(rows.unpersist)
+            return rows.persist()
+
+        yield cached
+
+
+def _unglobbed(path: str) -> str:
+    """A path for Spark's readers, which expand patterns."""
+    return re.sub(r"[][{}*?\\]", r"\\\g<0>", path)

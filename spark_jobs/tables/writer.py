@@ -15,7 +15,7 @@ from odradek.spark_jobs.options import ReadOptions
 from odradek.spark_jobs.position import Position
 from odradek.spark_jobs.schemas.apply import ERROR
 from odradek.spark_jobs.tables import columns as c
-from odradek.spark_jobs.tables._batch import RECORD, Batch, caching, decode_batch
+from odradek.spark_jobs.tables._batch import RECORD, Batch, decode_batch
 from odradek.spark_jobs.tables._head import Head
 from odradek.spark_jobs.tables._identities import Keyed
 from odradek.spark_jobs.tables._layout import LAYOUT_PROPERTY
@@ -25,6 +25,7 @@ from odradek.spark_jobs.tables._progress import NOWHERE, WITNESS, Letters, Note,
 from odradek.spark_jobs.tables._upsert import BY_KEY
 from odradek.spark_jobs.tables.decoding import Values
 from odradek.spark_jobs.tables.formats import Table, _overtaken, _sound
+from odradek.spark_jobs.tables.sql import _caching
 
 COMPACT_EVERY_BATCHES = 100
 
@@ -67,25 +68,27 @@ class BatchWriter:
         """Write the records from ``previous`` to ``end``, unless another run has. Raises click.ClickException."""
         table = self.open_table(frame.sparkSession)
         head = _sound(table.head())
-        with caching() as cached:
+        with _caching() as cached:
             records = cached(frame.select(*RECORD))
             records.count()  # once, before several queries use them; a streaming query also expects it
             if head.position == end:
                 return {"records": 0, "dead_letters": 0}
             note = _note_before(table, head, previous, end)
-            batch = decode_batch(
-                records, self.values, table, table.read().schema, cached, upsert=self.upsert, keyed=self.keyed
-            )
+            schema, layout = _columns(table)
+            batch = decode_batch(records, self.values, table, schema, cached, upsert=self.upsert, keyed=self.keyed)
             if batch.failed and self.dead_letters is None:
                 raise _rejection(batch)
+            if (batch.properties or batch.schema != schema) and _columns(table) != (schema, layout):
+                raise _overtaken()
             # Before the letters, so that a repeated batch meets the same columns and rejects the same records.
             rows, head = _make_columns(table, head, batch, note)
             note = self._write_letters(table, head, batch, note, end)
             state = {**note.state, WITNESS: batch.first} if batch.first else note.state
+            matching = BY_KEY
+            if self.keyed is not None:
+                files, rejected = Files(frame.sparkSession, self.path), batch.rejected if batch.failed else None
+                rows, matching, state = self.keyed.resolve(table, files, rows, rejected, state)
             if self.upsert and batch.accepted:
-                matching = BY_KEY
-                if self.keyed is not None:
-                    rows, matching, state = self.keyed.resolve(table, rows, state)
                 table._commit(head, end, state, lambda: table.upsert(rows, "batch", matching))
             else:
                 ordered = rows.repartition(c.TOPIC, c.PARTITION).sortWithinPartitions(*c.RECORD.names[:3])
@@ -100,6 +103,8 @@ class BatchWriter:
         compacted = table.compact() if self.compact and has_grown else 0
         if self.expire:
             table.expire()
+            if self.keyed is not None:
+                self.keyed.expire(table, Files(table._spark, self.path))
         return compacted
 
     def _write_letters(self, table: Table, head: Head, batch: Batch, note: Note, end: Position) -> Note:
@@ -113,6 +118,11 @@ class BatchWriter:
         table.save_note(note.text())
         topic.write(batch.rejected, batch.largest, note.letters.since if note.letters else NOWHERE)
         return note
+
+
+def _columns(table: Table) -> tuple[Any, str | None]:
+    layout = table.properties().get(LAYOUT_PROPERTY)
+    return table.read().schema, layout
 
 
 def _with_stored_letters(table: Table, note: Note) -> Note:
@@ -147,8 +157,8 @@ def _make_columns(table: Table, head: Head, batch: Batch, note: Note) -> tuple[A
     is_due = has_values and table.awaits_columns()
     if is_due:
         check_levels(table.partitioning, batch.schema)
-    if batch.layout is not None:  # first, so that no column exists without its entry
-        table.set_properties({LAYOUT_PROPERTY: batch.layout})
+    if batch.properties:  # first, so that no column exists without its entry
+        table.set_properties(batch.properties)
     if added := list(c.additions(table.read().schema, batch.schema)):
         table.add_columns(added)
     if not is_due:

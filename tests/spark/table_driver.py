@@ -72,9 +72,13 @@ class Driver:
         assert outcome.exit_code == 0, outcome.stderr[-6000:]
         return json.loads(outcome.stdout)
 
+    def attempt(self, *arguments):
+        """The outcome of a command that may fail."""
+        return Outcome(*self._ask([*map(str, arguments), *self._spark_arguments]))
+
     def fail(self, *arguments):
         """The error message of a command that must fail."""
-        outcome = Outcome(*self._ask([*map(str, arguments), *self._spark_arguments]))
+        outcome = self.attempt(*arguments)
         assert outcome.exit_code != 0
         assert "Error: " in outcome.stderr, outcome.stderr[-6000:]
         return outcome.stderr.partition("Error: ")[2]
@@ -170,25 +174,26 @@ def _interrupting(moment, other):
 
     waiting = [other]
 
-    def before(owner, name, is_meant=lambda *_: True):
+    def at(owner, name, is_after=False):
         original = getattr(owner, name)
 
-        def replaced(*arguments):
-            if waiting and is_meant(*arguments):
+        def replaced(*arguments, **named):
+            result = original(*arguments, **named) if is_after else None
+            if waiting:
                 response = _respond(waiting.pop())
                 assert isinstance(other, str) or response[0] == 0, response
-            return original(*arguments)
+            return result if is_after else original(*arguments, **named)
 
         return mock.patch.object(owner, name, replaced)
 
     with contextlib.ExitStack() as stack:
         if moment == "committing":
-            stack.enter_context(before(formats.IcebergTable, "_call"))
-            stack.enter_context(before(formats.DeltaTable, "append"))
-            stack.enter_context(before(formats.DeltaTable, "upsert"))
+            stack.enter_context(at(formats.IcebergTable, "_call"))
+            stack.enter_context(at(formats.DeltaTable, "append"))
+            stack.enter_context(at(formats.DeltaTable, "upsert"))
         else:
-            place = (writer, "_make_columns") if moment == "decoded" else (formats.Table, "_commit")
-            stack.enter_context(before(*place))
+            place = (writer, "decode_batch") if moment == "decoded" else (writer.BatchWriter, "_write_letters")
+            stack.enter_context(at(*place, is_after=True))
         yield
     assert not waiting, "the command had no batch"
 

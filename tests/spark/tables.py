@@ -126,12 +126,12 @@ def _sql_name(spark, kind, path):
 
 
 def way_back(job, kind, path):
-    """The statement that will roll the table back to its current version."""
+    """The statement that will roll the table back to its current version; None if it has none."""
     name = sql_name(job, kind, path)
     if kind == "delta":
         return f"RESTORE {name} TO VERSION AS OF {job.sql(f'DESCRIBE HISTORY {name} LIMIT 1')[0]['version']}"
-    (row,) = job.sql(f"SELECT snapshot_id FROM {name}.refs")
-    return f"CALL {name.partition('.')[0]}.system.set_current_snapshot('{name}', {row['snapshot_id']})"
+    rows, catalog = job.sql(f"SELECT snapshot_id FROM {name}.refs"), name.partition(".")[0]
+    return f"CALL {catalog}.system.set_current_snapshot('{name}', {rows[0]['snapshot_id']})" if rows else None
 
 
 def erase_history(job, kind, path):

@@ -31,8 +31,10 @@ def test_one_row_for_a_key_in_every_schema_and_framing(job, kind, cluster, tmp_p
 
     keys = [old(id=1), new(id=1), old(id=2), old(id=3), old(id=4), b"plain"]
     send(cluster, topic, [Record(key, value(n=n)) for n, key in enumerate(keys)])
-    job.run(*upsert, "--key-format", "bytes")  # as earlier releases compared keys
+    job.run(*upsert, "--key-format", "bytes")
     assert rows() == [(None, n) for n in range(6)]
+    assert "identified by --key-format bytes; run the command that way, add --migrate" in job.fail(*upsert)
+    upsert.append("--migrate")
     assert "the id column name has no value in the decoded key" in job.fail(*upsert, "--id-columns", "name")
 
     # Another schema id gives the key another hash, and so another partition.
@@ -44,20 +46,24 @@ def test_one_row_for_a_key_in_every_schema_and_framing(job, kind, cluster, tmp_p
         assert job.fail(*upsert, "--registry", url).startswith("the registry returned HTTP 401")
     job.run(*upsert)
     assert rows() == [('{"id":1}', 1), (None, 5), ('{"id":2}', 6), ('{"id":4}', 7)]
-    assert "rows are identified by --key-format auto" in job.fail(*upsert, "--key-format", "bytes")
+    assert "rows are identified by --key-format auto" in job.fail(*upsert[:-1], "--key-format", "bytes")
 
 
 def test_the_rows_of_numeric_keys_are_not_merged_by_a_guess(job, kind, cluster, tmp_path):
     topic, path, schemas = make_topic(cluster, 1), tmp_path / "t", AvroFolder(tmp_path / "schemas")
-    old, new = schemas.register(1, id="int"), schemas.register(2, id="long")
-    value = schemas.register(3, n="int")
-    keys = [old(id=10_000), new(id=10_000), (5).to_bytes(8)]
-    assert {len(each) for each in keys} == {8}
+    old, new = schemas.register(2, id="int"), schemas.register(3, id="long")
+    value = schemas.register(1, n="int")
+    keys = [(41_975_809).to_bytes(8), (58_753_025).to_bytes(8)]
+    assert keys == [old(id=8192), new(id=8192)]
     send(cluster, topic, [Record(key, value(n=n)) for n, key in enumerate(keys)])
     upsert = command(cluster, kind, path, topic, "--registry", schemas.path, "--upsert")
-    job.run(*upsert, "--key-format", "bytes")
-    assert "look like 64-bit numbers" in job.fail(*upsert)
-    assert read_table(kind, path).num_rows == 3
+    assert f"no subject {topic}-key, so the topic's 8-byte keys are compared as bytes" in job.attempt(*upsert).stderr
+    assert values(read_table(kind, path)) == [{"n": 0}, {"n": 1}]
+
+    send(cluster, topic, [Record(new(id=1), value(n=2))])
+    assert "8-byte keys were taken for numbers" in job.fail(*upsert)
+    job.run(*upsert, "--key-format", "registry", "--migrate")
+    assert values(read_table(kind, path)) == [{"n": 1}, {"n": 2}]
 
 
 def test_a_field_may_have_the_name_of_a_column_that_the_table_does_not_use(job, kind, cluster, tmp_path):

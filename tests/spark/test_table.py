@@ -76,6 +76,7 @@ def test_append_with_schema_evolution_dead_letters_and_a_replay(job, kind, clust
     assert [each.value() for each in letters] == bad
     assert letters[2].headers() == [
         ("h", b"1"),
+        ("timestamp", b"1700000000000"),
         ("error", b"schema 3 does not fit the table: column id is bigint in the table and string in the schema"),
         ("topic", topic.encode()),
         ("partition", b"0"),

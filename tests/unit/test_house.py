@@ -65,6 +65,7 @@ PRIVATE = {
     "broker/watchdog.py: sys._current_frames",  # documented, despite its name
     "odradek/dev/parent.py: os._exit",  # a child whose parent has died has nobody to tell
     "spark_jobs/_driver/session.py: spark._jsc",  # pyspark has no other way to the JVM's application id
+    "spark_jobs/tables/_batches.py: spark._jsparkSession",  # nor to a copy of a session
     "controller/zk/kazoo_handle.py: client._call",  # kazoo has no public call for a request of one's own
     # Nor does it have hooks in its connection loop.
     "controller/zk/kazoo_connection.py: client._connection",
@@ -106,6 +107,7 @@ SOURCES = {
     "odradek/dev/_faults/chaos.py": 1,
     "controller/zk/embedded/service.py": 1,
     "spark_jobs/sink.py": 1,  # an executor's task
+    "spark_jobs/tables/_memory.py": 1,  # the names of parts
     "spark_jobs/tables/formats.py": 1,  # tells apart the attempts of two runs
     # A sequence of its own, so that a sample disturbs nobody's draws.
     "broker/metrics.py": 1,

@@ -2,7 +2,8 @@
 
 python -m tests.spark.histories [--first 0] [--count 200] [--format delta] [--keep DIRECTORY]
 
-Even seeds use Delta Lake and odd seeds Iceberg. The exit status is 1 if any history differs from the model.
+Even seeds use Delta Lake and odd seeds Iceberg. Every second dozen has change data.
+The exit status is 1 if any history differs from the model.
 """
 
 import argparse
@@ -15,6 +16,7 @@ import traceback
 from pathlib import Path
 
 from odradek.dev.processes import free_ports
+from tests.spark.histories.changes import ChangeHistory, change_history, play_changes
 from tests.spark.histories.generate import history
 from tests.spark.histories.jobs import Jobs
 from tests.spark.histories.run import play
@@ -28,11 +30,15 @@ def _check(each, cluster, url, jobs, directory):
     started, is_right = time.monotonic(), True
     directory.mkdir()
     try:
-        outcome = "{} rows, {} dead letters".format(*play(each, cluster, url, jobs, directory))
+        if isinstance(each, ChangeHistory):
+            counts = play_changes(each, cluster, jobs, directory)
+        else:
+            counts = play(each, cluster, url, jobs, directory)
+        outcome = "{} rows, {} dead letters".format(*counts)
     except Exception:
         outcome, is_right = f"FAILED\n{traceback.format_exc()}", False
     runs = ", ".join(
-        f"{r.checkpoint}/{'kill' if r.is_kill else 'crash' if r.crash else 'run'} {r.crash or ''}".strip()
+        f"{r.checkpoint}/{'kill' if r.is_kill else 'crash' if r.crash else 'run'} {r.crash or r.slip or ''}".strip()
         for r in each.rounds
     )
     mode = "upsert" if each.upsert else "append"
@@ -48,7 +54,8 @@ def main():
     parser.add_argument("--format", nargs="+", choices=RELEASES, default=list(RELEASES), help="skip the other's seeds")
     parser.add_argument("--keep", type=Path, help="a new directory in which tables and logs are kept")
     options = parser.parse_args()
-    histories = [history(seed) for seed in range(options.first, options.first + options.count)]
+    seeds = range(options.first, options.first + options.count)
+    histories = [(change_history if seed // 12 % 2 else history)(seed) for seed in seeds]
     histories = [each for each in histories if each.table in options.format]
     if not histories:
         parser.error("no seed is in the range")

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 FORMATS = ("avro", "json", "protobuf")
 STEPS = ("note", "letters", "commit")
+SLIPS = ("overlap", "options", "rollback", "expired rollback", "other keys")
 PARTITIONS = 2
 KILL_EVERY = 37
 """One seed in so many has a real SIGKILL, which costs a new JVM."""
@@ -46,6 +47,8 @@ class Round(NamedTuple):
     """keep, lose, or restore, which brings back a copy from before an earlier run."""
     crash: str | None
     is_kill: bool
+    slip: str | None = None
+    """What an operator does around a run that does not crash."""
 
 
 class History(NamedTuple):
@@ -74,7 +77,7 @@ _FIELDS = {
 
 def history(seed):
     """Any 12 consecutive seeds have every combination of table format, schema format and mode."""
-    chance = random.Random(seed)
+    chance, slips = random.Random(seed), random.Random(f"slips {seed}")
     form = FORMATS[seed % 3]
     versions = [_evolved(chance, form, Record("Order", {"id": "long"}), 0)]
     while len(versions) < 4:
@@ -86,8 +89,9 @@ def history(seed):
         messages = [_message(chance, versions, known) for _ in range(chance.randint(6, 14))]
         checkpoint = chance.choice(("keep", "lose", "restore")) if number else "keep"
         is_kill = number == count - 2 and seed % KILL_EVERY == KILL_EVERY - 1
-        crash = chance.choice(STEPS) if is_kill or (number < count - 1 and chance.random() < 0.7) else None
-        rounds.append(Round(messages, checkpoint, crash, is_kill))
+        crash = chance.choice(STEPS) if is_kill or (number < count - 1 and chance.random() < 0.5) else None
+        slip = None if crash else slips.choice(SLIPS if number else SLIPS[:1])
+        rounds.append(Round(messages, checkpoint, crash, is_kill, slip))
     return History(seed, ("delta", "iceberg")[seed % 2], form, seed // 6 % 2 == 1, versions, rounds)
 
 

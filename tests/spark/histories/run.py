@@ -11,6 +11,7 @@ from pyiceberg.table import StaticTable
 from tests.spark.histories.generate import PARTITIONS
 from tests.spark.histories.model import Model
 from tests.spark.histories.serialize import serialized
+from tests.spark.histories.slips import run_with
 from tests.spark.tables import committed_records, read_table, table_command
 from tests.spark.topics import make_topic
 
@@ -26,23 +27,35 @@ def play(history, cluster, url, job, directory):
         for number, each in enumerate(history.rounds):
             records = [(m.key, *serialized(client, topic, history, m)) for m in each.messages]
             places = _produce(cluster, topic, records, [m.partition for m in each.messages])
+            wrong = _wrong_commands(command, url) if model.columns else []
             sent |= dict(zip(places, records, strict=True))
             model.read([(*place, m) for place, m in zip(places, each.messages, strict=True)])
             if checkpoint.exists():
                 copies.append(shutil.copytree(checkpoint, directory / f"checkpoint-{number}"))
             if each.checkpoint != "keep":
-                shutil.rmtree(checkpoint)
-            if each.checkpoint == "restore":
+                shutil.rmtree(checkpoint, ignore_errors=True)
+            if each.checkpoint == "restore" and copies:
                 shutil.copytree(copies[0], checkpoint)
                 if len(copies) == 1:
                     _forget_last_batch(checkpoint / history.table)
+            was_alive = not history.rounds[number - 1].is_kill
             if each.crash is None:
-                job().run(*command)
+                is_migration = each.slip == "other keys" and history.upsert and "string" not in command
+                command += ["--key-format", "string"] * is_migration
+                slip = each.slip if was_alive or each.slip == "overlap" else None  # the others need a session
+                run_with(slip, job(), history.table, path, command + ["--migrate"] * is_migration, wrong, chance)
             else:
                 (job().kill if each.is_kill else job().crash)(each.crash, *command)
     _compare_table(history.table, path, model, sent, topic)
     _compare_letters(committed_records(cluster, dead), model, sent, topic)
     return len(model.rows), len(model.rejected)
+
+
+def _wrong_commands(command, url):
+    wrong = [[each for each in command if each not in ("--registry", url)], [*command, "--message", "Other"]]
+    if "--upsert" in command:
+        return [*wrong, [*command, "--key-format", "bytes"], [*command, "--id-columns", "id"]]
+    return [*wrong, [*command, "--upsert"]]
 
 
 def _forget_last_batch(checkpoint):
@@ -105,6 +118,6 @@ def _compare_letters(letters, model, sent, topic):
     for each in letters:
         added = dict(each.headers()[-4:])
         places.append(place := (int(added["partition"]), int(added["offset"])))
-        assert (each.key(), each.value(), each.headers()[:-4]) == sent[place], f"the letter of {place} was changed"
+        assert (each.key(), each.value(), each.headers()[:-5]) == sent[place], f"the letter of {place} was changed"
         assert (added["topic"], bool(added["error"])) == (topic.encode(), True), added
     assert sorted(places) == sorted(model.rejected), f"letters of {sorted(places)}, expected {sorted(model.rejected)}"

@@ -8,18 +8,24 @@ import random
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from pathlib import Path
+from types import SimpleNamespace
 from unittest import mock
 
 import fastavro
 import pyarrow as pa
 import pytest
+from pyspark.sql import types as t
 
 from odradek.schemas.errors import RecordError
 from odradek.schemas.registry import open_registry
 from odradek.spark_jobs.tables._change_events import PLACEHOLDER, EventReader
 from odradek.spark_jobs.tables._connect_columns import arrow_type
-from odradek.spark_jobs.tables._debezium import Version, origins
+from odradek.spark_jobs.tables._debezium import RowMapper
+from odradek.spark_jobs.tables._layout import Layout
+from odradek.spark_jobs.tables._memory import expired
+from odradek.spark_jobs.tables._unavailable import Version, origins
 from tests.support.schema_registries import folder, framed
+from tests.unit.spark_jobs.test_table_placement import without_nulls
 
 CAPTURED = json.loads(Path(__file__).with_name("debezium_events.json").read_text())
 SOURCE = {"table": "t", "lsn": 9, "ts_ms": 1}
@@ -115,6 +121,12 @@ def one_value(schema, value):
         ({"name": "org.apache.kafka.connect.data.Date"}, 1, date(1970, 1, 2)),
         ({"name": f"{TIME}MicroTime"}, -(100 * 3600 * 10**6 + 1), "-100:00:00.000001"),
         ({"name": f"{TIME}NanoTimestamp"}, 1000, datetime(1970, 1, 1, 0, 0, 0, 1)),
+        ({"name": f"{TIME}NanoTimestamp"}, -100, datetime(1969, 12, 31, 23, 59, 59, 999_999)),
+        (
+            {"name": f"{TIME}ZonedTimestamp"},
+            "2026-01-01T01:00:00.1234567+01:00",
+            datetime(2026, 1, 1, 0, 0, 0, 123_456, UTC),
+        ),
         ({"name": f"{TIME}IsoDate"}, "2026-01-02Z", date(2026, 1, 2)),
         ({"name": f"{TIME}IsoTimestamp"}, "2026-01-02T03:00:00Z", datetime(2026, 1, 2, 3)),
         ({"type": "map", "keys": {"type": "int8"}, "values": {"type": "bytes"}}, [[1, "AA=="]], [(1, b"\0")]),
@@ -130,8 +142,6 @@ def test_other_types(schema, value, expected):
     [
         ({"name": f"{TIME}MicroTimestamp"}, 2**63 - 1, "not a time in the years 1 to 9999"),
         ({"name": f"{TIME}ZonedTimestamp"}, "-infinity", "not a time in the years 1 to 9999"),
-        ({"name": f"{TIME}ZonedTimestamp"}, "2026-01-01T00:00:00.0000001Z", "in whole microseconds"),
-        ({"name": f"{TIME}NanoTimestamp"}, 1, "in whole microseconds"),
         ({"name": f"{TIME}Date"}, 2146033979, "not a time in the years 1 to 9999"),
         ({"name": f"{TIME}Future"}, 1, "the type io.debezium.time.Future is not supported"),
         ({"name": DECIMAL, "parameters": {"scale": "1"}}, 0.25, r"does not fit decimal\(38,1\)"),
@@ -288,3 +298,92 @@ def test_a_number_beyond_the_range_of_a_double_is_rejected(number):
     event = encoded({"op": "u", "source": SOURCE, "after": {"id": 7, "x": "?"}}).replace(b'"?"', number)
     with pytest.raises(RecordError, match="column x: a double cannot hold"):
         EventReader(None).read(KEY, event)
+
+
+def mapped(*events):
+    """The rows, or errors, of one batch for a new Iceberg table."""
+    layout = Layout(SimpleNamespace(schema=t.StructType()), None, avoided=frozenset({"_deleted"}))
+    mapper, rows = RowMapper(layout, [json.dumps(each.types) for each in events]), []
+    for each in events:
+        try:
+            rows += pa.array([mapper.row(json.dumps(each.types), each.row)], mapper.arrow_type).to_pylist()
+        except RecordError as error:
+            rows.append(str(error))
+    return without_nulls(rows), layout.root.fields_of_columns()
+
+
+def change(value, schema=None, name="a"):
+    payload = {"op": "c", "source": SOURCE, "after": {name: value}}
+    row = schema and {"type": "struct", "fields": [{**schema, "field": name}]}
+    return EventReader(None).read(KEY, with_schema(payload, row) if row else encoded(payload))
+
+
+def numeric(precision, scale):
+    return {"type": "bytes", "name": DECIMAL, "parameters": {"scale": scale, "connect.decimal.precision": precision}}
+
+
+def test_the_mapper_stores_each_type_of_a_captured_row():
+    event = EventReader(None).read(KEY, with_schema(CAPTURED["snapshot"]))
+    assert mapped(event)[0] == [without_nulls(stored(event))]
+
+
+def test_a_widened_column_keeps_every_value():
+    events = [change(1.25, numeric(10, 2)), change(1.5, numeric(12, 4)), change(1.2345, numeric(12, 4))]
+    rows, fields = mapped(*events, change(7, numeric(50, 0)), change("x", {"type": "string"}, "b"))
+    assert rows[:3] == [{"a": Decimal("1.25")}, {"a": Decimal("1.5")}, {"a__decimal": Decimal("1.2345")}]
+    assert rows[3:] == [{"a__digits": "7"}, {"b": "x"}]
+    assert fields == {"a": "a", "a__decimal": "a", "a__digits": "a", "b": "b"}
+
+
+def test_a_conflict_rejects_only_its_events():
+    rows, _ = mapped(change("AA==", {"type": "bytes"}), change("AA=="), change(True), change(1, name="b"))
+    assert [rows[0], rows[3]] == [{"a": b"\0"}, {"b": 1}]
+    assert rows[1].endswith("column a is binary in the table and string in the schema")
+    assert rows[2].endswith("column a is binary in the table and boolean in the schema")
+    assert mapped(change("NaN"), change(1), change(0.5))[0][1:] == [{"a": 1.0}, {"a": 0.5}]
+
+
+def test_a_name_that_the_table_format_uses_gets_an_underscore():
+    assert mapped(change(True, name="_deleted")) == ([{"_deleted_": True}], {"_deleted_": "_deleted"})
+
+
+@pytest.mark.parametrize(
+    ("name", "values"),
+    [("NanoTimestamp", [1000, 1100]), ("ZonedTimestamp", ["2026-01-01T00:00:00Z", "2026-01-01T00:00:00.0000001Z"])],
+)
+def test_keys_that_differ_below_a_microsecond_are_different(name, values):
+    schema = {"type": "struct", "fields": [{"type": "int64", "name": TIME + name, "field": "at"}]}
+    keys = [encoded({"schema": schema, "payload": {"at": each}}) for each in values]
+    assert len({EventReader(None).read(key, None).identity for key in keys}) == 2
+
+
+def test_a_renamed_key_keeps_its_identity_and_shape():
+    assert EventReader(None, renames={"no": "id"}).read(b'{"no": 7}', None) == EventReader(None).read(KEY, None)
+
+
+def test_what_is_known_of_a_rejected_event():
+    reader, event = EventReader(None), {"op": "u", "source": SOURCE, "after": {"n": 2**64, "body": PLACEHOLDER}}
+    for value, unavailable in [(encoded(event), ("body",)), (b"damaged", ())]:
+        with pytest.raises(RecordError) as error:
+            reader.read(KEY, value)
+        found = reader.outline(error.value, KEY, ())
+        assert (found.op, found.identity, found.unavailable) == ("x", '{"id":7}', unavailable)
+
+
+def test_a_value_passes_a_rejected_event_only_if_that_left_it_unchanged():
+    versions = [("c", []), ("x", ["a"]), ("u", ["a", "b"])]
+    found = origins([Version("k", op, str(at), lacks) for at, (op, lacks) in enumerate(versions)])
+    assert (found["a"][2], found["b"][2]) == (0, None)
+
+
+def test_the_positions_of_sql_server():
+    sources = [{"commit_lsn": "0000002a:00000f00:0005", "change_lsn": f"0000002a:00000f00:000{n}"} for n in (2, 3)]
+    events = [encoded({"op": "d", "source": {**each, "ts_ms": 1}}) for each in sources]
+    first, second = (EventReader(None).read(KEY, each).position for each in events)
+    assert first < second
+
+
+def test_only_parts_that_were_replaced_before_the_retention_expire():
+    parts = ["010-0-a", "020-0-b", "030-1-c", "040-0-d", "050-1-e"]
+    assert sorted(expired(parts, parts[2:3] + parts[4:], 45)) == parts[:2]
+    assert expired(parts, parts[:2], 45) == expired(parts, [], 25) == []

@@ -4,6 +4,7 @@ import io
 import json
 from unittest import mock
 
+import click
 import fastavro
 import pytest
 from click.testing import CliRunner
@@ -12,6 +13,7 @@ from odradek.schemas.errors import RecordError, RegistryError
 from odradek.schemas.registry import open_registry
 from odradek.schemas.values import ValueEncoder
 from odradek.spark_jobs.jobs import table
+from odradek.spark_jobs.tables._key_contract import KeyContract, Seen
 from odradek.spark_jobs.tables._keys import KeyReader, KeyRule
 from tests.support.schema_registries import folder, framed, mock_registry
 
@@ -39,6 +41,11 @@ SCHEMAS = {
         "int64 id = 1; Part part = 2; Kind kind = 3; optional int32 shard = 4; repeated string tags = 5;",
         "message Part { string a = 1; int64 b = 2; } enum Kind { PLAIN = 0; SPECIAL = 1; }",
     ),
+    "10.avsc": key_schema(ID | {"name": "no"}),
+    "11.avsc": key_schema(ID | {"type": "string"}),
+    "12.proto": proto("int32 no = 1;"),
+    "13.avsc": key_schema(ID, {"name": "line", "type": "int"}),
+    "14.avsc": {"type": "int"},
     "8.json": {"type": "object"},
     "9.json": {"type": "object", "title": "Key"},
 }
@@ -82,7 +89,7 @@ def test_different_keys_stay_different(registry):
 def test_a_header_gives_the_same_identity_as_a_prefix(registry):
     reader = KeyReader(KeyRule(registry=registry), {})
     for header in (GUID_HEAD, framed(1, b"")):
-        assert reader.read(b"\x0e", None, [("__key_schema_id", header)]) == ('{"Key":{"id":7}}', '{"id":7}')
+        assert reader.read(b"\x0e", None, [("__key_schema_id", header)])[:2] == ('{"Key":{"id":7}}', '{"id":7}')
     with pytest.raises(RecordError, match="the key cannot be decoded: the registry has no schema 99"):
         reader.read(b"\x0e", None, [("__key_schema_id", framed(99, b""))])
 
@@ -99,7 +106,7 @@ def test_protobuf_and_json_keys(registry):
 
 def test_formats_without_a_registry():
     assert KeyReader(KeyRule("json"), {}).read(b'{ "b": 1, "a": "\\u00e9" }', None).identity == '{"a":"é","b":1}'
-    assert KeyReader(KeyRule("string"), {}).read("é".encode(), None) == ('"é"', '"é"')
+    assert KeyReader(KeyRule("string"), {}).read("é".encode(), None)[:2] == ('"é"', '"é"')
     for form in ("json", "string"):
         with pytest.raises(RecordError, match="the key cannot be decoded"):
             KeyReader(KeyRule(form), {}).read(b"\xff", None)
@@ -131,6 +138,8 @@ def test_a_failing_registry_does_not_turn_a_key_into_bytes():
         ("--upsert --id-columns id,", "has an empty name"),
         ("--upsert --key-format registry", "needs --registry"),
         ("--upsert --unavailable-value x", "needs --debezium"),
+        ("--upsert --rename-key a=b", "needs decoded keys"),
+        ("--debezium --rename-key a", "is not KEY=VALUE"),
         ("--debezium --key-format json", "detects the formats"),
         ("--debezium --unavailable-value hex:x", "--unavailable-value: non-hexadecimal"),
     ],
@@ -162,3 +171,58 @@ def test_a_serialized_key_may_be_as_long_as_a_number(registry):
     keys = [avro(1, id=100_000), ValueEncoder(registry, 6).encode({"id": 7})]
     assert list(map(len, keys)) == [8, 8]
     assert identities(KeyRule(registry=registry), keys) == ['{"Key":{"id":100000}}', '{"Key":{"id":7}}']
+
+
+def contract_after(rule, keys, contract=KeyContract(), *, is_registered=False, accepts_any=False):  # noqa: B008
+    reader = KeyReader(rule, {}, contract.renames)
+    seen = [Seen("t", 0, at, *reader.read(key, None)[2:]) for at, key in enumerate(keys)]
+    found = contract.with_formats(seen, lambda _: is_registered).with_shapes(seen, accepts_any=accepts_any)
+    assert KeyContract.parse(found.text()) == found
+    return found
+
+
+def test_compatible_keys_keep_the_contract(registry):
+    keys = [avro(1, id=7), avro(2, id=7, shard=1), avro(2, id=7, shard=None), avro(3, id=7, region="us"), b"plain"]
+    assert len(contract_after(KeyRule(registry=registry), [*keys, avro(5, id=7)]).shapes["t"]) == 5
+    keys = [ValueEncoder(registry, n).encode(each) for n, each in [(6, {}), (6, {"id": 1}), (7, {"shard": 1})]]
+    assert len(contract_after(KeyRule(registry=registry), keys).shapes["t"]) == 3
+
+
+@pytest.mark.parametrize("change", ["renamed", "retyped", "extended", "renamed in Protobuf", "JSON", "scalar"])
+def test_a_key_that_would_miss_its_row_stops_the_job(registry, change):
+    def of(number, **value):
+        return ValueEncoder(registry, number).encode(value)
+
+    keys = {
+        "renamed": [avro(1, id=7), avro(10, no=7)],
+        "retyped": [avro(1, id=7), avro(11, id="7")],
+        "extended": [avro(1, id=7), avro(13, id=7, line=1)],
+        "renamed in Protobuf": [of(6, id=7), of(12, no=7)],
+        "JSON": [of(8, id=7), of(8, no=7)],
+        "scalar": [avro(1, id=7), framed(14, b"\x0e")],
+    }[change]
+    rule = KeyRule("registry", registry=registry)
+    with pytest.raises(click.ClickException, match=r"^t-0 offset 1: the key is .* identified by (Key)?\(id"):
+        contract_after(rule, keys)
+    contract_after(rule, keys, contract_after(rule, keys, accepts_any=True))
+    if "renamed" in change or change == "JSON":
+        contract = contract_after(rule, keys, contract_after(rule, keys[:1]).renamed({"id": "no"}))
+        assert len({KeyReader(rule, {}, contract.renames).read(key, None).identity for key in keys}) == 1
+
+
+def test_a_rename_must_fit_the_keys(registry):
+    contract = contract_after(KeyRule(registry=registry), [avro(13, id=7, line=1)])
+    assert contract.renamed({"id": "a"}).renamed({"id": "a", "a": "b"}).renames == {"a": "id", "b": "id"}
+    for pair, error in [({"di": "a"}, "no field di"), ({"id": "line"}, "already have a field line")]:
+        with pytest.raises(click.ClickException, match=error):
+            contract.renamed(pair)
+
+
+def test_keys_of_eight_bytes_are_decoded_only_with_other_evidence(registry):
+    rule, key = KeyRule(registry=registry), avro(1, id=100_000)
+    assert contract_after(rule, [key], is_registered=True).are_numbers == {"t": False}
+    assert contract_after(rule, [key, avro(1, id=1)]).are_numbers == {"t": False}
+    assert contract_after(rule, [key]).are_numbers == {"t": True}
+    assert KeyReader(rule, {}).read(key, None, has_numbers=True).identity == f"0x{key.hex()}"
+    with pytest.raises(click.ClickException, match="were taken for numbers"):
+        contract_after(rule, [avro(1, id=1)], contract_after(rule, [key]))

@@ -3,8 +3,9 @@
 import pytest
 
 from odradek.spark_jobs.position import Position
-from odradek.spark_jobs.tables._head import Head, delta_head, iceberg_head, marker
-from odradek.spark_jobs.tables._progress import Letters, Note, furthest
+from odradek.spark_jobs.tables._compaction import size_limit
+from odradek.spark_jobs.tables._head import LOST, Head, delta_head, iceberg_head, marker
+from odradek.spark_jobs.tables._progress import Letters, Note, furthest, is_ahead
 
 OLD, NEW = b"o" * 16, b"n" * 16
 
@@ -78,3 +79,44 @@ def test_letters_are_remembered_until_the_table_has_passed_them():
 def test_offsets_of_a_deleted_topic_are_not_the_furthest():
     assert furthest(at(7), at(3)) == at(7)
     assert furthest(at(7), at(3, NEW)) == at(3, NEW)
+
+
+def test_the_base_changes_only_with_the_offsets():
+    assert [delta(*each).base for each in ([None, None], [None, 5, None], [None, 5, 9, {"version": "1"}, None])] == [
+        0,
+        1,
+        3,
+    ]
+    assert delta(None, None, first=7).base == 8
+    assert iceberg_head(2, [(1, None, marker(at(5), {})), (2, 1, None)]).base == 1
+    lost = iceberg_head(3, [(1, None, marker(at(5), {})), (2, 1, LOST), (3, 2, None)])
+    assert (lost.position, lost.base) == (None, 2)
+
+
+def test_a_commit_that_does_not_continue_the_one_before_it_is_found():
+    first, second, third = (marker(at(n), {}, Head(0, at(n - 1) if n > 1 else None)) for n in (1, 2, 3))
+    assert delta(None, first, second, None, third).stray is None
+    assert delta(third, first=9).stray is None
+    assert delta(None, first, second, {"version": "1"}, third).stray == 4
+    assert delta(None, first, {"version": "0"}, second).stray == 3
+    assert iceberg_head(7, [(5, None, first), (6, 5, second), (7, 5, third)]).stray == 7
+
+
+def test_a_topic_that_was_left_continues_unless_it_is_another():
+    other = Position({("u", 0): 1})
+    left = Position.parse(other._leaving(at(7), lambda _: True).to_json())
+    assert (left.offsets, left.left) == (other.offsets, at(7))
+    assert not is_ahead(at(7), left)
+    assert left.offsets_valid_in(at(9)) == {("t", 0): 7, ("u", 0): 1}
+    assert left.offsets_valid_in(at(9, NEW)) == left.offsets_valid_in(other) == other.offsets
+    assert at(9)._leaving(left, lambda _: True).left is None  # without an id, a deleted topic is forgotten
+    assert at(9)._leaving(left, lambda topic: topic == "t").left == other
+
+
+def test_files_are_compacted_only_where_that_doubles_them():
+    def limit(*sizes):
+        return size_limit([("p", each) for each in sizes], 1000)
+
+    assert [limit(1, 1, 1, 1), limit(1, 1, 1, 1, 500), limit(*[1000] * 9)] == [None] * 3
+    assert [limit(1, 1, 1, 1, 1, 500), limit(1, 1, 2, 2, 5, 11, 500)] == [2, 12]
+    assert size_limit([(str(n), 1) for n in range(9)], 1000) is None

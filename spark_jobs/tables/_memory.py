@@ -1,0 +1,65 @@
+"""Versions of rows that a table of change data no longer has, but needs for later events.
+
+They are Parquet files that are written before a commit and never changed. The commit's state names them, so they follow
+the table through crashes and rollbacks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from typing import Any
+
+import click
+
+from odradek.spark_jobs._driver.session import Files, say
+from odradek.spark_jobs.tables.sql import _unglobbed
+from odradek.timer.chance import SystemChance, random_uuid
+from odradek.timer.clock import SystemClock
+
+DIRECTORY = "_odradek_keys"
+_MERGE_AT = 8
+
+
+class Memory:
+    """The parts with these `names`, each TIME-LEVEL-ID. Its level is how often a part's rows were merged."""
+
+    def __init__(self, files: Files, names: Sequence[str], *, may_be_lost: bool = False) -> None:
+        self._files = files
+        present = set(files.children(DIRECTORY)) if names else set()
+        self.names = [name for name in names if name in present]
+        if lost := set(names) - present:
+            where = f"{files.uri}/{DIRECTORY}/{min(lost)} is missing, which has the table's deleted and rejected keys"
+            if not may_be_lost:
+                raise click.ClickException(f"{where}. Restore it, or run once with --migrate to continue without them")
+            say(f"{where}; continuing without them")
+
+    def read(self, like: Any, names: Sequence[str] | None = None) -> Any:
+        """The versions, with the columns of another DataFrame."""
+        paths = [_unglobbed(f"{self._files.uri}/{DIRECTORY}/{name}") for name in names or self.names]
+        return like.sparkSession.read.schema(like.schema).parquet(*paths) if paths else like.limit(0)
+
+    def add(self, versions: Any, needed: Callable[[Any], Any]) -> None:
+        """Write a part. When parts are merged, `needed` selects the versions that remain."""
+        level, merged = 0, []
+        while len(peers := [name for name in self.names if _level(name) == level]) >= _MERGE_AT - 1:
+            level, merged = level + 1, merged + peers
+        if merged:
+            versions = needed(versions.union(self.read(versions, merged)))
+        name = f"{SystemClock().wall_ms():013}-{level}-{random_uuid(SystemChance())}"
+        versions.write.parquet(f"{self._files.uri}/{DIRECTORY}/{name}")
+        self.names = [*(each for each in self.names if each not in merged), name]
+
+
+def expired(present: Collection[str], current: Collection[str], cutoff_ms: int) -> list[str]:
+    """The parts that no version since that time names: a part of a higher level had replaced them by then."""
+    old = sorted(name for name in present if int(name.partition("-")[0]) <= cutoff_ms)
+    found, highest = [], 0
+    for name in reversed(old):
+        if _level(name) < highest and name not in current:
+            found.append(name)
+        highest = max(highest, _level(name))
+    return found
+
+
+def _level(name: str) -> int:
+    return int(name.split("-")[1])

@@ -1,0 +1,150 @@
+"""A run or a record that differs from what the table was written with, and change data across batches."""
+
+import json
+from pathlib import Path
+
+from confluent_kafka import Producer
+
+from tests.spark.table_driver import driver, jar_environment
+from tests.spark.tables import (
+    RELEASES,
+    AvroFolder,
+    Record,
+    committed_records,
+    read_table,
+    send,
+    sql_name,
+    table_command,
+    values,
+)
+from tests.spark.test_change_data import NOW_MS, UNCHANGED, event
+from tests.spark.test_table import job, kind  # noqa: F401
+from tests.spark.topics import make_topic
+from tests.support.paths import ROOT
+from tests.support.releases import TIERED_RELEASE, source_of
+
+# ruff: noqa: F811
+
+
+def write_schema(path, *names):
+    path.write_text(json.dumps({"type": "object", "properties": {name: {"type": "integer"} for name in names}}))
+    return path
+
+
+def test_a_run_with_other_decoding_stops(job, kind, cluster, tmp_path):
+    topic, path, schema = make_topic(cluster, 1), tmp_path / "t", write_schema(tmp_path / "a.json", "n", "_deleted")
+    command = table_command(cluster, kind, path, topic, "--upsert", "--no-compact")
+    send(cluster, topic, [Record(b"k", b'{"n": 1, "_deleted": 0}')])
+    job.run(*command, "--json-schema", schema)
+    send(cluster, topic, [Record(b"k", b'{"n": 2, "_deleted": 1}')])
+    assert job.fail(*command).startswith("the table is written with --json-schema. Run the command the same way")
+    assert "this one has none of them" in job.fail(*command, "--json-schema", write_schema(tmp_path / "b.json", "x"))
+    job.run(*command, "--json-schema", schema)
+    assert values(read_table(kind, path)) == [{"n": 2, "_deleted_" if kind == "iceberg" else "_deleted": 1}]
+
+    schemas = AvroFolder(tmp_path / "schemas")
+    send(cluster, topic, [Record(b"other", schemas.register(1, n="int")(n=3))])
+    job.run(*command, "--registry", schemas.path, "--migrate")
+    assert read_table(kind, path)["n"].to_pylist() == [2, 3]
+    send(cluster, topic, [Record(b"other", schemas.register(1, m="int")(m=4))])
+    assert "the registry has another schema 1" in job.fail(*command, "--registry", schemas.path)
+
+
+def test_events_with_equal_fields_can_be_told_apart(job, kind, cluster, tmp_path):
+    topic, path, schemas = make_topic(cluster, 1), tmp_path / "t", AvroFolder(tmp_path / "schemas")
+    for number, name in enumerate(("Paid", "Cancelled"), 1):
+        send(cluster, topic, [Record(None, schemas.register(number, order="int")(order=7))])
+        file = schemas.path / f"{number}.avsc"
+        file.write_text(file.read_text().replace("Order", f"shop.{name}"))
+    job.run(*table_command(cluster, kind, path, topic, "--registry", schemas.path))
+    rows = read_table(kind, path).select(["_kafka_schema_id", "_kafka_schema_name", "order"]).to_pylist()
+    assert [tuple(row.values()) for row in rows] == [("1", "shop.Paid", 7), ("2", "shop.Cancelled", 7)]
+
+
+def renamed(record):
+    return record._replace(key=record.key.replace(b'"id"', b'"no"'), value=record.value.replace(b'"id"', b'"no"'))
+
+
+class Changes:
+    def __init__(self, job, kind, cluster, directory):
+        self.job, self.kind, self.cluster = job, kind, cluster
+        self.topic, self.path = make_topic(cluster, 2), directory / "changes"
+        self.command = table_command(cluster, kind, self.path, self.topic, "--debezium", "--no-compact")
+        self.command += ["--dead-letter-topic", f"{self.topic}-dead"]
+
+    def apply(self, *events, options=()):
+        send(self.cluster, self.topic, events)
+        self.job.run(*self.command, *options)
+        rows = read_table(self.kind, self.path).to_pylist()
+        return sorted((row["id"] or row["no"], row["body"], *row["_kafka_change"]["unavailable"]) for row in rows)
+
+    def move(self, record, header):
+        producer = Producer({"bootstrap.servers": self.cluster.bootstrap})
+        producer.produce(self.topic, record.value, record.key, record.partition, headers={header: b"{}"})
+        assert producer.flush(60) == 0
+
+    def check_a_rename(self):
+        """The table has the rows 1 and 2."""
+        send(self.cluster, self.topic, [renamed(event("u", 90, 1, body="new")), renamed(event("d", 91, 2))])
+        assert "the key is (no number), but the table's rows are identified by (id number)" in self.job.fail(
+            *self.command
+        )
+        assert self.apply(options=["--rename-key", "id=no"]) == [(1, "new")]
+
+
+def test_a_renamed_primary_key(job, kind, cluster, tmp_path):
+    changes = Changes(job, kind, cluster, tmp_path)
+    changes.apply(event("c", 1, 1, body="a"), event("c", 2, 2, body="b"))
+    changes.check_a_rename()
+
+
+def test_the_state_of_each_key_outlives_its_batch(job, kind, cluster, tmp_path):
+    changes = Changes(job, kind, cluster, tmp_path)
+    # The connector lags, so the tombstone's timestamp is after the database's time of the insert.
+    deleted = [event("c", 1, 1, body="a"), event("d", 2, 1), Record(b'{"id": 1}', None, 0, NOW_MS + 60_000)]
+    rejected = [event("c", 4, 2, body="old"), event("u", 5, 2, body="new", n=2**64)]
+    changes.apply(event("c", 6, 3, body="moves"), event("c", 7, 5, body="moves late"))
+    changes.move(event("d", 8, 3), "__debezium.newkey")
+    early = [event("c", 9, 6, 1, body=UNCHANGED), event("d", 20, 7, 1)]
+    assert changes.apply(*deleted, event("c", 3, 1, 1, body="b"), *rejected, *early) == [
+        (1, "b"),
+        (2, "old"),
+        (5, "moves late"),
+        (6, None, "body"),
+    ]
+    changes.move(event("d", 9, 5), "__debezium.newkey")
+    late = [event("u", 10, 2, body=UNCHANGED), event("c", 8, 4, 1, body=UNCHANGED), event("c", 19, 7, body="deleted")]
+    expected = [(1, "b"), (2, None, "body"), (4, "moves"), (6, "moves late")]
+    assert changes.apply(*late) == expected
+    assert len(committed_records(cluster, f"{changes.topic}-dead")) == 1
+
+    (changes.path / "_odradek_keys").rename(tmp_path / "keys")
+    send(cluster, changes.topic, [event("d", 30, 100 + n) for n in range(6)])
+    assert "is missing, which has the table's deleted and rejected keys" in job.fail(*changes.command)
+    (tmp_path / "keys").rename(changes.path / "_odradek_keys")
+    changes.apply(options=["--option", "maxOffsetsPerTrigger=1", "--retention", "0h"])
+    assert len(list((changes.path / "_odradek_keys").glob("[0-9]*"))) == 1
+    assert changes.apply(event("u", 19, 7, body="deleted"), event("u", 31, 2, body=UNCHANGED)) == expected
+
+
+def test_tables_of_the_previous_release_adopt_a_contract(job, kind, cluster, tmp_path):
+    environment, source = jar_environment(RELEASES[kind]), source_of(TIERED_RELEASE, tmp_path / "source")
+    places = environment["PYTHONPATH"].split(":")
+    environment["PYTHONPATH"] = ":".join(str(source) if Path(each) == ROOT else each for each in places)
+    topic, path, schemas = make_topic(cluster, 1), tmp_path / "t", AvroFolder(tmp_path / "schemas")
+    key, value = schemas.register(1, id="int"), schemas.register(2, n="int")
+    command = table_command(cluster, kind, path, topic, "--upsert", "--no-compact")
+    with driver(source, environment) as released:
+        changes = Changes(released, kind, cluster, tmp_path)
+        changes.apply(event("c", 1, 1, body="a"), event("c", 2, 2, body="b"))
+        send(cluster, topic, [Record(key(id=8192 + n), value(n=n)) for n in range(2)])
+        released.run(*command, "--registry", schemas.path)
+        if kind == "iceberg":
+            released.sql(f"ALTER TABLE {sql_name(released, kind, path)} ADD COLUMN _deleted boolean")
+    changes.job = job
+    changes.check_a_rename()
+    send(cluster, topic, [Record(key(id=8192), value(n=2))])
+    assert "the table is written with --registry or --json-schema" in job.fail(*command)
+    job.run(*command, "--registry", schemas.path)
+    table = read_table(kind, path)
+    assert (table["n"].to_pylist(), "_kafka_schema_id" in table.column_names) == ([1, 2], False)
