@@ -13,7 +13,7 @@ from tests.support.paths import ROOT
 
 SUITES = list(BUDGETS[tiers.LONG])
 _BULK_FILES = [f"tests/contract/test_client_{name}.py" for name in ("confluent", "kcat", "python")]
-_TABLE_FILES = ["table_cases", "test_table_options", "test_table_recovery"]
+_TABLE_FILES = ["table_cases", *(f"test_table_{name}" for name in tiers.TABLE_SUITE)]
 SPECIAL = {
     "on-kafka": ({}, ["-m", "on_kafka", "tests"]),
     "bulk": ({"ODRADEK_TEST_BULK": "1"}, ["-m", "not on_kafka", *_BULK_FILES]),

@@ -105,13 +105,11 @@ _MIXED = (
     "reauthentication", "replication", "replication_throttle", "rolling_replacement", "sasl_mixed", "tls_mixed",
     "topic_deletion", "transaction_moves", "znodes", "zookeeper_login", "zookeeper_tls",
 )  # fmt: skip
+TABLE_SUITE = ("contract", "options", "recovery", "slips", "standalone")
 SUITE_BY_FILE = {
     **{f"cluster/test_{name}.py": "mixed" for name in _MIXED},
     "cluster/test_benchmarks.py": "benchmarks",
-    **{
-        f"spark/test_table_{name}.py": "spark-tables"
-        for name in ("contract", "options", "recovery", "slips", "standalone")
-    },
+    **{f"spark/test_table_{name}.py": "spark-tables" for name in TABLE_SUITE},
 }
 """The files whose suite is not named after their folder."""
 

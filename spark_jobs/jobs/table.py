@@ -221,7 +221,7 @@ def _values(
     "--iceberg-table",
     "identifier",
     metavar="CATALOG.NAMESPACE.TABLE",
-    help="Iceberg table in a catalog configured with --conf. PATH then holds only the checkpoint.",
+    help="Iceberg table in a catalog configured with --conf. PATH then holds only the job's state.",
 )
 @click.option(
     "--json-schema",

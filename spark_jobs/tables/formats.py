@@ -430,7 +430,6 @@ class IcebergTable(Table):
     def _snapshots(self) -> list[Any]:
         keys = {
             "text": _SUMMARY_KEY,
-            "staged": "wap.id",
             "published": "published-wap-id",
             "source": "source-snapshot-id",
         }
@@ -439,19 +438,20 @@ class IcebergTable(Table):
 
     def _write_after(self, head: Head, write: Callable[[], None]) -> None:
         """The snapshot is staged, and then published. Iceberg publishes only one of those that have the same id."""
-        stage = f"{_STAGE_PREFIX}{head.base}"
         if self.properties().get(_STAGING) != "true":
             self.set_properties({_STAGING: "true"})
-        with _configured(self._spark, {"spark.wap.id": stage}):
+        with _configured(self._spark, {"spark.wap.id": f"{_STAGE_PREFIX}{head.base}"}):
             write()
         current, snapshots = self.properties()["current-snapshot-id"], self._snapshots()
         if current != "none" and _head_among(int(current), snapshots).base != head.base:
             return
-        staged = {each["text"]: each["snapshot_id"] for each in snapshots if each["staged"] == stage}
-        if (own := staged.get(self._spark.conf.get(self._MARKER_SETTING))) is not None:
-            self._call("cherrypick_snapshot", f", snapshot_id => {own}")
-        elif None in staged:
-            raise click.ClickException("this Iceberg runtime cannot store offsets with a MERGE; use a newer one")
+        text = self._spark.conf.get(self._MARKER_SETTING)
+        if (own := next((each["snapshot_id"] for each in snapshots if each["text"] == text), None)) is None:
+            raise click.ClickException(
+                "the batch was not written: its snapshot expired before it was published, or this Iceberg runtime is "
+                "too old to store offsets with a MERGE"
+            )
+        self._call("cherrypick_snapshot", f", snapshot_id => {own}")
 
     def read_at(self, head: Head) -> Any:
         if head.version is None:
