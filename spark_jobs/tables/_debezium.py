@@ -104,19 +104,22 @@ class Debezium(Keyed):
         truncates |= {source: max(at, truncates.get(source, at)) for source, at in new.items()}
         is_current = ~f.expr(_is_truncated(truncates).format(row=""))
         memory, stored = Memory(files, state.get(_MEMORY, ()), may_be_lost=self.is_migrating), table.read()
-        earlier, refused = memory.read(stored).where(is_current), _as_versions(rejected, rows)
-        rows = _not_deleted(rows.where(~is_truncate & is_current), earlier)
-        kept = [refused] if rejected is not None else []
-        if any(each[4] for each in found):
-            kept.append(rows.where(is_delete))
-        if any(each[3] for each in found):
+        earlier, rows = memory.read(stored).where(is_current), rows.where(~is_truncate & is_current)
+        if memory.names:
+            rows = _not_deleted(rows, earlier)
+        needs_values, has_deletes = (any(each[at] for each in found) for at in (3, 4))
+        if needs_values:
+            rows = detached(rows)  # its plan would be repeated for each use
+        refused = earlier.limit(0) if rejected is None else _as_versions(rejected, rows.schema)
+        kept = [refused] * (rejected is not None) + [rows.where(is_delete)] * has_deletes
+        if needs_values:
             fields = layout_of(table).root.fields_of_columns()
             completed = detached(_completed(rows, refused, earlier, stored.where(is_current), fields))
-            rows = completed.where(f.col(ROLE) != REMEMBERED).drop(ROLE)
-            is_awaiting = (f.col(ROLE) == EVENT) & (f.col(_OP) == CREATE) & _lacks()
-            if not (halves := completed.where((f.col(ROLE) == REMEMBERED) | is_awaiting).drop(ROLE)).isEmpty():
-                kept.append(halves)
-            _warn_of_unavailable(rows)
+            is_row, is_awaiting = f.col(ROLE) != REMEMBERED, (f.col(ROLE) == EVENT) & _is_incomplete_create()
+            lacking, halves = completed.agg(f.count_if(is_row & _lacks()), f.count_if(~is_row | is_awaiting)).first()
+            rows = completed.where(is_row).drop(ROLE)
+            kept += [completed.where(~is_row | is_awaiting).drop(ROLE)] * bool(halves)
+            _warn_of_unavailable(lacking)
         if kept:
             versions = functools.reduce(lambda one, other: one.union(other), kept)
             memory.add(versions, functools.partial(_needed, stored))
@@ -239,17 +242,20 @@ def _lacks() -> Any:
     return f.size(_UNAVAILABLE) > 0
 
 
+def _is_incomplete_create() -> Any:
+    """Only the event for the new key of a row is one."""
+    return (f.col(_OP) == CREATE) & _lacks()
+
+
 def _is_moving() -> Any:
     """Whether an event deletes the old key of a row whose key changes."""
     return (f.col(_OP) == DELETE) & f.coalesce(f.array_contains(f"{c.HEADERS}.key", _NEW_KEY_HEADER), f.lit(False))
 
 
-def _as_versions(rejected: Any, rows: Any) -> Any:
-    """The rejected records whose keys are known, with the columns of the rows."""
-    if rejected is None:
-        return rows.limit(0)
+def _as_versions(rejected: Any, schema: Any) -> Any:
+    """The rejected records whose keys are known, with the table's columns."""
     known = rejected.dropna(subset=ID).withColumn(CHANGE, f.col(CHANGE).withField("op", f.lit(REJECTED)))
-    return c.table_rows(undecoded(known).records, DECODED, rows.schema)
+    return c.table_rows(undecoded(known).records, DECODED, schema)
 
 
 def _not_deleted(rows: Any, earlier: Any) -> Any:
@@ -274,8 +280,11 @@ def _completed(rows: Any, refused: Any, earlier: Any, stored: Any, fields: Mappi
     """The result of `fill` for the keys that need it, and the other events."""
     names, key = list(map(quoted, rows.columns)), [c.TOPIC, ID]
     known = rows.union(earlier)
-    is_half = (f.col(_OP) == CREATE) & _lacks()
-    places = rows.where(_is_moving()).union(known.where(is_half)).select(c.TOPIC, f.col(_POSITION).alias("position"))
+    places = (
+        rows.where(_is_moving())
+        .union(known.where(_is_incomplete_create()))
+        .select(c.TOPIC, f.col(_POSITION).alias("position"))
+    )
     every = known.select(*key, f.col(_POSITION).alias("position"))
     # Both rows of a change of the primary key must be in one bucket.
     moved = every.join(places, [c.TOPIC, "position"], "left_semi").select(*key, f.lit(-1).alias(_BUCKET))
@@ -294,8 +303,8 @@ def _completed(rows: Any, refused: Any, earlier: Any, stored: Any, fields: Mappi
     return rows.join(buckets, key, "left_anti").select(*names, f.lit(EVENT).alias(ROLE)).union(filled)
 
 
-def _warn_of_unavailable(rows: Any) -> None:
-    if count := rows.where(_lacks()).count():
+def _warn_of_unavailable(count: int) -> None:
+    if count:
         say(
             f"{counted(count, 'change event')} had unavailable values that no earlier row has. They are null, "
             f"and {_UNAVAILABLE} names their columns; REPLICA IDENTITY FULL prevents this"

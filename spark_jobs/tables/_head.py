@@ -92,8 +92,9 @@ def _restored(restore: Any, commits: Sequence[Any]) -> int:
 def iceberg_head(current: int | None, snapshots: Iterable[Sequence[Any]]) -> Head:
     """The head of an Iceberg table, from the id, parent id and marker of each snapshot. Only ancestors count."""
     by_id = {number: (parent, text) for number, parent, text in snapshots}
-    ancestor, line = current, {}
-    while ancestor in by_id:
+    line: dict[int, Any] = {}
+    ancestor = current
+    while ancestor is not None and ancestor in by_id:
         parent, line[ancestor] = by_id.pop(ancestor)
         if line[ancestor] == LOST:
             break

@@ -131,8 +131,11 @@ class Keyed:
         while True:
             found = keep(extended(records, added, functools.partial(self._reading, known)))
             firsts = sorted(collected(found.dropna(subset=NEWS).select("topic", "partition", "offset", NEWS)))
-            news = [(each[:3], *json.loads(each[3])) for each in firsts]
-            seen = [Seen(*place, shape and KeyShape.parse(shape), certainty) for place, shape, certainty, _ in news]
+            news = [(*each[:3], *json.loads(each[3])) for each in firsts]
+            seen = [
+                Seen(topic, number, at, shape and KeyShape.parse(shape), certainty)
+                for topic, number, at, shape, certainty, _ in news
+            ]
             keys = known.keys.with_formats(seen, is_registered or self._is_registered)
             if any(each and topic not in known.keys.are_numbers for topic, each in keys.are_numbers.items()):
                 known = known._replace(keys=keys)

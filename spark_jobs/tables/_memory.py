@@ -40,7 +40,8 @@ class Memory:
 
     def add(self, versions: Any, needed: Callable[[Any], Any]) -> None:
         """Write a part. When parts are merged, `needed` selects the versions that remain."""
-        level, merged = 0, []
+        merged: list[str] = []
+        level = 0
         while len(peers := [name for name in self.names if _level(name) == level]) >= _MERGE_AT - 1:
             level, merged = level + 1, merged + peers
         if merged:

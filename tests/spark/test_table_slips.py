@@ -78,7 +78,7 @@ def test_a_topic_is_removed_from_the_job_and_added_again(job, kind, cluster, tmp
 
 
 def test_a_backlog_in_steps_with_a_group_and_little_copying(job, kind, cluster, tmp_path):
-    topic, path = make_topic(cluster, 1), tmp_path / "history"
+    topic, path = make_topic(cluster, 1), tmp_path / "50%41 [x]" / "history"
     command = table_command(cluster, kind, path, topic, "--option", f"odradek.group.id={topic}")
     assert "--every is 'often'" in job.fail(*command, "--every", "often")
     send(cluster, topic, [Record(None, b"%d" % n) for n in range(5)])
