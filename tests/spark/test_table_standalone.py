@@ -27,7 +27,7 @@ def test_histories_on_two_executors(cluster, shared_registry, tmp_path):
         with driver(tmp_path, {**jar_environment(), "PYSPARK_PYTHON": str(spark.python)}, arguments) as job:
             for name in ("changes", "values"):
                 (tmp_path / name).mkdir()
-            assert all(play_changes(change_history(12), cluster, lambda: job, tmp_path / "changes"))
-            assert all(play(history(0), cluster, shared_registry.url, lambda: job, tmp_path / "values"))
+            assert all(play_changes(change_history(18), cluster, lambda: job, tmp_path / "changes"))
+            assert all(play(history(2), cluster, shared_registry.url, lambda: job, tmp_path / "values"))
         logs = [(each / "stderr").read_text() for each in spark.executors()]
         assert ["Finished task" in each for each in logs] == [True, True]
