@@ -32,6 +32,8 @@ logger = logging.getLogger("log.remote")
 
 SWEEP_EVERY = 20
 """Runs between sweeps without a known reason. They find what a deposed leader wrote late."""
+MAX_SWEEP_SPACING = 128
+"""That number doubles with each sweep that finds nothing, up to this factor."""
 DELETIONS_PER_RUN = 100
 """Segments, so that uploads continue while a long history expires."""
 
@@ -73,7 +75,7 @@ class LeaderTask:
         self._nothing_to_delete: LogConfig | None = None
         self._grace = Grace()
         self._unfinished: _Unfinished | None = None
-        self._runs_until_sweep = 0
+        self._runs_until_sweep = self._sweep_spacing = 0
 
     def run(self, delete_delay_ms: int) -> Iterator[int]:
         """Upload at most one segment. Yields the bytes uploaded after each request, where it may be paused or closed.
@@ -198,7 +200,8 @@ class LeaderTask:
         writer.forget_all_but({*names}.difference(expired[:DELETIONS_PER_RUN]))
         self.has_more = len(expired) > DELETIONS_PER_RUN
         if len(expired) == len(names) and not self.has_more and self._unfinished is None:
-            self._runs_until_sweep = SWEEP_EVERY
+            self._sweep_spacing = 1 if names else min(2 * self._sweep_spacing or 1, MAX_SWEEP_SPACING)
+            self._runs_until_sweep = SWEEP_EVERY * self._sweep_spacing
 
     def _upload_again(self) -> Iterator[int]:
         """Replace a segment that has lost an object, if the local log still has all its records."""

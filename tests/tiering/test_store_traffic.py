@@ -131,7 +131,7 @@ def test_an_idle_broker_makes_almost_no_request_and_still_notices_a_refusal(clus
     eventually(lambda: offsets(cluster, topic, count, LAST_UPLOADED) == [1] * count)
     server.seen.clear()
     time.sleep(10)  # 50 runs of each partition's two tasks
-    assert len(server.seen) <= 2 * count + 3, server.seen
+    assert len(server.seen) <= count + 4, server.seen  # a sweep of each partition, and the broker's checks
     server.refusal = lambda _: (403, "AccessDenied")
     health = "cluster", "health", "--disk-warning=101", "--disk-critical=101", "-b", cluster.bootstrap
     assert "403 AccessDenied" in eventually(lambda: (done := run(*health)).code == 1 and done.out)

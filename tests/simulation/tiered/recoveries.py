@@ -94,6 +94,7 @@ class Recovery:
         cluster, rng = self.cluster, self.rng
         cluster.patch(manifest_format, "PAGE_SEGMENTS", rng.choice((3, 256)))
         cluster.patch(task, "SWEEP_EVERY", 4)
+        cluster.patch(task, "MAX_SWEEP_SPACING", 1)
         self._start()
         before_topic = znodes_of(cluster)
         self._create(rng.choice((_FOREVER, _SHORT, _UNTIERED)))

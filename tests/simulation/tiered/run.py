@@ -107,6 +107,7 @@ class Run:
             (manifest_format, "PAGE_SEGMENTS", rng.choice((3, 256))),
             (task, "displaced_retention_ms", lambda config: 2_000),
             (task, "SWEEP_EVERY", 4),
+            (task, "MAX_SWEEP_SPACING", 1),
         ):
             cluster.patch(module, name, value)
         judge.install()

@@ -24,7 +24,7 @@ BATCH = 72
 
 
 def sweep(leader):
-    for _ in range(SWEEP_EVERY + 1):
+    for _ in range(SWEEP_EVERY * leader.task._sweep_spacing + SWEEP_EVERY + 1):
         leader.upload()
 
 

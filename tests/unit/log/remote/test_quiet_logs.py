@@ -63,3 +63,14 @@ def test_the_age_leaves_out_what_an_earlier_leader_has_uploaded(replica, leader)
     leader.write(1).upload().write(1)
     follower.follow(leader, 3).harness.clock.advance(HOUR_MS + 5)
     assert upload_lag_ms(follower.log, leader.stored) == 5
+
+
+def test_an_idle_leader_makes_a_request_a_day(leader):
+    leader.write(2).upload()
+    counts = []
+    for _ in range(3):
+        leader.store.requests.clear()
+        for _ in range(2880):  # at the default interval
+            leader.upload()
+        counts.append(len(leader.store.requests))
+    assert counts == [7, 1, 1]
