@@ -211,10 +211,12 @@ def test_the_manifest_and_the_disk_are_lost(site, lost):
     assert it.fill().stored() == it.values
 
 
-def test_an_object_that_vanishes_is_uploaded_again(site):
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_an_object_that_vanishes_or_is_damaged_is_uploaded_again(site, is_damaged):
     it = site().create(TIERED_TOPIC | {"local.retention.bytes": "-2"}).fill(is_tiered=False)
     eventually(lambda: it.manifest.read_bytes().count(b'["000') == 3, ignoring=(ValueError,))
-    (it.store / next(key for key in it.data() if key.endswith(".log"))).unlink()
+    part = it.store / next(key for key in it.data() if key.endswith(".log"))
+    part.write_bytes(part.read_bytes()[:-1] + b"!") if is_damaged else part.unlink()
     it.configure(local_retention_bytes="1")
     wait_tiered([it.first], TOPIC, 45)
     assert it.stored() == it.values

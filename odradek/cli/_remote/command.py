@@ -220,7 +220,7 @@ def restore(topic: str, bootstrap_server: str, **options: Any) -> None:
         target_id, reader = target.topic_id(), Reader(store)
         found = find_topic(store, topic, options["cluster_id"], options["topic_id"], target_id)
         is_displaced = options["displaced"] or options["displaced_by"] is not None
-        source = read_source(reader, found, is_displaced, options["displaced_by"])
+        source = read_source(reader, found, is_displaced, options["displaced_by"], options["allow_gaps"])
         count, factor = len(source.partitions), options["replication_factor"] or BROKER_DEFAULT
         if not (allows_gaps := options["allow_gaps"]) and (faulty := [it for it in source.partitions if it.faults]):
             raise CommandError(f"{faulty[0].place}: {faulty[0].faults[0]}; {GAPS_ADVICE}")

@@ -2,18 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import NamedTuple
 
 from odradek.client.errors import CommandError
-from odradek.log._remote.intent import Intent, intent_if_intact
-from odradek.log._remote.layout import SNAPSHOT_FILE, Place, clusters, data_prefix, id_text, places, writer_epoch
-from odradek.log._remote.manifest import Manifest
+from odradek.log._remote.intent import Intent, command_for, intent_if_intact
+from odradek.log._remote.layout import (
+    INTENTS,
+    MANIFESTS,
+    SNAPSHOT_FILE,
+    Place,
+    clusters,
+    data_prefix,
+    id_text,
+    places,
+    writer_epoch,
+)
+from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.manifest_format import load, load_displaced
 from odradek.log._remote.reader import Reader
-from odradek.log._remote.rebuilding import uploaded_after
+from odradek.log._remote.rebuilding import plan_rebuild, uploaded_after
 from odradek.log._remote.store import Damaged, NotFound, Store, is_name
 from odradek.log.producers.producer_snapshot import decode_snapshot
 
@@ -41,7 +51,7 @@ class OpenTransaction(NamedTuple):
 
 @dataclass(frozen=True)
 class SourcePartition:
-    """`is_known` is false for a partition without a readable manifest, which is restored as an empty one."""
+    """`is_known` is false for a partition without a usable manifest."""
 
     place: Place
     manifest: Manifest
@@ -79,13 +89,19 @@ def find_topic(
     store: Store, topic: str, cluster_id: str | None, topic_id: str | None, target_id: bytes | None
 ) -> list[Place]:
     """The partitions of the one topic that is meant, other than the restore's own target. Raises CommandError."""
-    found = [
-        place
-        for cluster in (clusters(store) if is_name(topic) else ())
-        if cluster_id in (None, cluster)
-        for place in places(store, cluster, topic)
-        if topic_id in (None, id_text(place.topic_id))
-    ]
+
+    def having(kind: str) -> list[Place]:
+        return [
+            place
+            for cluster in (clusters(store, f"{kind}/") if is_name(topic) else ())
+            if cluster_id in (None, cluster)
+            for place in places(store, cluster, topic, kind)
+            if topic_id in (None, id_text(place.topic_id))
+        ]
+
+    found = having(MANIFESTS)
+    if all(place.topic_id == target_id for place in found):
+        found += having(INTENTS)  # the source may have lost all its manifests
     if not found:
         chosen = " with these ids" if cluster_id or topic_id else ""
         raise CommandError(f"the store {store} has no manifest of a topic {topic}{chosen}")
@@ -98,13 +114,18 @@ def find_topic(
     return found
 
 
-def read_source(reader: Reader, found: list[Place], displaced: bool, by_epoch: int | None) -> Source:
-    """With `displaced`, the partitions hold what an unclean election has cut. Raises CommandError and StoreError."""
+def read_source(
+    reader: Reader, found: list[Place], displaced: bool, by_epoch: int | None, rebuilds: bool = False
+) -> Source:
+    """With `displaced`, the partitions hold what an unclean election has cut. Raises CommandError and StoreError.
+
+    With `rebuilds`, the segments take the place of a manifest that is lost, damaged or outdated.
+    """
     store, first = reader.store, found[0]
     numbers = map(int, filter(str.isdecimal, store.folders(data_prefix(first.cluster_id, first.topic_id))))
     # Before the manifests, so that an upload which is committed meanwhile is in them.
     uploads = {each: store.folders(each.data_prefix) for each in (first._replace(partition=n) for n in numbers)}
-    intents = {each: intent_if_intact(store, each) for each in found}
+    intents = {each: intent_if_intact(store, each) for each in (*found, *uploads)}
     current, damage = {}, {}
     for place in found:
         try:
@@ -112,9 +133,9 @@ def read_source(reader: Reader, found: list[Place], displaced: bool, by_epoch: i
                 current[place.partition] = loaded.manifest
         except Damaged as error:
             damage[place.partition] = str(error)
-    if not current:
-        raise CommandError(next(iter(damage.values()), f"topic {first.topic} was deleted from the store"))
-    counts = (manifest.partition_count for manifest in current.values())
+    if not (current or damage or uploads):
+        raise CommandError(f"topic {first.topic} was deleted from the store")
+    counts = [each.partition_count for each in current.values()] + [each.partition_count for each in intents.values()]
     count = max(*counts, *(each.partition + 1 for each in (*found, *uploads)))
     chosen = current
     if displaced:
@@ -124,13 +145,39 @@ def read_source(reader: Reader, found: list[Place], displaced: bool, by_epoch: i
             raise CommandError(f"the store has no records of topic {found[0].topic} that were displaced{by}")
     partitions = [_partition(reader, first._replace(partition=n), chosen.get(n)) for n in range(count)]
     for number, each in enumerate(partitions):
+        why: str | None
         if number not in current and number not in chosen:
-            each.faults.append(damage.get(number, f"{each.place.manifest_key} does not exist"))
-            each.gaps.append(Gap(0, None))
-        elif not displaced and (why := _why_incomplete(store, each, uploads.get(each.place, []), intents[each.place])):
-            each.faults.append(why)
+            why = damage.get(number, f"{each.place.manifest_key} does not exist")
+        else:
+            why = None if displaced else _why_incomplete(store, each, uploads.get(each.place, []), intents[each.place])
+        if why is not None and rebuilds and not displaced:
+            partitions[number] = _rebuilt(reader, each.place, why)
+        elif why is not None:
+            each.faults.append(f"{why} (see {command_for('rebuild', each.place)})")
             each.gaps.append(Gap(each.manifest.end_offset, None))
-    return Source(partitions, dict(_newest(current.values()).configs))
+    return Source(partitions, dict(_newest(current.values() or [each.manifest for each in partitions]).configs))
+
+
+def _rebuilt(reader: Reader, place: Place, why: str) -> SourcePartition:
+    """The store is not changed. Only the intent can confirm that no later segment is lost."""
+    plan = plan_rebuild(reader.store, place, 0)
+    manifest, intent = plan.manifest, plan.recorded.intent
+    holes = {gap.stop: gap for gap in plan.gaps}
+    segments = tuple(part for each in manifest.segments for part in _split(each, holes.get(each.end_offset)))
+    source = _partition(reader, place, replace(manifest, segments=segments))
+    gaps = [Gap(gap.start, gap.stop - 1) for gap in plan.gaps]
+    if not intent.revision or _why_incomplete(reader.store, source, reader.store.folders(place.data_prefix), intent):
+        gaps.append(Gap(manifest.end_offset, None))
+    return replace(source, is_known=False, gaps=[*source.gaps, *gaps], faults=[why, *source.faults])
+
+
+def _split(segment: Segment, hole: range | None) -> Iterator[Segment]:
+    """A hole at its end becomes a segment without objects, in which any transaction may have been aborted."""
+    if hole is None:
+        yield segment
+        return
+    yield segment._replace(end_offset=hole.start)
+    yield Segment(f"{hole.start:020d}", hole.start, hole.stop, 0, -1, 0, -1, 0, 0, 0, last_offset=hole.stop - 1)
 
 
 def _why_incomplete(store: Store, source: SourcePartition, names: list[str], intent: Intent) -> str | None:

@@ -7,10 +7,11 @@ import pytest
 
 from odradek.cli._remote.copying import Copier
 from odradek.cli._remote.intact_batches import intact_runs
-from odradek.cli._remote.sources import Gap
+from odradek.cli._remote.sources import Gap, find_topic, read_source
 from odradek.cli._remote.target import Target
 from odradek.client.errors import CommandError
 from odradek.log._remote.batches import batches_in
+from odradek.log._remote.intent import Intent, save_intent
 from odradek.log._remote.manifest import NO_ABORT
 from odradek.log._remote.manifest_format import load, save, save_displaced
 from odradek.log._remote.reader import Reader
@@ -204,3 +205,29 @@ def test_segments_behind_an_older_manifest_are_a_gap(reason):
     if reason == "unfinished":
         store.delete([PLACE.key(last.name, "snapshot")])
     assert source_of(store).partitions[0].gaps == ([] if reason else [Gap(last.base_offset, None)])
+
+
+@pytest.mark.parametrize("lost", [None, 0, 2, 4])
+@pytest.mark.parametrize("fault", ["missing", "damaged", "older"])
+@pytest.mark.parametrize("seed", range(3))
+def test_the_segments_take_the_place_of_a_manifest(seed, fault, lost):
+    store, to_store, history = MemoryStore(), MemoryStore(), History().grow(seed, 35)
+    manifest = history.upload(store, revision=2, configs={"a": "b"})
+    save_intent(store, PLACE, Intent().after(manifest), None)
+    if fault == "older":
+        save(store, PLACE, replace(manifest.ending_by(0), revision=1), load(store, PLACE).version, SystemChance())
+    else:
+        store.damage(PLACE.manifest_key) if fault == "damaged" else store.delete([PLACE.manifest_key])
+    if lost is not None:
+        store.delete(list(store.keys(PLACE.key(manifest.segments[lost].name))))
+    before, found = dict(store.objects), find_topic(store, "t", None, None, None)
+    assert "odradek remote rebuild t" in read_source(Reader(store), found, False, None).partitions[0].faults[0]
+    source = read_source(Reader(store), found, False, None, rebuilds=True)
+    result = copier(store, to_store).copy(source.partitions[0], TO)
+    offsets = [] if lost is None else [*range(*manifest.segments[lost][1:3])]
+    if lost == 4:
+        assert result.merged_gaps == [Gap(offsets[0], offsets[-1])]
+        assert content(to_store, load(to_store, TO).manifest)[0] == history.rows(0, offsets[0])
+    else:
+        assert check(history, to_store, result)[0] == offsets
+    assert (source.configs, store.objects) == ({"a": "b"}, before)
