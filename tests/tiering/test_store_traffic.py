@@ -129,6 +129,16 @@ def test_an_idle_broker_makes_almost_no_request_and_still_notices_a_refusal(clus
     for partition in range(count):
         fill(cluster, topic, partition, 3, [bytes(10_000)])
     eventually(lambda: offsets(cluster, topic, count, LAST_UPLOADED) == [1] * count)
+
+    def is_done():
+        """The intent is written after the manifest."""
+        writes = [path for verb, path, *_ in server.seen if verb == "PUT"]
+        return all(
+            "/intents/" in next(path for path in reversed(writes) if path.endswith(f"/{number}.json"))
+            for number in range(count)
+        )
+
+    eventually(is_done)
     server.seen.clear()
     time.sleep(10)  # 50 runs of each partition's two tasks
     assert len(server.seen) <= count + 4, server.seen  # a sweep of each partition, and the broker's checks
