@@ -25,8 +25,8 @@ from odradek.spark_jobs.schemas._columnar.cells import (
     varint,
 )
 
-VARINT, FIXED64, BYTES, FIXED32, STRING, MESSAGE, REPEATED = 0, 1, 2, 5, 8, 9, 10
-"""The first four are wire types. The child of `REPEATED` is its item."""
+VARINT, FIXED64, BYTES, GROUP, FIXED32, STRING, MESSAGE, REPEATED = 0, 1, 2, 3, 5, 8, 9, 10
+"""The first five are wire types. The child of `REPEATED` is its item."""
 NUMBER, ONEOF, IS_CLOSED = range(OWN, OWN + 3)
 """A field's number; the node that marks its oneof as set, or 0; whether a message refuses unknown fields."""
 

@@ -23,7 +23,7 @@ _OPS = {
     _STRING: loop.STRING,
     _BYTES: loop.BYTES,
     _MESSAGE: loop.MESSAGE,
-    _GROUP: loop.MESSAGE,  # its wire type is another, so it is refused where it occurs
+    _GROUP: loop.GROUP,
 }
 _FIRST_SECOND, _LAST_SECOND = -62_135_596_800, 253_402_300_799
 """Of the years 1 to 9999."""

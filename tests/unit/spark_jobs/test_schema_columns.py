@@ -17,6 +17,9 @@ from odradek.spark_jobs.tables._table_decoder import DecodeForTable
 from tests.spark.decoders.compare import agreed
 from tests.spark.decoders.values import varint
 
+LINKED = {"type": "record", "name": "L", "fields": [{"name": "next", "type": ["null", "L"]}]}
+DECIMAL = 'syntax = "proto3"; import "confluent/type/decimal.proto"; message M { confluent.type.Decimal d = 1; }'
+
 
 def work_for(*schemas):
     """The last is the reader."""
@@ -69,6 +72,31 @@ def test_deep_nesting_ends_neither_the_stack_nor_in_another_result():
         "by_row": 1,
         "rejected": 1,
     }
+
+
+def test_groups_and_extensions_are_left_to_the_row_decoder():
+    schema = """syntax = "proto2"; extend M { optional M m = 10; }
+        message M { optional group G = 1 { optional int32 a = 2; } repeated group H = 3 {} extensions 10 to 20; }"""
+    group, as_message, as_messages, bad_extension = b"\x0b\x10\1\x0c", b"\n\2\x10\1", b"\x1a\2\x10\1", b"\x52\1\xff"
+    payloads = (b"\0" + each for each in (b"", group, as_message, as_messages, bad_extension))
+    assert outcome(PROTOBUF, schema, *payloads) == {"by_columns": 1, "by_row": 3, "rejected": 1}
+
+
+@pytest.mark.parametrize(
+    ("kind", "schema", "payloads", "expected"),
+    [
+        (AVRO, [], [b"\0", b""], {"rejected": 2}),
+        (AVRO, "null", [b"", b"\0"], {"by_columns": 1, "rejected": 1}),
+        (AVRO, "bytes", [b"", b"abc"], {"by_columns": 2}),
+        (AVRO, LINKED, [b"\0", b"\2\0"], {"by_row": 2}),
+        (JSON, True, [b"1", b"null", b""], {"by_columns": 2, "rejected": 1}),
+        (JSON, False, [b"1"], {"rejected": 1}),
+        (JSON, {"type": "number"}, [b"1e400", b"-1e-400", b"-0", b"-0.0", b"1" * 400 + b".0"], {"by_columns": 5}),
+        (PROTOBUF, DECIMAL, [b"\0\n\5\n\1\5\x18\2", b"\0", b"\0\n\2\n\5"], {"by_columns": 2, "rejected": 1}),
+    ],
+)
+def test_schemas_that_are_not_generated(kind, schema, payloads, expected):
+    assert outcome(kind, schema, *payloads) == expected
 
 
 def test_a_count_beyond_the_payload_allocates_nothing():
