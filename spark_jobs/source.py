@@ -6,9 +6,11 @@ Spark finds it by itself through the top-level module ``pyspark_odradek``, as it
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import logging
-from collections.abc import Iterable
+import os
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from pyspark.sql.types import StructType
@@ -89,11 +91,32 @@ def register(spark: SparkSession, *, pushdown: bool = False) -> None:
     from odradek.spark_jobs.segments import SegmentsDataSource
 
     append_by_default(FORMAT)
-    register_source(spark, OdradekDataSource)
-    register_source(spark, SegmentsDataSource)
+    with _zip_on_python_path(spark):
+        register_source(spark, OdradekDataSource)
+        register_source(spark, SegmentsDataSource)
     if pushdown:
         require_pushdown("register(pushdown=True)")
         spark.conf.set(PUSHDOWN, "true")
+
+
+@contextlib.contextmanager
+def _zip_on_python_path(spark: SparkSession) -> Iterator[None]:
+    """If this module comes from a zip, a source that is registered in the block has the zip on its ``PYTHONPATH``.
+
+    The process that plans a stream looks for ``--py-files`` in a subdirectory, "streaming_job", that never has them.
+    """
+    archive = getattr(__spec__.loader, "archive", None)
+    context = vars(spark).get("_sc")  # Spark Connect has none
+    if archive is None or context is None:
+        yield
+        return
+    before = context.environment
+    path = os.pathsep.join(filter(None, [before.get("PYTHONPATH"), os.path.abspath(archive)]))
+    context.environment = {**before, "PYTHONPATH": path}
+    try:
+        yield
+    finally:
+        context.environment = before
 
 
 __all__ = ["FORMAT", "OdradekDataSource", "OptionError", "register"]

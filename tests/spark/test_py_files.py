@@ -15,6 +15,7 @@ import pytest
 from click.testing import CliRunner
 
 from odradek.cli.spark import command as spark_command
+from odradek.spark_jobs.package import build_zip
 from tests.spark.standalone import standalone
 from tests.spark.topics import fill, make_topic
 from tests.support.cluster import ROOT, Cluster
@@ -134,6 +135,44 @@ def test_the_zip_serves_driver_and_executors_without_the_package(cluster: Cluste
     # Relative to the directory of the executor, where Spark has brought the zip.
     assert all(place.startswith("./odradek-spark.zip/odradek/") for place in ours), ours
     assert result["beside network.py"] == 300
+
+
+STREAM = """
+import json, pathlib, sys
+from pyspark.sql import SparkSession
+from odradek.spark_jobs.schemas import from_schema_registry
+from odradek.spark_jobs.source import register
+
+bootstrap, topic, target = sys.argv[1:]
+spark = SparkSession.builder.getOrCreate()
+register(spark)
+server = {"kafka.bootstrap.servers": bootstrap}
+pathlib.Path("schemas").mkdir()
+pathlib.Path("schemas", "1.avsc").write_text('"int"')
+
+records = spark.readStream.format("odradek").options(**server, subscribe=topic, startingOffsets="earliest").load()
+framed = records.selectExpr("unhex(format_string('0000000001%02x', 2 * offset)) value")
+numbers = from_schema_registry(framed, "schemas", schema_id=1).selectExpr("cast(value as string) value")
+writer = numbers.writeStream.format("odradek").options(**server, topic=target)
+writer.option("checkpointLocation", f"{pathlib.Path.cwd()}/checkpoint")
+writer.trigger(availableNow=True).start().awaitTermination()
+copied = spark.read.format("odradek").options(**server, subscribe=target).load().collect()
+print("RESULT " + json.dumps({"copied": sorted(int(row.value) for row in copied)}))
+"""
+
+
+@pytest.mark.timeout(600)  # starts a cluster of Spark's
+def test_a_stream_needs_only_py_files(cluster: Cluster, tmp_path: Path) -> None:
+    """The zip is on no PYTHONPATH, and not in the driver's working directory."""
+    topic, target = make_topic(cluster, 1), make_topic(cluster, 1)
+    fill(cluster, topic, 30, partitions=1)
+    build_zip(archive := tmp_path / "elsewhere" / "odradek-spark.zip")
+    job = tmp_path / "job" / "job.py"
+    job.parent.mkdir()
+    job.write_text(STREAM)
+    with standalone(tmp_path / "cluster", workers=1) as spark:
+        output = spark.submit(job, cluster.bootstrap, topic, target, options=("--py-files", str(archive)))
+    assert result_of(output) == {"copied": list(range(30))}
 
 
 LOCAL = """
