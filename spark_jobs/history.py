@@ -38,6 +38,8 @@ if TYPE_CHECKING:
 logger = logging.getLogger("spark_jobs.history")
 
 _NOT_ALLOWED = ("assign", "columns", "includeheaders", "starting", "ending", "odradek.group.")
+_RECORDS_PER_TASK = 10_000
+"""The tail passes several jobs, in which a smaller task costs more to start than to run."""
 
 
 def read_history(
@@ -130,7 +132,8 @@ def _tail(spark: Any, options: ReadOptions, start: Position | None) -> Any:
                     f"the table ends at offset {each.start} of {each.topic}-{each.partition}, and the topic now starts "
                     f"at {first}"
                 )
-        return read_ranges(spark, metadata, options, ranges, Position.parse(end)).select(*RECORD)
+        records = read_ranges(spark, metadata, options, ranges, Position.parse(end)).select(*RECORD)
+        return records.coalesce(1 + sum(each.size for each in ranges) // _RECORDS_PER_TASK)
 
 
 def _widened(rows: DataFrame, schema: Any) -> DataFrame:
