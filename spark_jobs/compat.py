@@ -3,7 +3,7 @@
 | from | Spark has |
 |---|---|
 | 4.0 | Python data sources, Arrow batches for reads and batch writes |
-| 4.1 | filter pushdown, a base class for streaming Arrow writers |
+| 4.1 | filter pushdown, a base class for streaming Arrow writers, `arrow_udf` |
 | 4.2 | admission control: read limits, `Trigger.AvailableNow` and the start offset in `latestOffset` |
 
 A class that the installed release lacks is replaced by one that Spark never instantiates or tests for.
@@ -28,6 +28,7 @@ if VERSION < (4, 0):
     )
 
 HAS_ADMISSION_CONTROL = VERSION >= (4, 2)
+_HAS_ARROW_FUNCTIONS = VERSION >= (4, 1)
 
 
 def require_admission_control(option: str) -> None:

@@ -9,10 +9,11 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from pyspark.sql import DataFrame, Observation
+    from pyspark.sql import Column, DataFrame, Observation
 
 METRICS = "from_schema_registry"
 _MAX_METRICS_NAME = 1000
+_RESULT = "_from_schema_registry"
 
 
 def from_schema_registry(
@@ -52,11 +53,10 @@ def from_schema_registry(
     Raises RegistryError, UnsupportedSchemaError, OptionError and ValueError before anything is read.
     """
     from pyspark.sql import functions as f
-    from pyspark.sql.types import StringType, StructField, StructType
 
     from odradek.schemas.registry import open_registry
     from odradek.spark_jobs.schemas._originals import ORIGINALS, with_originals
-    from odradek.spark_jobs.schemas.apply import DEAD_LETTER, ERROR, MODES, Decode, make_decoder, spark_type
+    from odradek.spark_jobs.schemas.apply import DEAD_LETTER, MODES, Decode, make_decoder, spark_type
     from odradek.spark_jobs.write_options import WriteOptions
 
     if mode not in MODES:
@@ -87,16 +87,44 @@ def from_schema_registry(
     if mode == DEAD_LETTER:
         _check_originals(frame, column)
     decoded = spark_type(make_decoder(found.place, reader, message).arrow_type)
-    schema = StructType([*kept, StructField(target, decoded), StructField(ERROR, StringType())])
     work = Decode(found, reader, message, column, target, mode, options, column if column in ORIGINALS else None)
-    result = frame.mapInArrow(work, _nullable(schema))
-    result = _observed(result, metrics, target, f.count(f.lit(1)).alias("records"), f.count(ERROR).alias("failed"))
+    result, value, error = _decoded(frame, work, _nullable(decoded))
+    result = _observed(result, metrics, target, f.count(f.lit(1)).alias("records"), f.count(error).alias("failed"))
     if mode == DEAD_LETTER:
-        result = result.where(f.isnull(ERROR))
-    visible = result.select(*(f.col(f"`{name}`") for name in names))
+        result = result.where(f.isnull(error))
+    columns = [value.alias(name) if name == target else _named(name) for name in names]
+    visible = result.select(*columns)
     if hidden := [name for name in ORIGINALS.values() if name in frame.columns and name not in names]:
-        with_originals[visible] = result.select(*(f.col(f"`{name}`") for name in (*names, *hidden)))
+        with_originals[visible] = result.select(*columns, *map(_named, hidden))
     return visible
+
+
+def _decoded(frame: DataFrame, work: Any, kind: Any) -> tuple[DataFrame, Column, Column]:
+    """The frame with the results of a `Decode`, and the columns of each row's value and error.
+
+    Only the columns that it needs cross to Python, except in Spark 4.0. Observing the result keeps Spark from moving,
+    repeating or dropping the function.
+    """
+    from pyspark.sql import functions as f
+    from pyspark.sql.types import StringType, StructField, StructType
+
+    from odradek.spark_jobs.compat import _HAS_ARROW_FUNCTIONS
+    from odradek.spark_jobs.schemas.apply import ERROR
+
+    results = [StructField(work.into, kind), StructField(ERROR, StringType())]
+    if not _HAS_ARROW_FUNCTIONS:
+        schema = StructType([*(each for each in frame.schema.fields if each.name != work.into), *results])
+        return frame.mapInArrow(work, _nullable(schema)), _named(work.into), f.col(ERROR)
+    inputs = work._inputs({each.name: each.dataType.typeName() for each in frame.schema.fields})
+    function = f.arrow_udf(work._of_columns(inputs), StructType(results))  # type: ignore[attr-defined]
+    result = f.col(_RESULT)
+    return frame.select("*", function(*map(_named, inputs)).alias(_RESULT)), result[work.into], result[ERROR]
+
+
+def _named(name: str) -> Column:
+    from pyspark.sql import functions as f
+
+    return f.col(f"`{name.replace('`', '``')}`")
 
 
 def _check_originals(frame: DataFrame, column: str) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, cast
 
@@ -96,6 +96,25 @@ class Decode:
                 yield self._result(batch, decoded, errors)
         finally:
             self._bury(waiting)
+
+    def _inputs(self, types: Mapping[str, str]) -> list[str]:
+        """The columns that it reads, of those with these names of Spark types."""
+        wanted = {self.column, *["headers"] * (self.part is not None), *_WHERE * (self.mode != NULL)}
+        if self.mode == DEAD_LETTER:
+            raw = [name for name, kind in types.items() if kind in ("binary", "string")]
+            wanted |= {"headers", *filter(None, letter_columns(raw, self.column))}
+        return [name for name in types if name in wanted]
+
+    def _of_columns(self, names: list[str]) -> Callable[[Iterator[Any]], Iterator[pa.Array]]:
+        """Itself as a function for ``arrow_udf``, from these columns to a struct of the value and the error."""
+
+        # Spark reads the annotations, and passes tuples if there are several columns.
+        def from_schema_registry(columns: Iterator[pa.Array]) -> Iterator[pa.Array]:
+            batches = (pa.RecordBatch.from_arrays(list(each) if names[1:] else [each], names) for each in columns)
+            for result in self(batches):
+                yield result.select([self.into, ERROR]).to_struct_array()
+
+        return from_schema_registry
 
     def _decoder(self) -> Decoder:
         return make_decoder(self.registry.place, self.reader, self.message)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import io
 import json
+import re
 from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+import fastavro
 import pytest
 from confluent_kafka import Producer
 from confluent_kafka.schema_registry import Schema as RegisteredSchema
@@ -16,6 +19,7 @@ from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
+from pyspark.sql import Observation
 
 from odradek.schemas.registry import PROTOBUF, HttpRegistry, Schema, UnknownSchemaError
 from odradek.spark_jobs.schemas import METRICS, from_schema_registry
@@ -224,6 +228,46 @@ def test_protobuf_finds_its_message(spark: Any, cluster: Cluster, registry: str)
     for row in (rows[0], rows[2]):
         assert (row.id, row.at.timestamp(), row.page, row.kind) == (5, AT.timestamp(), "", "HARD")
     assert rows[1].value is None
+
+
+def test_only_needed_columns_cross_to_python_and_the_others_stay_as_they_are(spark, tmp_path):
+    (tmp_path / "1.avsc").write_text('"int"')
+    framed = "unhex(if(id = 1, '00', format_string('0000000001%02x', 2 * id))) `a.b`"
+    frame = spark.range(3).selectExpr(framed, "parse_json('[1]') other", "id _error")
+    seen = Observation()
+    decoded = from_schema_registry(frame, str(tmp_path), schema_id=1, column="a.b", mode="null", metrics=seen)
+    chosen = decoded.where("`a.b` > 0").selectExpr("`a.b`", "`a.b` + 1", "to_json(other)", "_error")
+    assert [tuple(row) for row in chosen.collect()] == [(2, 3, "[1]", 2)]
+    assert seen.get == {"records": 3, "failed": 1}
+    plan = chosen._jdf.queryExecution().executedPlan().toString()
+    (crossing,) = [line for line in plan.splitlines() if "Python" in line]
+    assert re.search(r"from_schema_registry\(unhex\(.*, false\)\)#", crossing), "it has other arguments than the value"
+
+
+def test_every_column_type_arrives_alike_in_both_kinds_of_function(spark, tmp_path, monkeypatch):
+    """Spark 4.0 has no `arrow_udf`."""
+    types = {
+        "nothing": ("null", None),
+        "empty": ({"type": "record", "name": "Empty", "fields": []}, {}),
+        "either": (["int", "string"], "a"),
+        "local": ({"type": "long", "logicalType": "local-timestamp-millis"}, 1),
+        "instant": ({"type": "long", "logicalType": "timestamp-millis"}, 1),
+        "money": ({"type": "bytes", "logicalType": "decimal", "precision": 4, "scale": 2}, b"\1"),
+        "lists": ({"type": "map", "values": {"type": "array", "items": ["null", "float"]}}, {"k": [None, 0.5]}),
+    }
+    schema = {"type": "record", "name": "R", "fields": [{"name": n, "type": kind} for n, (kind, _) in types.items()]}
+    (tmp_path / "1.avsc").write_text(json.dumps(schema))
+    out = io.BytesIO()
+    fastavro.schemaless_writer(out, schema, {name: value for name, (_, value) in types.items()})
+    values = f"array(x'0000000001{out.getvalue().hex()}', null, x'0000000001')"
+    frame = spark.range(0, 3, 1, 1).selectExpr("id", f"{values}[id] value")
+    decoded = from_schema_registry(frame, str(tmp_path), schema_id=1, mode="null")
+    monkeypatch.setattr("odradek.spark_jobs.compat._HAS_ARROW_FUNCTIONS", False)
+    mapped = from_schema_registry(frame, str(tmp_path), schema_id=1, mode="null")
+    assert decoded.schema["value"] == mapped.schema["value"]
+    rows = decoded.collect()
+    assert rows == mapped.collect()
+    assert [row.value and row.value.lists for row in rows] == [{"k": [None, 0.5]}, None, None]
 
 
 def test_what_the_registry_does_not_know(registry: str) -> None:
