@@ -77,8 +77,12 @@ QUERIES: dict[str, Callable[[Any], Any]] = {
 
 def avro_jar() -> Path:
     """Spark's module with `from_avro`, fetched once by Maven."""
-    folder = cache_folder() / f"spark-avro-{connector.VERSION}"
-    command = ["mvn", "-q", "-B", "-ntp", PLUGIN, f"-Dartifact=org.apache.spark:spark-avro_2.13:{connector.VERSION}"]
+    return _module_jar("avro")
+
+
+def _module_jar(name: str) -> Path:
+    folder = cache_folder() / f"spark-{name}-{connector.VERSION}"
+    command = ["mvn", "-q", "-B", "-ntp", PLUGIN, f"-Dartifact=org.apache.spark:spark-{name}_2.13:{connector.VERSION}"]
 
     def fetch() -> None:
         subprocess.run([*command, f"-DoutputDirectory={folder}"], cwd=folder, check=True, timeout=900)
@@ -152,10 +156,10 @@ def queries(spark: Any, source: dict[str, str], data: Path, rows: int) -> dict[s
     }
 
 
-def measure(options: argparse.Namespace, data: Path, scratch: Path) -> tuple[list[Measured], float]:
-    """The results, and the share of the CPU time that other processes took."""
+def _table_settings(*modules: Path) -> list[str]:
+    """Of a session with Delta Lake and these jars, as KEY=VALUE."""
     os.environ.setdefault("ODRADEK_JAR_DIR", str(cache_folder() / "spark-jars"))
-    jars = [avro_jar(), *map(local_jar, format_jars(DELTA, connector.VERSION))]
+    jars = [*modules, *map(local_jar, format_jars(DELTA, connector.VERSION))]
     settings = {
         **DELTA_SETTINGS,
         "spark.driver.extraClassPath": os.pathsep.join(map(str, jars)),
@@ -163,6 +167,11 @@ def measure(options: argparse.Namespace, data: Path, scratch: Path) -> tuple[lis
         "spark.sql.shuffle.partitions": "2",
         "spark.databricks.delta.snapshotPartitions": "2",
     }
+    return [f"{key}={value}" for key, value in settings.items()]
+
+
+def measure(options: argparse.Namespace, data: Path, scratch: Path) -> tuple[list[Measured], float]:
+    """The results, and the share of the CPU time that other processes took."""
     is_ready = (data / "ready").exists()
     with contextlib.ExitStack() as stack:
         zookeeper = EmbeddedZooKeeper(data / "zookeeper", free_ports(1)[0], scratch / "zookeeper.log")
@@ -170,7 +179,7 @@ def measure(options: argparse.Namespace, data: Path, scratch: Path) -> tuple[lis
         zookeeper.wait_until_ready(CLOCK)
         cluster = stack.enter_context(running_cluster(["odradek"], data / "cluster", zookeeper.connect))
         stack.callback(cluster.brokers[0].stop)  # so that the next run need not recover the log
-        spark = session("local[2]", scratch, [f"{key}={value}" for key, value in settings.items()])
+        spark = session("local[2]", scratch, _table_settings(avro_jar()))
         stack.callback(spark.stop)
         source = {"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": TOPIC, **TUNED}
         if not is_ready:

@@ -44,6 +44,7 @@ SHORT_FORMS = {
     "tests.simulation.tiered.mutations": ["local_retention_does_not_wait_for_the_upload"],
     "tests.site.generated": [""],
     "tests.soak": ["--hours 0.001 --every 5"],  # one sample, because a broker that has just started grows
+    "tests.spark.decoders": ["0 1"],
     "tests.spark.differential": ["--count 1 --parallel 1"],
     "tests.spark.histories": ["--first 1 --count 1"],
     "tests.spark.kills": ["--rounds 1"],
