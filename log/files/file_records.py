@@ -18,6 +18,7 @@ from odradek.log.errors import CorruptRecordError
 from odradek.log.files.file_range import LogFileRange, OpenFile
 from odradek.log.files.handles import MovableFile, pwrite_fully, unlink_if_exists
 from odradek.log.files.open_file_bound import OpenFileBound, open_within
+from odradek.log.records._summary import follow
 from odradek.log.records.batch import MAGIC_OFFSET, RecordBatch
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.timer._disk import full_sync, watched
@@ -27,7 +28,7 @@ HEADER_TO_MAGIC = 17
 MIN_RECORD_SIZE = 14
 MAX_FILE_SIZE = 0x7FFFFFFF
 _SCAN_BYTES = 8192
-_ORDER_BYTES = 1 << 15
+_ORDER_BYTES = 1 << 16
 _READ_BYTES = 1 << 20
 
 _OFFSET_AND_SIZE = Struct(">qi")
@@ -247,7 +248,8 @@ class FileRecords(MovableFile):
         while position < end and following < stop:
             at = position - chunk_start
             if at + header > len(chunk):
-                chunk = watched(os.pread, fd, _ORDER_BYTES if 0 < size <= _SCAN_BYTES else header, position)
+                wanted = min(_ORDER_BYTES, max(until - position, 0) + header) if 0 < size <= _SCAN_BYTES else header
+                chunk = os.pread(fd, wanted, position)
                 chunk, chunk_start, at = chunk.ljust(header, b"\0"), position, 0  # the smallest message is shorter
             offset, length, epoch, magic, delta = fields(chunk, at)
             size, last = length + LOG_OVERHEAD, offset + delta if magic == 2 else offset
@@ -263,6 +265,10 @@ class FileRecords(MovableFile):
             if position >= until or last >= stop:
                 return position, has_gap
             position, following = position + size, last + 1
+            if follow is not None and size <= _SCAN_BYTES and magic == 2:
+                limit = min(until, end) - chunk_start
+                at, following = follow(chunk, at + size, limit, following, min(stop, highest), epoch)
+                position = chunk_start + at
         return position, has_gap or following < min(stop, offsets.stop)
 
     def batches(

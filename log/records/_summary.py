@@ -9,7 +9,12 @@ compressed, its records. It returns a `Batch` with the `_traits` that it has fou
 batch is misframed or oversized, has an unknown codec, or has a trait of `stop`; the header's largest timestamp then
 stands for theirs. It raises what `summarize` and the budget raise. `records` is a buffer of bytes.
 
-`split` is None without the module; `broker.requests._produce.wire` describes it. All arguments are positional.
+`follow(data, at, until, offset, stop, epoch)` passes over the stored batches from position `at` on that have format 2
+and this leader epoch, continue from `offset` without a gap, and end at or before position `until` and offset `stop`. It
+returns the position and the offset after them. Only their headers need be in `data`.
+
+`split` and `follow` are None without the module; `broker.requests._produce.wire` describes the first. All arguments are
+positional.
 """
 
 from __future__ import annotations
@@ -25,20 +30,21 @@ if TYPE_CHECKING:
 
 Summarize = Callable[[bytes | bytearray | memoryview, int, int, int], tuple[int, int, bool, bool]]
 Scan = Callable[[Any, int, int, "Budget"], "Batch"]
+Follow = Callable[[bytes, int, int, int, int, int], tuple[int, int]]
 Split = Callable[[Any, int, bool, bool, int], Any]
 
 _SWITCH = "ODRADEK_NO_EXTENSIONS"
 _MODULE = "odradek.log.records._walk"
 
 
-def _select() -> tuple[Summarize, Scan, Split | None, str | None]:
+def _select() -> tuple[Summarize, Scan, Split | None, Follow | None, str | None]:
     """The functions, and a line for the broker's log if they are those in Python."""
     if os.environ.get(_SWITCH, "") not in ("", "0"):
         cause = f"{_SWITCH} is set; unset it to use the C module"
     else:
         try:
             module = import_module(_MODULE)
-            return module.summarize, module.scan, module.split, None
+            return module.summarize, module.scan, module.split, module.follow, None
         except (ImportError, AttributeError) as error:  # a checkout may have the module of an earlier commit
             state = "was not built" if isinstance(error, ModuleNotFoundError) else f"cannot be loaded ({error})"
             cause = (
@@ -48,8 +54,8 @@ def _select() -> tuple[Summarize, Scan, Split | None, str | None]:
     from odradek.log.records import _python_scan, _python_walk
 
     notice = f"produced records are validated in Python, which is slower, because {cause}"
-    return _python_walk.summarize, _python_scan.scan, None, notice
+    return _python_walk.summarize, _python_scan.scan, None, None, notice
 
 
-summarize, scan, split, FALLBACK_NOTICE = _select()
+summarize, scan, split, follow, FALLBACK_NOTICE = _select()
 IS_NATIVE = FALLBACK_NOTICE is None

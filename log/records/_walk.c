@@ -518,6 +518,29 @@ static PyObject *scan(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
     return is_done ? as_batch(args[0], &found) : NULL;
 }
 
+static PyObject *follow(PyObject *module, PyObject *const *args, Py_ssize_t nargs)
+{
+    long long at, until, offset, stop, epoch;
+    Py_buffer data;
+    (void)module;
+    if (nargs != 6)
+        return PyErr_Format(PyExc_TypeError, "follow() takes 6 positional arguments but %zd were given", nargs);
+    if (!as_number(args[1], &at) || !as_number(args[2], &until) || !as_number(args[3], &offset)
+        || !as_number(args[4], &stop) || !as_number(args[5], &epoch) || PyObject_GetBuffer(args[0], &data, 0) < 0)
+        return NULL;
+    while (0 <= at && at <= data.len - HEADER_SIZE && 0 <= offset && offset < stop) {
+        const uint8_t *start = (const uint8_t *)data.buf + at;
+        int64_t size = read_fixed(start + 8, 4) + LOG_OVERHEAD, delta = read_fixed(start + 23, 4);
+        if (read_fixed(start, 8) != offset || read_fixed(start + 12, 4) != epoch || start[16] != 2
+            || size < HEADER_SIZE || at + size > until || delta < 0 || delta >= stop - offset)
+            break;
+        at += size;
+        offset += delta + 1;
+    }
+    PyBuffer_Release(&data);
+    return Py_BuildValue("LL", at, offset);
+}
+
 /* The body of a Produce request. A function below that fails without an exception leaves it to the protocol codec. */
 typedef struct {
     Cursor in;
@@ -681,6 +704,9 @@ static PyMethodDef methods[] = {
     {"split", (PyCFunction)(void (*)(void))split, METH_FASTCALL,
      "split($module, frame, at, is_flexible, has_ids, max_entries, /)\n--\n\n"
      "Find the batches of a Produce request; see odradek.broker.requests._produce.wire."},
+    {"follow", (PyCFunction)(void (*)(void))follow, METH_FASTCALL,
+     "follow($module, data, at, until, offset, stop, epoch, /)\n--\n\n"
+     "Pass over stored batches that continue each other; see odradek.log.records._summary."},
     {NULL, NULL, 0, NULL},
 };
 

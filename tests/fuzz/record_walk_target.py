@@ -39,6 +39,7 @@ def main(module_path, fuzzer_path, *options):
                 assert found == expected, f"C: {found}, Python: {expected}"
                 found, expected = scanned(native.scan, exact, size, 0), scanned(_python_scan.scan, data, size, 0)
                 assert found == expected, f"C: {found}, Python: {expected}"
+                native.follow(exact, data[0] % 8, 2**63, int.from_bytes(data[:8]), 2**63, -1)
                 for flags in ((False, False), (True, False), (True, True)):
                     compare_bodies(exact, data, *flags)
         except BaseException:

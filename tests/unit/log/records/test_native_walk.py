@@ -138,13 +138,13 @@ def test_the_python_walk_is_chosen_with_a_reason(monkeypatch, switch, error, cau
     def load(name):
         if error:
             raise error
-        return SimpleNamespace(summarize=len, scan=abs, split=max)
+        return SimpleNamespace(summarize=len, scan=abs, split=max, follow=min)
 
     monkeypatch.setenv("ODRADEK_NO_EXTENSIONS", switch)
     monkeypatch.setattr(_summary, "import_module", load)
-    chosen, scan, split, notice = _summary._select()
+    chosen, scan, split, follow, notice = _summary._select()
     if cause is None:
-        assert (chosen, scan, split, notice) == (len, abs, max, None)
+        assert (chosen, scan, split, follow, notice) == (len, abs, max, min, None)
     else:
         assert (chosen, scan, split) == (_python_walk.summarize, _python_scan.scan, None)
         assert cause in notice

@@ -7,11 +7,13 @@ import pytest
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogError
+from odradek.log.files import file_records
+from odradek.log.files.file_records import FileRecords
 from odradek.log.records import _python_scan, _traits
 from odradek.log.records._append_types import TRAITS, AppendOrigin
 from odradek.log.records._batch_checks import HEADER_FAULTS, apply_rules, concerns_of
 from odradek.log.records._budget import Budget
-from odradek.log.records.batch import HEADER_SIZE
+from odradek.log.records.batch import HEADER_SIZE, RecordBatch
 from odradek.log.records.compression import Codec
 from tests.support.native_walk import compiled
 from tests.support.record_bytes import drawn_batch, scanned
@@ -30,8 +32,13 @@ CONFIGS = [
 
 
 @pytest.fixture(scope="module")
-def native(tmp_path_factory):
-    return compiled(tmp_path_factory.mktemp("scan")).scan
+def module(tmp_path_factory):
+    return compiled(tmp_path_factory.mktemp("scan"))
+
+
+@pytest.fixture
+def native(module):
+    return module.scan
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -78,3 +85,32 @@ def test_no_rule_changes_or_refuses_a_batch_that_does_not_concern_its_topic(nati
             unconcerned += 1
             assert apply_rules(found, AppendOrigin.CLIENT, config, Budget(NOW)) is found
     assert (unconcerned > 0) == (config in CONFIGS[:4])
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_stored_headers_are_judged_alike_with_and_without_the_module(module, tmp_path, monkeypatch, seed):
+    rng, starts, offset, intact = random.Random(seed), [0], 0, bytearray()
+    for number in range(400):
+        count = rng.randint(1, 3)
+        stored = RecordBatch(bytearray(batch([bytes(rng.choice((1, 100, 500, 4000)))] * count)))
+        stored.assign(offset, number // 150)
+        intact += stored.view
+        starts.append(len(intact))
+        offset += count + (rng.random() < 0.003)
+    verdicts = Counter()
+    for _ in range(150):
+        data = bytearray(intact)
+        data[rng.choice(starts[:-1]) + rng.randrange(27)] ^= 1 << rng.randrange(8)
+        (tmp_path / "0.log").write_bytes(data)
+        file, start, found = FileRecords(str(tmp_path / "0.log")), rng.choice(starts[:-1]), []
+        bounds = rng.randint(start, len(data)), len(data), range(offset), rng.choice((2**63 - 1, rng.randrange(offset)))
+        for follow in (module.follow, None):
+            monkeypatch.setattr(file_records, "follow", follow)
+            try:
+                found.append(file.check_order(start, *bounds, lambda at: 0 if at < 250 else None))
+            except LogError as error:
+                found.append(str(error))
+        file.close()
+        assert found[0] == found[1]
+        verdicts[type(found[0])] += 1
+    assert min(verdicts[str], verdicts[tuple]) > 5
