@@ -18,7 +18,7 @@ from odradek.broker.replication.waiting.purgatories import DelayedOperations
 from odradek.log.errors import DecompressionError, LogError, UnknownCompressionError
 from odradek.log.partition._leader_appends import Append, LogAppendInfo, Run
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records._append_types import DELTA, CheckedBatch
+from odradek.log.records._append_types import DELTA, CheckedBatch, drop_frames
 from odradek.log.records.validation import AppendOrigin
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode, error_of
@@ -93,6 +93,9 @@ class LeaderAppender:
         if run.aside:
             for sender in run.batches:
                 self._count(tp, run, sender)
+            for outcome in run.aside.values():
+                if isinstance(outcome, Exception):
+                    drop_frames(outcome)
         else:
             self._metrics.appended(tp.topic, run.size, run.end_offset - run.first_offset, len(run.batches))
         return is_replicated

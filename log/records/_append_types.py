@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.log.config import LogConfig
 from odradek.log.errors import LogError
+from odradek.log.records._budget import TooCostlyError
 from odradek.log.records._traits import NEEDS_APPEND_TIME, NEEDS_CREATE_TIME, REFUSED
 from odradek.log.records.batch import CREATE_TIME, LOG_APPEND_TIME, NO_TIMESTAMP, Buffer, RecordBatch
 
@@ -152,8 +153,13 @@ DETAIL: Final = 9
 
 
 def refused(records: Buffer | UpConverted, error: Exception) -> Batch:
-    """Records that have failed a check. They still go to their partition, whose own errors come first.
+    """Records that have failed a check. They still go to their partition, whose own errors come first."""
+    if isinstance(error, LogError | TooCostlyError):  # any other is logged with its traceback
+        drop_frames(error)
+    return records, REFUSED, 0, 0, 0, 0, 0, 0, 0, error
 
-    A refusal loses its traceback, whose frames would keep the expanded records.
-    """
-    return records, REFUSED, 0, 0, 0, 0, 0, 0, 0, error.with_traceback(None) if isinstance(error, LogError) else error
+
+def drop_frames(error: Exception) -> None:
+    """For an error that is kept as an outcome. Its frames and those of its causes refer to it in turn, and that cycle
+    would keep all requests of the turn until a garbage collection."""
+    error.__traceback__ = error.__context__ = error.__cause__ = None

@@ -125,7 +125,8 @@ def admit(
             batches[route] = batch
             memory += batch[MEMORY]
     if memory:
-        request.conversion = request.conversion[0] if request.conversion else 0, memory
+        time_ns, _ = request.conversion or (0, 0)  # of the rebuilt batches, whose memory is in the sum
+        request.conversion = time_ns, memory
     return produce
 
 
@@ -179,7 +180,7 @@ def first_batch_fault(records: Any, size: int, attributes: int | None, version: 
 def _with_rules(produce: Produce, route: Route, batch: Batch, budget: Budget) -> Batch:
     """A scanned batch after the rules of its topic. Raises what `check_batch` raises."""
     if route.config is None:  # the append replaces this with the partition's own error
-        raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        return refused(batch[DATA], ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
     if batch[TRAITS] & route.concerns:
         batch = apply_rules(batch, _CLIENT, route.config, budget)
         if batch[TRAITS] & REBUILT:
