@@ -10,9 +10,9 @@ limit, roll, producer state, write.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import dropwhile
+from itertools import chain
 from operator import attrgetter
 from struct import Struct
 from types import MappingProxyType
@@ -39,6 +39,9 @@ _MAX_JOINED_BYTES: Final = 128 << 10
 _STAMPED: Final = NEEDS_APPEND_TIME | NEEDS_CREATE_TIME
 _NOT_AS_SENT: Final = _STAMPED | REBUILT | REFUSED
 _assigned: Final = Struct(">qii").pack  # base offset, length, leader epoch
+
+_Sent = tuple[Any, Batch]
+"""A sender and its batch."""
 
 
 @dataclass(slots=True)
@@ -205,8 +208,10 @@ def write_run(log: PartitionLog, run: Run, batches: dict[Any, Batch], leader_epo
     """Write batches of the run in order and note their outcomes; `flush_run` must follow if `is_flush_due`."""
     with log.lock:
         run.first_offset, run.log_start_offset = log.local.end.message_offset, log.log_start_offset
-        while batches:
-            batches = _write_leading(log, run, batches, leader_epoch)
+        rest = iter(batches.items())
+        following = _write_leading(log, run, rest, leader_epoch)
+        while following:
+            following = _write_leading(log, run, chain((following,), rest), leader_epoch)
         run.end_offset = log.local.end.message_offset
 
 
@@ -236,8 +241,8 @@ class _ProducerChanges:
         self.completed: list[CompletedTxn] = []
 
 
-def _write_leading(log: PartitionLog, run: Run, batches: dict[Any, Batch], leader_epoch: int) -> dict[Any, Batch]:
-    """Handle the first batch, and those after it that can share its write. Returns the others."""
+def _write_leading(log: PartitionLog, run: Run, batches: Iterator[_Sent], leader_epoch: int) -> _Sent | None:
+    """Handle the first batch, and those after it that can share its write. Returns the next, which it has taken."""
     local, offsets = log.local, run.offsets
     first = offset = local.end[0]
     segment = local.segments.active
@@ -248,8 +253,8 @@ def _write_leading(log: PartitionLog, run: Run, batches: dict[Any, Batch], leade
     max_timestamp = offset_of_max = -1
     parts: list[Any] = []
     continued: dict[int, Any] = {}  # by producer id: what `add_next` needs, or None if the producer is in `changes`
-    changes, rest = None, {}
-    for sender, batch in batches.items():
+    changes = following = None
+    for sender, batch in batches:
         data, traits, delta, timestamp, producer, producer_epoch, sequence, _, _, _ = batch
         try:
             if traits & _NOT_AS_SENT:
@@ -257,7 +262,7 @@ def _write_leading(log: PartitionLog, run: Run, batches: dict[Any, Batch], leade
             size, last_offset = len(data), offset + delta
             if size > room or timestamp > latest or last_offset > last_indexable or producer in continued:
                 if parts:
-                    rest = _starting_with(sender, batches)
+                    following = sender, batch
                     break
                 room, latest, last_indexable = _do_what_is_due(log, leader_epoch, size, timestamp, last_offset)
             if producer >= 0:
@@ -287,7 +292,7 @@ def _write_leading(log: PartitionLog, run: Run, batches: dict[Any, Batch], leade
         except Exception as error:
             failure = _storage_error(log, error)
             run.aside |= {sender: failure for sender, written in offsets.items() if written >= first}
-    return rest
+    return following
 
 
 def _finish(log: PartitionLog, run: Run, sender: Any, batch: Batch, offset: int, leader_epoch: int) -> tuple[Any, int]:
@@ -304,10 +309,6 @@ def _finish(log: PartitionLog, run: Run, sender: Any, batch: Batch, offset: int,
     if checked.traits & NEEDS_APPEND_TIME:
         info.log_append_time = stamped.max_timestamp
     return stamped.buffer, stamped.max_timestamp
-
-
-def _starting_with(sender: Any, batches: dict[Any, Batch]) -> dict[Any, Batch]:
-    return dict(dropwhile(lambda each: each[0] is not sender, batches.items()))
 
 
 def _make_writable(log: PartitionLog) -> None:

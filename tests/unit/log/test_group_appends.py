@@ -192,3 +192,21 @@ def test_recovery_keeps_a_segment_with_more_batches_than_its_indexes_have_room_f
     assert append(recovered, b"next").first_offset == 300
     harness.stop(recovered)
     assert len(contents(harness.open())) == 301
+
+
+def test_the_work_for_a_batch_does_not_grow_with_the_number_of_writes(tmp_path):
+    hashed = []
+
+    class Counted(Append):
+        def __hash__(self):
+            hashed.append(self)
+            return id(self)
+
+    def lookups(count):
+        hashed.clear()
+        append_group(log, [Counted(bytes(batch(b"v")), False) for _ in range(count)], 0, CLIENT)
+        return len(hashed)
+
+    log = Harness(tmp_path, LogConfig(index_interval_bytes=0)).open()
+    assert not log.config.shares_writes
+    assert lookups(100) == 10 * lookups(10)
