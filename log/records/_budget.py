@@ -6,11 +6,13 @@ from collections.abc import Callable
 from typing import Final
 
 from odradek.log.errors import RecordTooLargeError
+from odradek.log.records._codec_readers import check_xerial_headers
 from odradek.log.records._expansion import EXPANDERS
 from odradek.log.records.batch import Buffer
-from odradek.log.records.compression import DECOMPRESSION_LIMIT
+from odradek.log.records.compression import DECOMPRESSION_LIMIT, Codec
 
 UNLIMITED: Final = 1 << 62
+_SNAPPY: Final = int(Codec.SNAPPY)
 _SMALL_BYTES: Final = 2048
 _SMALL_EXPANSION: Final = 8
 """A small batch may expand so many times even when others have used the budget up."""
@@ -71,6 +73,8 @@ class Budget:
         plain = EXPANDERS[codec](payload, limit, is_final)
         if plain is not None:
             self.bytes_left = left - len(plain)
+            if codec == _SNAPPY:
+                check_xerial_headers(payload)
             return plain
         if not is_final:
             raise TooCostlyError

@@ -93,6 +93,7 @@ XERIAL_MAGIC = b"\x82SNAPPY\x00"
 XERIAL_HEADER = XERIAL_MAGIC + struct.pack(">ii", 1, 1)
 _XERIAL_MAGIC_INT = 0x82534E41 - 2**32
 _XERIAL_MAX_BLOCK = 512 * 1024 * 1024
+_XERIAL_START = struct.Struct(">8si")
 _INT32 = struct.Struct(">i")
 
 
@@ -123,6 +124,24 @@ def read_snappy(data: Buffer, limit: int) -> Iterator[Buffer]:
             total += len(piece)
             yield piece
         position += size
+
+
+def check_xerial_headers(data: Buffer) -> None:
+    """Of a payload that `read_snappy` has read: raise DecompressionError for a header that Java's reader refuses.
+
+    Only a leader asks, so that such a batch stays readable where it is stored.
+    """
+    if len(data) < len(XERIAL_HEADER) or data[:8] != XERIAL_MAGIC:
+        return
+    position = 0
+    while position < len(data):
+        (size,) = _INT32.unpack_from(data, position)
+        if size == _XERIAL_MAGIC_INT:
+            magic, version = _XERIAL_START.unpack_from(data, position)
+            if magic != XERIAL_MAGIC or version < 1:
+                raise DecompressionError("snappy: a stream header has an unknown magic number or version")
+            size = len(XERIAL_HEADER) - 4
+        position += 4 + size
 
 
 def _snappy_block(block: memoryview, limit: int) -> Iterator[Buffer]:

@@ -362,12 +362,13 @@ static inline bool begins_with(Cursor cursor, const char *bytes, Py_ssize_t size
     return cursor.end - cursor.at >= size && memcmp((const void *)cursor.at, bytes, size) == 0;
 }
 
-/* One block of snappy, bare or in the xerial framing. It begins with the size of its content. */
+/* One block of snappy, bare or in version 1 of the xerial framing. It begins with the size of its content. */
 static PyObject *expand_snappy_block(const State *state, Cursor block, long long limit)
 {
     uint64_t size;
     if (begins_with(block, "\x82SNAPPY", 8)
-        && !(skip(&block, 20) && read_fixed(block.at - 4, 4) == block.end - block.at))
+        && !(skip(&block, 20) && read_fixed(block.at - 12, 4) == 1
+             && read_fixed(block.at - 4, 4) == block.end - block.at))
         return NULL;
     Cursor start = block;
     if (!read_groups(&start, VARINT_BYTES, &size) || size > (uint64_t)limit)

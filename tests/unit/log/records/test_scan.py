@@ -1,23 +1,26 @@
 """The scan of a batch in C beside that in Python, and the traits to which a topic's rules apply."""
 
+import gc
 import random
+import sys
 from collections import Counter
 
 import pytest
 
 from odradek.log.config import LogConfig
-from odradek.log.errors import LogError
+from odradek.log.errors import DecompressionError, LogError
 from odradek.log.files import file_records
 from odradek.log.files.file_records import FileRecords
 from odradek.log.records import _python_scan, _traits
 from odradek.log.records._append_types import TRAITS, AppendOrigin
 from odradek.log.records._batch_checks import HEADER_FAULTS, apply_rules, concerns_of
 from odradek.log.records._budget import Budget
+from odradek.log.records._codec_readers import XERIAL_HEADER, XERIAL_MAGIC
 from odradek.log.records.batch import HEADER_SIZE, RecordBatch
-from odradek.log.records.compression import Codec
+from odradek.log.records.compression import Codec, decompress
 from tests.support.native_walk import compiled
 from tests.support.record_bytes import drawn_batch, scanned
-from tests.support.wire import batch
+from tests.support.wire import batch, produce_request
 
 NOW = 1_700_000_000_000
 FOUND_BY_A_SCAN = [1 << bit for bit in (3, 4, 5, *range(8, 25))]
@@ -114,3 +117,50 @@ def test_stored_headers_are_judged_alike_with_and_without_the_module(module, tmp
         assert found[0] == found[1]
         verdicts[type(found[0])] += 1
     assert min(verdicts[str], verdicts[tuple]) > 5
+
+
+@pytest.mark.parametrize(
+    "header", [XERIAL_MAGIC + bytes(8), XERIAL_MAGIC + b"\xff" * 8, b"\x82SNAFU!\0" + XERIAL_HEADER[8:]]
+)
+@pytest.mark.parametrize("size", [10, 5000])
+def test_a_snappy_header_that_java_cannot_read_is_refused_and_stays_readable_if_stored(native, header, size):
+    intact = bytes(batch([bytes(size)], codec=Codec.SNAPPY))
+    start, blocks = intact[:HEADER_SIZE], intact[HEADER_SIZE + len(XERIAL_HEADER) :]
+    for headers in (XERIAL_HEADER * 2, XERIAL_HEADER + header, *[header] * header.startswith(XERIAL_MAGIC)):
+        data = bytearray(start + headers + blocks)
+        data[8:12] = (len(data) - 12).to_bytes(4)
+        for scan in (native, _python_scan.scan):
+            assert (scanned(scan, data, 1 << 20, 0) is DecompressionError) == (header in headers)
+        assert decompress(Codec.SNAPPY, headers + blocks) == decompress(Codec.SNAPPY, intact[HEADER_SIZE:])
+
+
+def test_a_scan_keeps_nothing(native):
+    rng = random.Random(2)
+    batches = [bytes(drawn_batch(rng, NOW)) for _ in range(200)]
+    assert growth(lambda: [scanned(native, each, 1 << 20, 0) for each in batches], batches) < len(batches)
+
+
+def test_a_split_keeps_nothing(module):
+    split, request = module.split, produce_request("topic", bytes(300), partition=1000)
+    request.transactional_id, request.topic_data = "transaction", request.topic_data * 2
+    cases = []
+    for version in (8, 9, 13):
+        whole = bytes(request.encode(version))
+        for at in (*range(60), *range(len(whole) - 340, len(whole) - 290), len(whole) - 1):
+            for frame in (whole[:at], whole[:at] + b"\x80" + whole[at + 1 :]):
+                cases.append((frame, 0, version >= 9, version >= 13, 3 + at % 2))
+    assert {type(split(*each)) for each in cases} == {tuple, bool, type(None)}
+    assert growth(lambda: [split(*each) for each in cases], [each[0] for each in cases if len(each[0]) > 1]) < 100
+
+
+def growth(work, inputs):
+    """The memory blocks and the references to `inputs` that five repetitions leave behind."""
+
+    def held(repetitions):
+        for _ in range(repetitions):
+            work()
+        gc.collect(1)
+        return sys.getallocatedblocks() + sum(map(sys.getrefcount, inputs))
+
+    before = held(2)
+    return held(5) - before
