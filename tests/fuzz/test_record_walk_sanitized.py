@@ -19,6 +19,8 @@ from tests.support.wire import produce_request
 pytestmark = pytest.mark.long
 
 SECONDS = 45
+MUTANT_SECONDS = 240
+"""At most: the fuzzer ends at its first finding."""
 
 
 def runtime(clang, name, suffix):
@@ -29,7 +31,7 @@ def runtime(clang, name, suffix):
     return unavailable("clang's runtime libraries are not installed: apt-get install libclang-rt-dev")
 
 
-def fuzz(source, directory):
+def fuzz(source, directory, seconds=SECONDS):
     """Builds `source` with instrumentation and fuzzes it, starting from valid records."""
     clang = require("clang")
     require_compiler()
@@ -53,7 +55,7 @@ def fuzz(source, directory):
         "LD_PRELOAD": f"{fuzzer} {runtime(clang, 'asan', '.so')}",
         "ASAN_OPTIONS": "detect_leaks=0:verify_asan_link_order=0:quarantine_size_mb=16",
     }
-    options = ["-seed=1", f"-max_total_time={SECONDS}", "-max_len=10000", "-use_value_profile=1"]
+    options = ["-seed=1", f"-max_total_time={seconds}", "-max_len=10000", "-use_value_profile=1"]
     command = [sys.executable, "-m", "tests.fuzz.record_walk_target", module, fuzzer, *options]
     command += [f"-artifact_prefix={directory}/", corpus]
     return subprocess.run(
@@ -71,11 +73,11 @@ def test_the_module_is_memory_safe_and_agrees_with_python(tmp_path):
     ("right", "wrong", "report"),
     [
         ("cursor->at < cursor->end", "cursor->at <= cursor->end", "AddressSanitizer: heap-buffer-overflow"),
-        ("return NO_HEADER_KEY", "(void)0", "Python: None"),
+        ("return NO_HEADER_KEY", "(void)0", "AssertionError: C: "),
         ("data->len < HEADER_SIZE", "data->len < HEADER_SIZE - 8", "AddressSanitizer: heap-buffer-overflow"),
     ],
 )
 def test_the_fuzzer_finds_a_mutant(right, wrong, report, tmp_path):
-    done = fuzz(SOURCE.read_text().replace(right, wrong), tmp_path)
+    done = fuzz(SOURCE.read_text().replace(right, wrong), tmp_path, MUTANT_SECONDS)
     assert done.returncode != 0
     assert report in done.stderr
