@@ -86,7 +86,7 @@ def _expand_gzip(payload: Buffer, limit: int, thorough: bool = False, /) -> byte
     if len(payload) <= MAX_PIECE:
         member = _zlib.decompressobj(31)
         try:
-            plain = member.decompress(payload, limit + 1 if limit < MAX_PIECE else MAX_PIECE)
+            plain: bytes = member.decompress(payload, limit + 1 if limit < MAX_PIECE else MAX_PIECE)
         except _zlib.error as e:
             raise DecompressionError(f"gzip: {e}") from None
         if len(plain) > limit:
