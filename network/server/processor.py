@@ -51,8 +51,8 @@ _MAX_INDEX = 2147483647
 _CHECKS_IF_SLOW, _CHECKS = 2, 7
 """For how many checks of the disks the loop may be away with the same work, with and without a slow disk."""
 _MS = 1_000_000
-_ABANDONED_MS, _OVERDUE_MS, _COLD_MS = 200, 500, 1_000
-"""How long a follower's fetch may stay with a replaced thread, outlast its own wait, and wait for a cold read."""
+_ABANDONED_MS, _OVERDUE_MS, _COLD_MS = 150, 500, 1_000
+"""By how much a follower's fetch may outlast its wait, with and without a replaced thread; and a cold read's limit."""
 
 
 class Processor:
@@ -263,7 +263,8 @@ class Processor:
             if connection.warming is not None:
                 is_stuck = now - connection.unsent[0].response_ready_ns > _COLD_MS * _MS
             elif request is not None:
-                limit_ms = patience_ms + _OVERDUE_MS if request.local_done_ns or not self._replaced else _ABANDONED_MS
+                wait_ms = patience_ms if request.local_done_ns or not self._replaced else 0
+                limit_ms = wait_ms + (_ABANDONED_MS if self._replaced else _OVERDUE_MS)
                 is_stuck = now - request.received_ns > limit_ms * _MS
             else:
                 is_stuck = connection.is_lent
