@@ -249,7 +249,7 @@ class FileRecords(MovableFile):
             at = position - chunk_start
             if at + header > len(chunk):
                 wanted = min(_ORDER_BYTES, max(until - position, 0) + header) if 0 < size <= _SCAN_BYTES else header
-                chunk = os.pread(fd, wanted, position)
+                chunk = watched(os.pread, fd, wanted, position)
                 chunk, chunk_start, at = chunk.ljust(header, b"\0"), position, 0  # the smallest message is shorter
             offset, length, epoch, magic, delta = fields(chunk, at)
             size, last = length + LOG_OVERHEAD, offset + delta if magic == 2 else offset
