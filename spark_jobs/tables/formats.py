@@ -6,10 +6,10 @@ import functools
 import hashlib
 import re
 from abc import ABC, abstractmethod
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
-from urllib.parse import unquote
 
 import click
 from pyspark.sql import functions as f
@@ -18,7 +18,7 @@ from pyspark.sql import types as t
 from odradek.spark_jobs._driver.session import Files, class_is_there, is_connect
 from odradek.spark_jobs.position import Position
 from odradek.spark_jobs.tables import columns as c
-from odradek.spark_jobs.tables._compaction import size_limit
+from odradek.spark_jobs.tables._compaction import MIN_FILES, size_limit
 from odradek.spark_jobs.tables._head import LOST, Head, delta_head, iceberg_head, marker
 from odradek.spark_jobs.tables._partitioning import Part, parse_levels, source_field
 from odradek.spark_jobs.tables._upsert import BY_KEY, Matching, merge
@@ -348,11 +348,17 @@ class DeltaTable(Table):
         self._files.change([], [f"{_NOTES}/{each}" for each in numbers[:-3]])  # a reader may have listed the others
 
     def compact(self) -> int:
-        paths = [_unglobbed(unquote(each)) for each in self.read().inputFiles()]
-        files = self._spark.read.format("binaryFile").load(paths).select("path", "length").collect() if paths else []
         # With column mapping, directories have random names.
         is_by_directory = self.partitioning and "delta.columnMapping.mode" not in self.properties()
-        sizes = [(path.rpartition("/")[0] if is_by_directory else "", length) for path, length in files]
+
+        def partition(path: str) -> str:
+            return path.rpartition("/")[0] if is_by_directory else ""
+
+        every = self.read().inputFiles()
+        counts = Counter(map(partition, every))
+        paths = [_unglobbed(each) for each in every if counts[partition(each)] >= MIN_FILES]
+        files = self._spark.read.format("binaryFile").load(paths).select("path", "length").collect() if paths else []
+        sizes = [(partition(path), length) for path, length in files]
         limit = size_limit(sizes, int(self._spark.conf.get(_SMALL_BYTES, None) or 2**30))
         if limit is None:
             return 0

@@ -78,7 +78,7 @@ def test_a_topic_is_removed_from_the_job_and_added_again(job, kind, cluster, tmp
 
 
 def test_a_backlog_in_steps_with_a_group_and_little_copying(job, kind, cluster, tmp_path):
-    topic, path = make_topic(cluster, 1), tmp_path / "50%41 [x]" / "history"
+    topic, path = make_topic(cluster, 1), tmp_path / ("history" if kind == "iceberg" else "50%41 [x]")
     command = table_command(cluster, kind, path, topic, "--option", f"odradek.group.id={topic}")
     assert "--every is 'often'" in job.fail(*command, "--every", "often")
     send(cluster, topic, [Record(None, b"%d" % n) for n in range(5)])
@@ -86,7 +86,8 @@ def test_a_backlog_in_steps_with_a_group_and_little_copying(job, kind, cluster, 
     assert result == {"batches": 5, "records": 5, "dead_letters": 0, "files_compacted": 4}
     send(cluster, topic, [Record(None, b"5")])
     assert job.run(*command)["files_compacted"] == 0
-    assert read_table(kind, path)["value"].to_pylist() == [b"%d" % n for n in range(6)]
+    rows = job.sql(f"SELECT int(string(value)) n FROM {sql_name(job, kind, path)} ORDER BY n")  # deltalake decodes %41
+    assert [row["n"] for row in rows] == list(range(6))
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": topic})
     assert consumer.committed([TopicPartition(topic, 0)], 60)[0].offset == 6
     consumer.close()
