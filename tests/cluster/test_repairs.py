@@ -4,6 +4,7 @@ The topics have three replicas and `min.insync.replicas=2`. Broker 1 leads them,
 """
 
 import contextlib
+from functools import partial
 
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
@@ -204,7 +205,9 @@ def test_a_committed_offset_flips(new_orders):
 
     def committed():
         with orders.consumer() as consumer:
-            return consumer.committed([TopicPartition(TOPIC, 0)], TIMEOUT_S)[0].offset
+            # librdkafka reports NOT_COORDINATOR instead of retrying.
+            ask = partial(consumer.committed, [TopicPartition(TOPIC, 0)], TIMEOUT_S)
+            return eventually(ask, ignoring=(KafkaException,))[0].offset
 
     with orders.consumer() as consumer:
         eventually(
