@@ -9,8 +9,12 @@ from functools import partial
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
+from odradek.broker.security.authorization import Operation, ResourceType
 from odradek.log.records.record import iter_records
+from odradek.network.protocol.errors import ErrorCode
+from tests.contract.test_acls import creation
 from tests.reference import kafka
+from tests.support import wire
 from tests.support.batches import iter_batches
 from tests.support.cluster import Cluster
 from tests.support.commands import run
@@ -158,8 +162,8 @@ HARMS = {
 def new_orders(tmp_path, chroot):
     with contextlib.ExitStack() as stack:
 
-        def begin(configs=None, kinds=("odradek",) * 3):
-            cluster = Orders(list(kinds), tmp_path, chroot, SETTINGS)
+        def begin(configs=None, kinds=("odradek",) * 3, settings=None):
+            cluster = Orders(list(kinds), tmp_path, chroot, SETTINGS | (settings or {}))
             stack.callback(cluster.kill)
             cluster.begin(configs)
             return cluster
@@ -286,6 +290,25 @@ def test_offsets_without_a_good_copy_are_given_up(new_orders):
     for number in range(3):
         orders.check(number)
     assert "Nothing was given up" in orders.command("log", "give-up", "orders:0").err
+
+
+def test_a_follower_serves_a_repair_with_cluster_action_alone(new_orders):
+    """A resource without ACLs is open to everybody, and one with an ACL only as that says."""
+    acls = {
+        "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    orders = new_orders(settings=acls)
+    orders.write(1)
+    orders.create_acls(creation(TOPIC, "User:*", operation=Operation.DESCRIBE))
+
+    def error(replica_id):
+        return wire.fetch(orders.brokers[0], TOPIC, 0, version=12, replica_id=replica_id).error_code
+
+    assert (error(-1), error(-2)) == (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.NONE)
+    assert "TOPIC_AUTHORIZATION_FAILED" in orders.command("log", "give-up", "orders:0").err
+    orders.create_acls(creation("kafka-cluster", "User:*", kind=ResourceType.CLUSTER, operation=Operation.ALTER))
+    assert error(-2) == ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
 
 @pytest.mark.long

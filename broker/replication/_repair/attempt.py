@@ -72,14 +72,13 @@ class Attempt:
         self._logs.maintenance.checkpoint_recovery_points(log.parent_dir)
         copies = self._copies.all
         if log.config.compact:
-            copies = [each for each in copies if each.is_in_sync]
-            if whole := [each for each in copies if not each.damage]:
+            if whole := [each for each in copies if each.is_in_sync and not each.damage]:
                 try:
                     return self._fetch_again(whole)
                 except NoCopyError:
                     if self._copies.waiver is Waiver.NONE:
                         raise
-            copies = [each for each in copies if each.waits_for_replicas]
+            copies = self._copies.mixable()
         for base_offset in dict.fromkeys(each.segment for each in damage_of(log)):
             try:
                 self._repair_segment(base_offset, copies)

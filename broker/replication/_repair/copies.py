@@ -80,6 +80,17 @@ class Copies:
         self.used: dict[str, None] = {}
         self.failures: dict[str, str] = {}
 
+    def mixable(self) -> list[Copy]:
+        """Those whose part of a compacted log can be spliced into this one. The others may still have the records."""
+        found = []
+        for copy in self.all:
+            if copy.is_in_sync and copy.waits_for_replicas:
+                found.append(copy)
+            else:
+                self.unreached[copy.name] = None
+                self.failures.setdefault(copy.name, "is not in the ISR, or compacts without regard to other replicas")
+        return found
+
     def fetch(self, offsets: range, copies: Sequence[Copy], lost: list[range] | None = None) -> Iterator[Batch]:
         """The batches of `offsets`, each from the first of `copies` that has it. Raises `NoCopyError`.
 

@@ -1,0 +1,66 @@
+"""Which batches of other replicas a repair takes, and when offsets count as missing."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from odradek.broker.replication._repair.copies import Copies, NoCopyError, Waiver
+from odradek.log.config import LogConfig
+from odradek.log.records.batch import RecordBatch
+from odradek.log.records.record import Record
+from odradek.network.protocol._replica_tags import Holding
+from tests.support.batches import build_batch
+
+OFFSETS = range(2, 5)
+
+
+def copies_of(logs, isr=(1, 2, 3), policy="delete", waiver=Waiver.NONE):
+    """For the leader, which has only epoch 0. `logs` has each offset's epoch, or None for an absent broker."""
+
+    def holding(partition, broker):
+        if logs[broker] is None:
+            raise ConnectionError
+        return Holding()
+
+    def batches(partition, broker, offsets):
+        for offset, epoch in logs[broker].items():
+            if offset >= offsets.start:
+                yield RecordBatch(build_batch([Record(offset, 0, b"k", b"v")], partition_leader_epoch=epoch))
+
+    peers = SimpleNamespace(isr=lambda _: isr, others=lambda _: list(logs), holding=holding, batches=batches)
+    epochs = SimpleNamespace(epoch_at=lambda offset: 0)
+    log = SimpleNamespace(
+        config=LogConfig(cleanup_policy=frozenset({policy})), leader_epoch_cache=epochs, high_watermark=9
+    )
+    return Copies(peers, SimpleNamespace(is_leader=True, leader_id=1), log, waiver)
+
+
+def fetched(copies, lost=None):
+    return [(each.base_offset, each.partition_leader_epoch) for each in copies.fetch(OFFSETS, copies.all, lost)]
+
+
+def test_records_of_another_history_are_not_taken():
+    copies = copies_of({2: {2: 0, 3: 1, 4: 1}, 3: {3: 0, 4: 0}}, isr=(1,))
+    assert fetched(copies) == [(2, 0), (3, 0), (4, 0)]
+
+
+def test_the_isr_knows_an_epoch_that_was_lost_with_the_damage():
+    assert fetched(copies_of({2: {2: 0, 3: 1, 4: 1}})) == [(2, 0), (3, 1), (4, 1)]
+
+
+def test_a_gap_is_filled_from_another_replica_and_accepted_only_if_all_have_it():
+    with_gap = {2: 0, 4: 0}
+    assert fetched(copies_of({2: with_gap, 3: {3: 0}})) == [(2, 0), (3, 0), (4, 0)]
+    assert fetched(copies_of({2: with_gap, 3: with_gap})) == [(2, 0), (4, 0)]
+    with pytest.raises(NoCopyError, match="offset 3 was found; broker 3: cannot be reached"):
+        fetched(copies_of({2: with_gap, 3: None}))
+
+
+def test_a_compacted_copy_outside_the_isr_is_neither_spliced_nor_given_up_without_force():
+    logs, lost = {2: dict.fromkeys(OFFSETS, 0)}, []
+    copies = copies_of(logs, (1,), "compact", Waiver.DAMAGED_EVERYWHERE)
+    with pytest.raises(NoCopyError, match="broker 2: is not in the ISR"):
+        list(copies.fetch(OFFSETS, copies.mixable(), lost))
+    copies = copies_of(logs, (1,), "compact", Waiver.ALSO_UNREACHED)
+    assert not list(copies.fetch(OFFSETS, copies.mixable(), lost))
+    assert lost == [OFFSETS]
