@@ -30,7 +30,6 @@ from tests.simulation.real.lost_data import (
     a_leader_without_its_first_segment_deletes_nothing_and_yields,
     a_longer_log_of_an_older_epoch_loses,
     a_lower_minimum_ends_eligibility_before_the_next_commit,
-    a_missing_middle_segment_is_fetched_again,
     a_recorded_start_outlasts_the_checkpoint,
     a_replica_without_its_first_segment_fetches_it_again,
     all_are_killed_and_the_empty_one_returns_first,
@@ -181,11 +180,6 @@ def a_crash_turns_a_loss_into_a_doubt(patch):
 @mutation(Invariant.DURABILITY, an_uncommitted_tail_does_not_make_up_for_a_lost_first_segment)
 def only_the_ends_of_logs_are_compared(patch):
     patch.setattr(Ballot, "_has_lost_more", lambda self, broker, other: False)
-
-
-@mutation(Invariant.DURABILITY, a_missing_middle_segment_is_fetched_again)
-def gaps_are_not_looked_for(patch):
-    patch.setattr(_doubts, "gaps_between", lambda segments, start: [])
 
 
 @mutation(Invariant.DURABILITY, lost_leader_epochs_are_rebuilt)

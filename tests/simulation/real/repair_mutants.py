@@ -12,6 +12,7 @@ from odradek.broker.replication._repair.attempt import Attempt
 from odradek.broker.replication._repair.copies import Copies, Waiver
 from odradek.broker.replication._repair.repairs import Repairs
 from odradek.broker.replication.follower._cuts import FollowerCuts
+from odradek.broker.replication.log_dirs import _doubts
 from odradek.log.config import MAX_INT64
 from odradek.log.management._splice import Splice
 from odradek.log.partition._damage import damage_of
@@ -70,6 +71,11 @@ def compactions_are_mixed(patch):
 @mutation(Invariant.ISOLATION, repairs.producers_are_rebuilt_with_the_repaired_batches)
 def producers_stay_as_they_were_loaded(patch):
     patch.setattr(Splice, "_is_stored", lambda *_: True)
+
+
+@mutation(Invariant.DURABILITY, repairs.a_gap_of_an_earlier_release_is_repaired)
+def gaps_are_not_looked_for(patch):
+    patch.setattr(_doubts, "gaps_between", lambda segments, start: [])
 
 
 @mutation(Invariant.DURABILITY, repairs.a_gap_of_an_earlier_release_is_repaired)
