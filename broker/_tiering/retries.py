@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from odradek.broker._tiering.settings import TieringSettings
+from odradek.log._remote.intent import Held
 from odradek.log._remote.store import StoreError
 from odradek.log.errors import LogError
 
@@ -31,8 +32,8 @@ class Retries:
         except Exception as error:
             self._failures += 1
             self._fruitless += 1
-            self.problem = f"{self._what} failed: {error}"
-            if self._failures == 1:
+            before, self.problem = self.problem, f"{self._what} failed: {error}"
+            if self._failures == 1 or (isinstance(error, Held) and self.problem != before):
                 logger.warning("%s; retrying", self.problem, exc_info=not isinstance(error, StoreError | LogError))
         else:
             if self._failures:
