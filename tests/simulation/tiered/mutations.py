@@ -315,7 +315,7 @@ def a_vanished_object_is_not_uploaded_again(patch: Patch) -> None:
     patch.setattr(task.LeaderTask, "_upload_again", lambda self: ())
 
 
-@of_recoveries(Invariant.UPLOADS_SURVIVE)
+@of_recoveries(Invariant.REMOTE_PROGRESS)
 def a_rebuild_keeps_only_what_the_old_manifest_lists(patch: Patch) -> None:
     patch.setattr(rebuilding, "describe", lambda *_: None)
 

@@ -251,6 +251,7 @@ class Recovery:
             if self.server.unreachable and rng.random() < 0.6:
                 self._stop(list(self.cluster.brokers.values()), is_clean=rng.random() < 0.5)
                 self._start()
+                self._wait(3_500)  # longer than a leader waits that knows of no loss
                 self._try_to_produce()
             self.server.unreachable = set()
 
