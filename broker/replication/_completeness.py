@@ -69,7 +69,7 @@ class Completeness:
         self.unclean_epoch = -1
         """The last one that it has heard of. The controller forgets it once all replicas are in sync."""
 
-    def note_isr(self, *, is_listed: bool) -> None:
+    def note_isr(self, *, is_listed: bool, leads: bool = False) -> None:
         """From LeaderAndIsr; and from UpdateMetadata, which alone tells a follower that it has joined."""
         if is_listed != self.is_listed:
             self.copied_from = None
@@ -77,7 +77,9 @@ class Completeness:
         if not is_listed:
             self.was_out = True
         elif self.was_out:
-            self.doubt, self.was_out, self.store_wait = Doubt.NONE, False, StoreWait.NONE
+            # One that was elected from outside the ISR has caught up with nobody.
+            self.store_wait = self._needed_wait if leads else StoreWait.NONE
+            self.doubt, self.was_out = Doubt.NONE, False
 
     def lose(self) -> None:
         """The replica lacks records, or is about to give some up."""
@@ -85,9 +87,14 @@ class Completeness:
 
     def take_lead(self, *, is_tiered: bool, wins: bool) -> None:
         """Its doubt ends, apart from what only the store can tell. It `wins` over the store by an unclean election."""
-        wait = {Doubt.UNSURE: StoreWait.BRIEF, Doubt.LOST: StoreWait.BRIEF if wins else StoreWait.UNTIL_COMPARED}
-        self.store_wait = max(self.store_wait, wait.get(self.doubt, StoreWait.NONE)) if is_tiered else StoreWait.NONE
+        longest = StoreWait.BRIEF if wins else StoreWait.UNTIL_COMPARED
+        self.store_wait = min(self._needed_wait, longest) if is_tiered else StoreWait.NONE
         self.doubt = Doubt.NONE
+
+    @property
+    def _needed_wait(self) -> StoreWait:
+        by_doubt = {Doubt.UNSURE: StoreWait.BRIEF, Doubt.LOST: StoreWait.UNTIL_COMPARED}
+        return max(self.store_wait, by_doubt.get(self.doubt, StoreWait.NONE))
 
     @property
     def lasting_doubt(self) -> Doubt:

@@ -211,7 +211,7 @@ class RoleChanges:
                     own.doubt = Doubt.NONE  # the partition has just been created
                 elif not is_listed:
                     own.doubt = Doubt.LOST
-            own.note_isr(is_listed=is_listed)
+            own.note_isr(is_listed=is_listed, leads=state.leader == manager.broker_id)
 
     def _leads(self, change: _Change) -> bool:
         partition = change.partition
