@@ -302,9 +302,9 @@ def a_changed_character_of_the_topic_id_is_corrected(site):
 def crash_in_a_repair(site, tp, calls):
     """Of a lost segment, which only its seal shows. False if the repair makes fewer calls to the disk."""
     site.stop(1)
-    site.overwrite(site.files(1, tp, "*.log")[1], None)
+    site.overwrite(site.files(1, tp, "*.log")[0], None)
     site.cluster.brokers[1].start()
-    victim = crash_in(site.cluster, "a repair", rf"open .*broker-1/./{tp}/.*\.log\.cleaned", calls, 1_000)
+    victim = crash_in(site.cluster, "a repair", rf"open .*broker-1/./{tp}/.*\.log\.cleaned", calls)
     if victim is not None:
         if calls % 2:
             site.cluster.disk.lose(victim.directory)

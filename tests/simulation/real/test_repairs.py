@@ -28,7 +28,7 @@ def test_drawn_damage_is_repaired(seed, tmp_path):
 def test_a_repair_survives_a_crash_at_each_call_to_the_disk(tp, tmp_path):
     with ledger(0, tmp_path) as site:
         site.begin()
-        site.write(4)
+        site.write(8)
         site.compact()
         calls = 0
         while crash_in_a_repair(site, tp, calls):
