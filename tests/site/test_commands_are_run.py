@@ -54,6 +54,7 @@ RUN = {
 NOT_RUN = {
     "docs/monitoring/console.md": "tests/console/test_exactness.py runs it with its own topics and export",
     "docs/operations/storage-recovery.md": "tests/cluster/test_scrub.py and test_repairs.py run them on damaged logs",
+    "docs/operations/tiered-recovery.md": "tests/tiering/test_recoveries.py runs them after each kind of loss",
     "docs/spark/archive.md": "tests/spark/test_archive_restore.py and test_delta.py run them with their own topics",
     "docs/spark/change-data.md": "tests/spark/test_change_data.py runs them with its own topics",
     "docs/spark/mirror.md": "tests/spark/test_mirror.py runs them with its own clusters",
