@@ -35,6 +35,8 @@ CHECK_MS: Final = 100
 SLOW_MS: Final = 200
 _PATIENCE_MS: Final = 400
 """How long a call may have lasted before `attempt` stops waiting."""
+MAX_LATE_KEYS: Final = 100_000
+"""Of all late attempts of a directory together; see `has_room`."""
 _DRAIN_MS: Final = 5_000
 _REMEMBERED_HOLDS: Final = 64
 
@@ -57,6 +59,8 @@ class _Directory:
         self.background = ThreadExecutor(f"log-dir-{number}-background")
         self.late = 0
         """Attempts that were given up and have not finished."""
+        self.late_keys = 0
+        """Of all these together."""
         self.holds: deque[list[int]] = deque(maxlen=_REMEMBERED_HOLDS)
         """The end and the length of each."""
 
@@ -214,6 +218,11 @@ class DiskWatch:
         found = self._directories.get(directory)
         return found is None or not (found.late or directory in self.held or directory in self.stalled)
 
+    def has_room(self, directory: str) -> bool:
+        """For another late attempt. Whoever can make many must ask."""
+        found = self._directories.get(directory)
+        return found is None or found.late_keys < MAX_LATE_KEYS
+
     def attempt(self, directory: str, work: Work, keys: Collection[Hashable], then: Work | None = None) -> bool:
         """Have the directory's thread do `work` after all earlier attempts, and wait for it. Raises what it raises.
 
@@ -235,6 +244,7 @@ class DiskWatch:
                 if is_slow or (self.slow and waited_ms >= 2 * _PATIENCE_MS):  # it may need another directory too
                     given_up.append(True)
                     found.late += 1
+                    found.late_keys += len(keys)
                     self._count_late(directory, keys, 1)
                     return False
                 self._clock.wait(self._changed, CHECK_MS)
@@ -262,6 +272,7 @@ class DiskWatch:
             if not given_up:
                 return
             directory.late -= 1
+            directory.late_keys -= len(keys)
             self._count_late("", keys, -1)
         if failure is not None:
             raise failure

@@ -58,7 +58,9 @@ def _assemble(broker: BrokerContext, scheduler: Scheduler) -> SharePartitions:
         SharedWrites(),
     )
     sessions = ShareSessions(broker.config.get_int("group.share.max.share.sessions"))
-    return SharePartitions(partial(_locate, broker), services, sessions, purgatory, broker.metrics)
+    partitions = SharePartitions(partial(_locate, broker), services, sessions, purgatory, broker.metrics)
+    partitions._disks = broker.replica_manager._disks
+    return partitions
 
 
 def _locate(broker: BrokerContext, key: ShareKey) -> tuple[TopicPartition, Source]:

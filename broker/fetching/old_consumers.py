@@ -18,6 +18,7 @@ from odradek.log.records.batch import MAGIC_OFFSET
 from odradek.log.records.validation import Conversion
 from odradek.network.protocol.errors import ErrorCode, error_of
 from odradek.network.protocol.messages.fetch import PartitionData
+from odradek.timer._disk import watched
 
 if TYPE_CHECKING:
     from odradek.broker.replication.replica_manager import ReplicaManager
@@ -91,7 +92,8 @@ def _begins_too_new(records: LogFileRange | MemoryRange, magic: int) -> bool:
     if isinstance(records, MemoryRange):
         first = records.read_at(MAGIC_OFFSET, 1)
     else:
-        first = os.pread(records.fd, 1, records.position + MAGIC_OFFSET) if records.size > MAGIC_OFFSET else b""
+        at = records.position + MAGIC_OFFSET
+        first = watched(os.pread, records.fd, 1, at) if records.size > MAGIC_OFFSET else b""
     return bool(first) and first[0] > magic
 
 

@@ -6,7 +6,8 @@
 | of a coordinator | for a second: the heartbeats of its connection wait behind it | COORDINATOR_NOT_AVAILABLE |
 
 Neither waits for a partition that another broker leads by now. Reads do not pass here: they leave such partitions out,
-or fail them one by one.
+or fail them one by one. LeaderAndIsr and StopReplica wait in the directory's own queue. If that is full, the connection
+is closed, and the controller sends the request again.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final, NamedTuple
 
 from odradek.broker.internal_topic_names import OFFSETS_TOPIC, TRANSACTION_TOPIC
+from odradek.broker.replication.become_leader_or_follower import leader_and_isr_states, stop_replica_states
 from odradek.broker.requests._failures import fail_call
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.requests.group_checks import _is_group_busy
@@ -82,6 +84,10 @@ _NAMED: Final[dict[int, Named]] = {
     **dict.fromkeys((ApiKey.INIT_PRODUCER_ID, ApiKey.ADD_PARTITIONS_TO_TXN), _of_transaction),
     **dict.fromkeys((ApiKey.ADD_OFFSETS_TO_TXN, ApiKey.END_TXN), _of_transaction),
 }
+_CHANGED: Final[dict[int, Named]] = {
+    ApiKey.LEADER_AND_ISR: lambda call: (tp for _, tp, _ in leader_and_isr_states(call.request, call.version)),
+    ApiKey.STOP_REPLICA: lambda call: (tp for tp, _, _ in stop_replica_states(call.request, call.version)),
+}
 
 
 def _has_moved(broker: BrokerContext, tp: TopicPartition) -> bool:
@@ -109,6 +115,8 @@ class StallGate:
 
     def takes(self, call: Call[Any]) -> bool:
         """Whether the call has been refused, or waits and will be dispatched again."""
+        if (changed := _CHANGED.get(call.header.api_key)) is not None:
+            return self._refuses_change(call, changed(call))
         request, named = call.raw, _NAMED.get(call.header.api_key)
         held = [] if named is None else [tp for tp in named(call) if self._partitions._held_in(tp) is not None]
         if not held:
@@ -127,6 +135,14 @@ class StallGate:
         else:
             return False  # the append refuses these partitions and takes the others
         fail_call(call, ApiError(code))
+        return True
+
+    def _refuses_change(self, call: Call[Any], changed: Iterable[TopicPartition]) -> bool:
+        """An error would not do: the controller repeats only a request that has no response."""
+        disks = self._partitions._disks
+        if all(disks.has_room(directory) for directory in set(map(disks.late_in, changed)) if directory):
+            return False
+        call.close_connection()
         return True
 
     def _add(self, waiting: _Waiting) -> bool:

@@ -4,6 +4,7 @@ Acquisitions are kept in memory only; every other change is stored through `stat
 new leader delivers again what was held, but nothing whose acceptance was confirmed.
 
 The partition's lock is taken before the replica's. No callback and no call to another component is made under it.
+A read that hangs keeps it, so while a log directory is held, requests ask the source first: it refuses without a lock.
 """
 
 from __future__ import annotations
@@ -33,10 +34,12 @@ from odradek.broker.share.selection import Selection, acquirable, select
 from odradek.broker.share.sessions import ShareSession
 from odradek.broker.share.state_sync import RETRY_MS, SharedWrites, StateSync
 from odradek.broker.share.window import AcquisitionLock, Run, Window
+from odradek.log._stalls import DiskWatch
 from odradek.log.errors import OffsetOutOfRangeError
 from odradek.log.files.file_range import LogFileRange, MemoryRange
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol.errors import ApiError, ErrorCode
+from odradek.timer.clock import SystemClock
 from odradek.timer.scheduler import ScheduledTask, Scheduler
 
 logger = logging.getLogger("broker.share.share_partition")
@@ -111,6 +114,9 @@ class Acquired(NamedTuple):
 class SharePartition:
     """Thread-safe."""
 
+    _disks = DiskWatch(SystemClock())
+    """Replaced by that of the logs."""
+
     def __init__(self, key: ShareKey, topic_partition: TopicPartition, source: Source, services: Services) -> None:
         self.key = key
         self.topic_partition = topic_partition
@@ -131,12 +137,15 @@ class SharePartition:
 
     @property
     def in_flight(self) -> tuple[int, int]:
-        """The number of offsets and of runs in the window."""
-        with self._lock:
-            return self._window.end - self._window.start, len(self._window.runs)
+        """The number of offsets and of runs in the window. Lock-free, so the two may be of different moments."""
+        window = self._window
+        return max(0, window.end - window.start), len(window.runs)
 
     def reload(self) -> None:
         """Acquire nothing until the stored state has been read again: the group's offsets may have been reset."""
+        if self._disks.is_holding:
+            self._sync._distrust()
+            return
         with self._lock:
             self._sync.reload(self._source.bounds(committed=False).leader_epoch)
         self._sync.run()
@@ -167,6 +176,8 @@ class SharePartition:
 
     def has_records(self) -> bool:
         """A cheap check before `acquire`. Raises ApiError if this broker can no longer serve the partition."""
+        if self._disks.is_holding:
+            self._require_log()
         with self._lock:
             has_records = self._select(1, self._settings) is not None
             self._sync.run_soon()
@@ -174,11 +185,17 @@ class SharePartition:
 
     def acquire(self, session: ShareSession, limits: Limits) -> Acquired | None:
         """Lock records for the session. Raises ApiError or an error of the log."""
+        if self._disks.is_holding:
+            self._require_log()
         with self._lock:
             found = self._read(limits) if session.is_open else None
             acquired = None if found is None else self._take(session, *found)
             self._sync.run_soon()
         return acquired
+
+    def _require_log(self) -> None:
+        """Raises ApiError if its directory does not respond."""
+        self._source.bounds(committed=False)
 
     def _select(self, max_records: int, settings: ShareSettings) -> Selection | None:
         end = self._follow_log(settings)
@@ -250,6 +267,12 @@ class SharePartition:
 
     def acknowledge(self, session: ShareSession, acknowledgements: Sequence[Acknowledgement], on_done: Done) -> None:
         """Apply all or none, and call back once they are stored. Offsets below the start offset are ignored."""
+        if self._disks.is_holding:
+            try:
+                self._require_log()
+            except ApiError as error:
+                on_done(error)
+                return
         try:
             with self._lock:
                 self._check(session, acknowledgements)
@@ -268,7 +291,8 @@ class SharePartition:
 
     def release(self, session: ShareSession) -> None:
         """Release all that a session holds."""
-        self._release(lambda lock: lock.session is session)
+        if self._disks.is_free(self._lock):  # or else the records are released when their locks expire
+            self._release(lambda lock: lock.session is session)
 
     def _expire(self) -> None:
         now_ms = self._expiry.now_ms()

@@ -40,6 +40,8 @@ class SharePartitions:
         self._locate = locate
         self._services = services
         self._purgatory = purgatory
+        self._disks = SharePartition._disks
+        """Replaced by that of the logs."""
         self._lock = threading.Lock()
         self._loaded: dict[ShareKey, SharePartition] = {}
         self._gauged: dict[tuple[str, str, str], SharePartition] = {}
@@ -113,6 +115,8 @@ class SharePartitions:
 
     def sweep(self) -> None:
         """Unload the partitions that this broker no longer leads, and those that no session uses."""
+        if self._disks.is_holding:
+            return  # a log that does not respond is no reason to forget who holds its records
         used = {key for session in self.sessions.all() for key in session.partitions}
         for partition in self.loaded():
             self._close_on_error(partition, partition.has_records)
@@ -133,7 +137,9 @@ class SharePartitions:
         with self._lock:
             partition = self._loaded.get(key)
             if partition is None or partition.error is not None:
-                partition = self._loaded[key] = SharePartition(key, topic_partition, source, self._services)
+                partition = SharePartition(key, topic_partition, source, self._services)
+                partition._disks = self._disks
+                self._loaded[key] = partition
                 self._gauged[_tags(partition)] = partition
                 self._gauges.add(partition, *_tags(partition))
             return partition

@@ -79,6 +79,11 @@ class StateSync:
         self.leader_epoch = leader_epoch
         self._reads_wanted += 1
 
+    def _distrust(self) -> None:
+        """Have the next fetch read the state again. Lock-free: one read serves two calls that coincide."""
+        if self._reads_wanted:
+            self._reads_wanted += 1
+
     def next_change(self) -> int:
         """The number of a change that the caller is making."""
         self.changes += 1
@@ -107,7 +112,11 @@ class StateSync:
         """`run` on the scheduler, for the checks of waiting fetches: its callbacks start further checks."""
         if not self._is_busy and not self._is_scheduled and self._has_work:
             self._is_scheduled = True
-            self._scheduler.schedule_once("share-state-sync", self.run)
+            self._run_apart()
+
+    def _run_apart(self) -> None:
+        """`run` on the scheduler, for a caller that must not wait for the lock."""
+        self._scheduler.schedule_once("share-state-sync", self.run)
 
     def stop(self, error: ApiError) -> None:
         """Store nothing more, and fail whoever waits."""
@@ -205,11 +214,13 @@ class SharedWrites(local):
             self._postponed[sync] = None
 
     @contextmanager
-    def __call__(self) -> Iterator[None]:
-        postponed = self._postponed = dict[StateSync, None]()
+    def __call__(self, postponed: dict[StateSync, None] | None = None) -> Iterator[None]:
+        """`postponed` shows another thread what the block has yet to write."""
+        postponed = self._postponed = {} if postponed is None else postponed
         try:
             yield
         finally:
             self._postponed = None
             for sync in postponed:
                 sync.run()
+            postponed.clear()

@@ -6,12 +6,14 @@ also checked once for the turn instead of once for each request.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Final
 
 from odradek.broker.internal_topic_names import SHARE_TOPIC
 from odradek.broker.requests.context import BrokerContext
 from odradek.broker.share.sessions import ShareSessions
+from odradek.broker.share.state_sync import StateSync
 from odradek.broker.turns.calls import _may_wait
 from odradek.network.protocol.errors import ProtocolError
 from odradek.network.server.handler_pool import run_request
@@ -33,20 +35,38 @@ class ShareGroups:
     def handle(self, requests: list[Request]) -> list[Request]:
         if not self._broker.features.has_kafka4 or not self._is_state_quick_to_append():
             return requests
-        declined, partitions = [], self._broker.share_partitions()
-        with partitions.shared_writes():
-            for request in requests:
-                if _is_small(request, partitions.sessions):
-                    run_request(request, self._serve, request.responder.now_ns())
-                else:
-                    declined.append(request)
+        declined, small, sessions = [], [], self._broker.share_partitions().sessions
+        for request in requests:
+            if _is_small(request, sessions):
+                small.append(request)
+            else:
+                declined.append(request)
+        waiting, postponed = iter(small), dict[StateSync, None]()
+        if small and len(requests) > 1 and self._broker.replica_manager._disks.has_several:
+            small[0].continue_in_turn(partial(self._serve_all, waiting, postponed))
+            small[0].continue_in_turn(partial(_hand_over, waiting, postponed))
+        else:
+            self._serve_all(waiting, postponed)
         return declined
+
+    def _serve_all(self, waiting: Iterator[Request], postponed: dict[StateSync, None]) -> None:
+        with self._broker.share_partitions().shared_writes(postponed):
+            for request in waiting:
+                run_request(request, self._serve, request.responder.now_ns())
 
     def _is_state_quick_to_append(self) -> bool:
         """All partitions of the state topic have the same settings, and only those coordinated here are appended to."""
         number = self._broker.share_coordinator.any_partition()
         log = None if number is None else self._broker.replica_manager.partitions.log_of(SHARE_TOPIC, number)
         return log is None or not _may_wait(log.config)
+
+
+def _hand_over(waiting: Iterator[Request], postponed: dict[StateSync, None]) -> None:
+    """Nothing is left unless a disk has stopped `_serve_all`. That may continue now: each request is taken once."""
+    for request in waiting:
+        request.dispatch_again()
+    for sync in list(postponed):
+        sync._run_apart()
 
 
 def _is_small(request: Request, sessions: ShareSessions) -> bool:

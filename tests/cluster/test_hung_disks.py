@@ -12,6 +12,7 @@ from urllib.request import urlopen
 
 import pytest
 
+from odradek.broker.requests._stall_gate import MAX_WAITING_BYTES
 from odradek.dev.processes import free_ports
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -19,6 +20,7 @@ from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsR
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.network.protocol.messages.heartbeat import HeartbeatRequest
 from odradek.network.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
+from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
@@ -29,9 +31,11 @@ from tests.support import wire
 from tests.support.cluster import HOST, Cluster
 from tests.support.commands import run
 from tests.support.disks import FailingDisk
+from tests.support.kafka4 import KAFKA4
 from tests.support.platforms import linux_only
 from tests.support.polling import eventually
 from tests.support.replication import IdempotentLoad, log_content, read_back, seen_partitions, wait_in_sync
+from tests.support.share_member import ACCEPT, ShareMember, ShareSession, new_group, ranges
 
 pytestmark = linux_only("the library that makes calls hang is preloaded")
 
@@ -226,6 +230,80 @@ def test_requests_of_the_same_turn_are_served_and_those_that_wait_keep_their_ord
         ]
 
 
+def test_the_requests_that_wait_are_bounded(site):
+    cluster = site(settings=NEVER_STALLED)
+    slow, stuck, value = cluster.topic_in(0), cluster.connect(), bytes(1_000_000)
+    cluster.disk.hang()
+    send(stuck, slow)
+    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a held directory")
+    waiting = [cluster.connect() for _ in range(MAX_WAITING_BYTES // len(value))]
+    for connection in waiting:
+        send(connection, slow, value)
+    eventually(lambda: cluster.metric("requestswaitingforlogdirectory") == len(waiting), "the requests to wait")
+    assert wire.produce(cluster.victim, slow, wire.batch([value])).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    cluster.disk.recover()
+    assert sorted(outcome(each).base_offset for each in (stuck, *waiting)) == list(range(1, len(waiting) + 2))
+
+
+def share_members(cluster, topic, count):
+    """Of one group, with open sessions. The first has acquired the topic's record."""
+    first = ShareMember(cluster.victim, new_group(cluster.victim), topic)
+    first.close()
+    members = [ShareSession(cluster.connect(), first.group, first.topic_id) for _ in range(count)]
+    assert members[0].acquire() == [(0, 0, 1)]
+    assert not any(ranges(each.fetch()) for each in members[1:])
+    return members
+
+
+def shared(member):
+    return member.connection.receive_response().responses[0].partitions[0]
+
+
+def test_share_requests_of_the_same_turn_are_served(site):
+    cluster = site(settings=NEVER_STALLED | KAFKA4)
+    broker, slow, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
+    (stuck,), (before, after) = share_members(cluster, slow, 1), share_members(cluster, healthy, 2)
+    assert not write(broker, slow).error_code
+    assert not write(broker, healthy).error_code
+    broker.pause()  # so that one turn reads them all
+    cluster.disk.hang("read")
+    before.connection.send_request(before.fetch_request((0, 0, ACCEPT), max_records=0), 2)
+    for member in (stuck, after):
+        member.connection.send_request(member.fetch_request(), 2)
+    broker.resume()
+    cluster.wait_hanging()
+    assert ranges(shared(after)) == [(1, 1, 1)]
+    # The group's state may be in either directory.
+    assert shared(before).acknowledge_error_code in (ErrorCode.NONE, ErrorCode.COORDINATOR_NOT_AVAILABLE)
+    cluster.disk.recover()
+    assert ranges(shared(stuck)) == [(1, 1, 1)]
+
+
+def test_share_consumers_do_not_queue_behind_a_read_that_hangs(site):
+    cluster = site(settings=NEVER_STALLED | KAFKA4)
+    broker, slow, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
+    holder, stuck, *others = share_members(cluster, slow, 62)
+    assert not write(broker, slow).error_code
+    cluster.disk.hang("read")
+    stuck.connection.send_request(stuck.fetch_request(), 2)
+    eventually(lambda: "has lasted" in cluster.get("/health/ready")[1], "a held directory")
+    threads = cluster.threads()
+    for member in others:
+        assert member.fetch().error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    for member in others[:3]:
+        member.send_fetch(epoch=-1, topics=[])
+        joined = ShareSession(member.connection, member.group, member.topic_id)
+        assert joined.fetch().error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert holder.acknowledge((0, 0, ACCEPT)) == ErrorCode.KAFKA_STORAGE_ERROR
+    assert not write(broker, healthy).error_code
+    assert cluster.metric("stalledlogdirectorycount") == 0
+    assert cluster.threads() < threads + 5
+    cluster.disk.recover()
+    assert ranges(shared(stuck)) == [(1, 1, 1)]
+    eventually(lambda: "has lasted" not in cluster.get("/health/ready")[1], "the directory to respond")
+    assert holder.acknowledge((0, 0, ACCEPT)) == ErrorCode.NONE
+
+
 def test_a_response_hangs_in_sendfile(site):
     cluster = site(settings=NEVER_STALLED)
     broker, slow, healthy = cluster.victim, cluster.topic_in(0), cluster.topic_in(1)
@@ -342,6 +420,25 @@ def test_a_leaders_disk_hangs(site, directories):
     assert b"late" not in log_content(leader, topic, 0)
     cluster.elect(topic, 0)
     assert not write(leader, topic).error_code
+
+
+def test_replicas_stay_out_of_the_isr_while_one_call_hangs_and_the_others_work(site):
+    cluster = site(brokers=2, victim=1, directories=1)
+    own, followed, leader = cluster.topic_in(0), cluster.topic_in(0, (0, 1)), cluster.brokers[0]
+    cluster.disk.hang("read", once=True)
+    cluster.connect().send_request(wire.fetch_request(own, 0), wire.FETCH_VERSION)
+
+    def state():
+        asked = MetadataRequest(topics=[MetadataRequestTopic(name=followed)])
+        found = wire.call(leader, asked, 12).topics[0].partitions[0]
+        return found.leader_epoch, list(found.isr_nodes)
+
+    eventually(lambda: state()[0] > 0, "the resignation")
+    for _ in range(12):
+        wire.pause(0.25)
+        assert state() == (1, [0])
+    cluster.disk.recover()
+    wait_in_sync(cluster, followed)
 
 
 @pytest.mark.parametrize("calls", ["read send", FailingDisk.EVERYTHING])

@@ -4,10 +4,16 @@ import ast
 import contextlib
 import threading
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
-from odradek.log._stalls import CHECK_MS, DiskWatch
+from odradek.broker.replication.partitions import Partitions
+from odradek.broker.requests._stall_gate import StallGate
+from odradek.log._stalls import CHECK_MS, MAX_LATE_KEYS, DiskWatch
+from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.api import ApiKey
+from odradek.network.protocol.messages import leader_and_isr, stop_replica
 from odradek.timer._disk import CALLS, watched
 from odradek.timer._relief import MAX_SPARES
 from odradek.timer.clock import SystemClock
@@ -87,6 +93,37 @@ def test_attempts_that_are_given_up_run_later_and_in_order(watch):
         watch.attempt(watch.a, lambda: 1 // 0, [])
 
 
+def test_control_requests_for_a_directory_with_a_full_queue_are_left_to_be_repeated(watch):
+    partitions, over = Partitions(lambda *_: True), threading.Event()
+    partitions._disks = watch
+    gate = StallGate(SimpleNamespace(replica_manager=SimpleNamespace(partitions=partitions)))
+
+    def refused(topic):
+        state = leader_and_isr.LeaderAndIsrPartitionState(topic_name=topic)
+        stopped = stop_replica.StopReplicaPartitionV0(topic_name=topic)
+        closed = []
+        for key, request in (
+            (ApiKey.LEADER_AND_ISR, leader_and_isr.LeaderAndIsrRequest(ungrouped_partition_states=[state])),
+            (ApiKey.STOP_REPLICA, stop_replica.StopReplicaRequest(ungrouped_partitions=[stopped])),
+        ):
+            call = SimpleNamespace(header=SimpleNamespace(api_key=key), request=request, version=0, raw=None)
+            call.close_connection = lambda key=key: closed.append(key)
+            assert gate.takes(call) == (key in closed)
+        return len(closed)
+
+    keys = [TopicPartition("late", number) for number in range(MAX_LATE_KEYS // 10)]
+    watch.start()
+    try:
+        for _ in range(10):
+            assert refused("late") == 0
+            assert not watch.attempt(watch.a, lambda: watched(lambda _: over.wait(), watch.a), keys)
+        assert (refused("late"), refused("other")) == (2, 0)
+    finally:
+        over.set()
+    eventually(lambda: not watch.is_holding)
+    assert watch.has_room(watch.a)
+
+
 def test_an_executor_gets_a_bounded_number_of_spare_threads_and_gives_them_back(watch):
     workers, over, done = Workers(), threading.Event(), threading.Event()
     executor = ThreadExecutor("test", 1, workers)
@@ -127,7 +164,8 @@ def test_every_call_on_the_files_of_a_log_is_watched():
     """A hang in any other would not be noticed: write `watched(os.pread, fd, ...)` and `watched_close(fd)`."""
     found = [
         f"{name}: {ast.unparse(node.func)}"
-        for path in sorted(Path(ROOT, "log").rglob("*.py"))
+        for folder in ("log", "broker/fetching", "broker/replication", "broker/share")
+        for path in sorted(Path(ROOT, folder).rglob("*.py"))
         if (name := str(path.relative_to(ROOT))) not in UNWATCHED and str(Path(name).parent) not in UNWATCHED
         for node in ast.walk(ast.parse(path.read_text()))
         if isinstance(node, ast.Call) and ast.unparse(node.func) in ON_FILES.split()
