@@ -16,10 +16,12 @@ from odradek.broker.requests._stall_gate import MAX_WAITING_BYTES
 from odradek.dev.processes import free_ports
 from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from odradek.network.protocol.messages.describe_groups import DescribeGroupsRequest
 from odradek.network.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from odradek.network.protocol.messages.find_coordinator import FindCoordinatorRequest
 from odradek.network.protocol.messages.heartbeat import HeartbeatRequest
 from odradek.network.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
+from odradek.network.protocol.messages.leave_group import LeaveGroupRequest
 from odradek.network.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.network.protocol.messages.offset_commit import (
     OffsetCommitRequest,
@@ -121,6 +123,16 @@ def values(broker, topic):
     return [bytes(record.value) for record in wire.records_of(wire.fetch(broker, topic, 0))]
 
 
+def join_request(group):
+    return JoinGroupRequest(
+        group_id=group,
+        session_timeout_ms=SESSION_MS,
+        rebalance_timeout_ms=30_000,
+        protocol_type="test",
+        protocols=[JoinGroupRequestProtocol(name="p", metadata=b"")],
+    )
+
+
 class Member:
     """The only member of a classic group whose offsets are in the hanging directory."""
 
@@ -132,21 +144,18 @@ class Member:
         self.group = next(
             name for name in "abcdef" if broker.replica("__consumer_offsets", ord(name) % 6).parent == broker.data
         )
-        join = JoinGroupRequest(
-            group_id=self.group,
-            session_timeout_ms=SESSION_MS,
-            rebalance_timeout_ms=30_000,
-            protocol_type="test",
-            protocols=[JoinGroupRequestProtocol(name="p", metadata=b"")],
-        )
+        join = join_request(self.group)
         joined = eventually(lambda: not (found := wire.call(broker, join, 3)).error_code and found, "the join")
         self._id = {"group_id": self.group, "generation_id": joined.generation_id, "member_id": joined.member_id}
         assert not wire.call(broker, SyncGroupRequest(**self._id), 2).error_code
 
+    def beat(self):
+        assert wire.call(self._broker, HeartbeatRequest(**self._id), 2).error_code == ErrorCode.NONE
+
     def stay(self):
         """For longer than its session."""
         for _ in range(SESSION_MS // 250 + 2):
-            assert wire.call(self._broker, HeartbeatRequest(**self._id), 2).error_code == ErrorCode.NONE
+            self.beat()
             wire.pause(0.25)
 
     def commit(self, connection, topic):
@@ -228,6 +237,30 @@ def test_requests_of_the_same_turn_are_served_and_those_that_wait_keep_their_ord
         assert [each for each in stored if each.startswith(b"%d " % number)] == [
             b"%d %d" % (number, step) for step in range(3)
         ]
+
+
+def test_the_expiry_of_offsets_does_not_stop_the_coordinator_of_other_directories(site):
+    """Its thread also completes the offsets of transactions."""
+    cluster = site(settings=NEVER_STALLED | {"offsets.retention.check.interval.ms": "3000"})
+    broker, topic, member = cluster.victim, cluster.topic_in(1), Member(cluster)
+    healthy = next(
+        name for name in "abcdef" if broker.replica("__consumer_offsets", ord(name) % 6).parent != broker.data
+    )
+
+    def comes_and_goes():
+        """A group without members and offsets, which the next round removes."""
+        join = join_request(healthy)
+        joined = eventually(lambda: not (found := wire.call(broker, join, 3)).error_code and found, "the join")
+        assert not wire.call(broker, LeaveGroupRequest(group_id=healthy, member_id=joined.member_id), 2).error_code
+        asked = DescribeGroupsRequest(groups=[healthy])
+        eventually(lambda: member.beat() or wire.call(broker, asked, 2).groups[0].group_state == "Dead", "the expiry")
+
+    comes_and_goes()  # so the next round is far off
+    cluster.disk.hang(once=True)
+    member.commit(cluster.connect(), topic)
+    cluster.wait_hanging()
+    comes_and_goes()
+    comes_and_goes()
 
 
 def test_the_requests_that_wait_are_bounded(site):

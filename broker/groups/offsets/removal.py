@@ -42,6 +42,8 @@ class OffsetRemoval:
         self._clock = clock
         self._config = config
         self._meters = meters
+        self._is_held: Callable[[int], bool] = lambda partition: False
+        """Whether the log directory of a partition of the offsets topic does not respond."""
 
     def remove(
         self,
@@ -132,14 +134,19 @@ class OffsetRemoval:
 
     def expire(self) -> None:
         """One round of the retention."""
-        self.remove_stale(self._owned.groups_with_offsets())
+        self.remove_stale(self._reachable_groups())
         now, retention = self._clock.wall_ms(), self._config.offsets_retention_ms
 
         def expired(group: GroupBase) -> list[TopicPartition]:
             self.confirm(group)
             return group.expired_offsets(now, retention)
 
-        removed = self.remove(self._owned.groups_with_offsets(), expired)
+        removed = self.remove(self._reachable_groups(), expired)
         if removed:
             self._meters.offset_expirations.mark(removed)
             logger.info("removed %d expired offsets", removed)
+
+    def _reachable_groups(self) -> Iterable[GroupBase]:
+        """The others wait for the next round: this thread also loads groups and completes transactions."""
+        owned = self._owned
+        return (each for each in owned.groups_with_offsets() if not self._is_held(owned.partition_of(each.group_id)))
