@@ -2,6 +2,7 @@
 
 The controller records the id of each topic that it deletes in ZooKeeper. So a deletion needs no leader and survives an
 outage of the store. A topic that ZooKeeper merely lacks, as after it is restored from a backup, keeps its objects.
+So does one that was deleted while its settings were doubted: a copy of the cluster may be using the original's store.
 """
 
 from __future__ import annotations
@@ -14,7 +15,8 @@ from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
 from odradek.controller.zk.client import ZkClient
 from odradek.controller.zk.paths import DELETED_TOPIC_IDS
-from odradek.log._remote.layout import INTENTS, data_prefix, id_text, places, topics_with_data
+from odradek.log._remote.intent import Held, command_for, intent_if_intact
+from odradek.log._remote.layout import INTENTS, Place, data_prefix, id_text, places, topics_with_data
 from odradek.log._remote.remote_logs import RemoteLogs
 from odradek.log._remote.sweep import Grace, delete_keys
 from odradek.timer.clock import Clock
@@ -71,8 +73,21 @@ class DeletedTopics:
         now_ms = self._clock.monotonic_ms()
         for name in self._without_objects.expired(sorted({*recorded} - {*stored}), now_ms, RECORD_MS):
             self._zk.delete_recursive(f"{DELETED_TOPIC_IDS}/{name}")
+        held: list[Place] = []
         for topic_id in map(bytes.fromhex, self._grace.expired(stored, now_ms, self._settings().delete_delay_ms)):
+            if doubting := [each for each in intents if each.topic_id == topic_id and self._awaits_operator(each)]:
+                held += doubting
+                continue
             logger.info("removing the deleted topic with id %s from the store", id_text(topic_id))
             yield from delete_keys(store, (each.manifest_key for each in manifests if each.topic_id == topic_id))
             yield from delete_keys(store, store.keys(data_prefix(cluster_id, topic_id)))
             yield from delete_keys(store, (each.intent_key for each in intents if each.topic_id == topic_id))
+        if held:
+            raise Held(
+                f"the objects of {held[0].topic} stay, since it was deleted after ZooKeeper had gone back; if no other "
+                f"cluster uses them, run {command_for('accept', held[0])}"
+            )
+
+    def _awaits_operator(self, place: Place) -> bool:
+        intent = intent_if_intact(self._remote_logs.store, place)
+        return intent.doubted is not None and not intent.is_accepted

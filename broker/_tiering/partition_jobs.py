@@ -49,6 +49,11 @@ class Shared:
     """See `Leadership.generation`."""
 
 
+def _has_left_store(log: PartitionLog) -> bool:
+    """Without the confirmation, the configs may be those of a ZooKeeper from before the topic was tiered."""
+    return log.config.remote_log_delete_on_disable and not log.config.remote_storage_enable
+
+
 class PartitionJobs:
     """Lives as long as this broker has the partition, from when it was first tiered."""
 
@@ -74,8 +79,10 @@ class PartitionJobs:
         is_tiered = log is not None and log.config.remote_storage_enable
         if (leadership := self.leadership) is not None and partition._is_withheld:
             is_late = partition.environment.clock.monotonic_ms() - self._leads_since_ms >= BRIEF_WAIT_MS
-            if is_late or not is_tiered:
-                self._end_wait(leadership, StoreWait.BRIEF if is_tiered else StoreWait.UNTIL_COMPARED)
+            if _has_left_store(leadership.log):
+                self._end_wait(leadership, StoreWait.UNTIL_COMPARED)
+            elif is_late:
+                self._end_wait(leadership, StoreWait.BRIEF)
         if self.leadership is not before or is_tiered != self._is_tiered:
             self._is_tiered = is_tiered
             self._shared.copiers.schedule(self._copy)
@@ -110,7 +117,7 @@ class PartitionJobs:
         def serve(is_ready: bool) -> None:
             with partition.lock:
                 if holds():
-                    is_served = is_ready or not log.config.remote_storage_enable
+                    is_served = is_ready or _has_left_store(log)
                     partition._await_store(StoreWait.NONE if is_served else StoreWait.UNTIL_COMPARED)
 
         def ask_for_epoch(wanted: int) -> None:

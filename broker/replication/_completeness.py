@@ -85,11 +85,17 @@ class Completeness:
         """The replica lacks records, or is about to give some up."""
         self.doubt, self.was_out = Doubt.LOST, not self.is_listed
 
-    def take_lead(self, *, is_tiered: bool, wins: bool) -> None:
-        """Its doubt ends, apart from what only the store can tell. It `wins` over the store by an unclean election."""
-        longest = StoreWait.BRIEF if wins else StoreWait.UNTIL_COMPARED
-        self.store_wait = min(self._needed_wait, longest) if is_tiered else StoreWait.NONE
-        self.doubt = Doubt.NONE
+    def take_lead(self, *, is_tiered: bool, wins: bool, may_be_stored: bool = False) -> None:
+        """Its doubt ends, apart from what only the store can tell. It `wins` over the store by an unclean election.
+
+        A topic that is not tiered `may_be_stored` all the same, if ZooKeeper has gone back.
+        """
+        needed, self.doubt = self._needed_wait, Doubt.NONE
+        if is_tiered:
+            self.store_wait = min(needed, StoreWait.BRIEF) if wins else needed
+        else:
+            has_lost = needed is StoreWait.UNTIL_COMPARED
+            self.store_wait = StoreWait.BRIEF if may_be_stored and has_lost else StoreWait.NONE
 
     @property
     def _needed_wait(self) -> StoreWait:

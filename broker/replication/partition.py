@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
+from odradek.broker.internal_topic_names import INTERNAL_TOPICS
 from odradek.broker.replication._completeness import Completeness, StoreWait
 from odradek.broker.replication.isr.machine import IsrEffect, IsrEvent, transition
 from odradek.broker.replication.isr.remote_replica import RemoteReplica
@@ -208,9 +209,10 @@ class Partition:
         return not was_leader
 
     def _take_lead(self, log: PartitionLog, *, is_unclean: bool) -> None:
-        is_tiered = log.config.remote_storage_enable and log.topic_id is not None
+        has_store = log.topic_id is not None and self.environment.compare_with_store is not None
         self._completeness.take_lead(
-            is_tiered=is_tiered and self.environment.compare_with_store is not None,
+            is_tiered=has_store and log.config.remote_storage_enable,
+            may_be_stored=has_store and self.topic_partition.topic not in INTERNAL_TOPICS,
             wins=is_unclean and log.log_start_offset < log.log_end_offset,
         )
         self._is_withheld = self._completeness.store_wait is not StoreWait.NONE

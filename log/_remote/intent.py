@@ -6,7 +6,7 @@ which take an unknown field of a manifest for damage, never read it.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from typing import NamedTuple
 
@@ -19,6 +19,20 @@ from odradek.log.config import LogConfig
 
 class Held(StoreError):
     """The store works, and contradicts the log or the settings. The message says what an operator can do."""
+
+
+class Hole(NamedTuple):
+    """Offsets that an operator has given up. Nothing else tells them from those that compaction has emptied."""
+
+    start: int
+    stop: int
+    segment: str
+    """The one that spans them; empty if they follow the manifest's end."""
+
+    @classmethod
+    def of(cls, manifest: Manifest, offsets: range) -> Hole:
+        spanning = manifest.segment_at(offsets.stop - 1)
+        return cls(offsets.start, offsets.stop, "" if spanning is None else spanning.name)
 
 
 @dataclass(frozen=True)
@@ -50,6 +64,7 @@ class Intent:
     is_accepted: bool = False
     doubted_below: int = 0
     """Doubted settings may have moved a replica's log start offset up to here."""
+    holes: tuple[Hole, ...] = ()
 
     def after(self, manifest: Manifest) -> Intent:
         """Once `manifest` is committed."""
@@ -68,6 +83,16 @@ class Intent:
 
     def abandoning_uploads(self) -> Intent:
         return replace(self, uploads=(), doomed=(*self.doomed, *self.uploads))
+
+    def holes_in(self, manifest: Manifest) -> Iterator[range]:
+        """What has neither expired nor been uploaded again."""
+        for hole in self.holes:
+            left = range(max(hole.start, manifest.log_start_offset if hole.segment else manifest.end_offset), hole.stop)
+            if left and Hole.of(manifest, left).segment == hole.segment:
+                yield left
+
+    def with_holes(self, manifest: Manifest, given_up: Sequence[range]) -> Intent:
+        return replace(self, holes=tuple(sorted({Hole.of(manifest, each) for each in given_up})))
 
     def is_ahead_of(self, manifest: Manifest | None) -> bool:
         """Whether the manifest has been lost, or replaced by an earlier one."""
@@ -93,7 +118,8 @@ def load_intent(store: Store, place: Place) -> Recorded:
         raise Damaged(f"{key} belongs to another partition")
     known = {each.name: content[each.name] for each in fields(Intent) if each.name in content}
     intent = Intent(**known)
-    return Recorded(replace(intent, uploads=tuple(intent.uploads), doomed=tuple(intent.doomed)), stored.version)
+    uploads, doomed, holes = tuple(intent.uploads), tuple(intent.doomed), tuple(map(Hole._make, intent.holes))
+    return Recorded(replace(intent, uploads=uploads, doomed=doomed, holes=holes), stored.version)
 
 
 def intent_if_intact(store: Store, place: Place) -> Intent:
@@ -112,14 +138,13 @@ def save_intent(store: Store, place: Place, intent: Intent, version: str | None)
     return Recorded(intent, store.replace(place.intent_key, data, version))
 
 
+DECIDING = ("cleanup.policy", "remote.storage.enable", "retention.bytes", "retention.ms")
+
+
 def deciding_settings(config: LogConfig) -> dict[str, str]:
     """The values that decide what is deleted from the store, whether the topic or the broker sets them."""
-    return {
-        "cleanup.policy": ",".join(sorted(config.cleanup_policy)),
-        "remote.storage.enable": str(config.remote_storage_enable).lower(),
-        "retention.bytes": str(config.retention_bytes),
-        "retention.ms": str(config.retention_ms),
-    }
+    policy, is_tiered = ",".join(sorted(config.cleanup_policy)), str(config.remote_storage_enable).lower()
+    return dict(zip(DECIDING, (policy, is_tiered, str(config.retention_bytes), str(config.retention_ms)), strict=True))
 
 
 def changes_of(intent: Intent) -> str:

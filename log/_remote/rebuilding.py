@@ -112,8 +112,14 @@ class Rebuild:
 
     def write(self, store: Store, chance: Chance) -> None:
         """Raises `Conflict` if a leader has written meanwhile, and `StoreError`."""
+        intent, version = self.recorded
+        if self.gaps:  # first, so that no interruption leaves a manifest with gaps that nothing records
+            intent = intent.with_holes(self.manifest, [*intent.holes_in(self.manifest), *self.gaps])
+            if self.gaps[-1].stop > self.manifest.end_offset:
+                intent = replace(intent, given_up_below=max(intent.given_up_below, self.gaps[-1].stop))
+            intent, version = save_intent(store, self.place, intent, version)
         manifest, _ = save(store, self.place, self.manifest, self.version, chance)
-        save_intent(store, self.place, self.recorded.intent.after(manifest), self.recorded.version)
+        save_intent(store, self.place, intent.after(manifest), version)
 
 
 def plan_rebuild(store: Store, place: Place, now_ms: int) -> Rebuild:
@@ -132,7 +138,9 @@ def plan_rebuild(store: Store, place: Place, now_ms: int) -> Rebuild:
     intent, old = recorded.intent, before or Manifest()
     displaced = load_displaced(store, place, names).values()
     is_outdated = before is None or intent.is_ahead_of(before)
-    usable = [*unexplained(names, displaced, intent), *(name for name in intent.uploads if is_outdated)]
+    usable = unexplained(names, displaced, intent)
+    if is_outdated or uploaded_after(store, place, names, old, intent):
+        usable += intent.uploads  # they may have been committed since
     if is_outdated:
         lowest = min((base_offset_of(name) or 0 for name in usable), default=old.end_offset)
         start = intent.log_start_offset if intent.revision else max(old.log_start_offset, lowest)

@@ -152,15 +152,8 @@ class LeaderTask:
             return
         with self._counted("Delete", is_request=False):
             if self._needs_claim(is_tiered=False):
-                if not self.settings.is_current(config):
+                if not (self.settings.is_current(config) and self._claim_untiered(config)):
                     return
-                found = writer.read()
-                if found.manifest is None or found.manifest.leader_epoch == UNCLAIMED:
-                    self._nothing_to_delete = config
-                    return
-                refuse_outdated(writer, found)
-                require_later_epoch(writer, found)
-                writer.claim(found, found.manifest)
                 self._is_tiered, self._common = False, 0
             manifest = writer.manifest
             if manifest.segments and not is_confirmed:
@@ -180,6 +173,22 @@ class LeaderTask:
                 writer.commit(Manifest(manifest.revision, log_start_offset=start, was_cut=True))
                 self._common = None
         yield from self._sweep(config, delete_delay_ms, math.inf if is_confirmed else -math.inf)
+
+    def _claim_untiered(self, config: LogConfig) -> bool:
+        """False if the partition was never tiered. A log that ends before the uploads must not reuse their offsets."""
+        writer, leadership = self._writer, self.leadership
+        found = writer.read()
+        manifest = found.manifest
+        if manifest is None or manifest.leader_epoch != UNCLAIMED:  # or a restore is writing
+            refuse_outdated(writer, found)
+        if manifest is None or manifest.leader_epoch == UNCLAIMED:
+            leadership.serve(True)
+            self._nothing_to_delete = config
+            return False
+        leadership.serve(not manifest.segments or manifest.end_offset <= leadership.log.log_end_offset)
+        require_later_epoch(writer, found)
+        writer.claim(found, manifest)
+        return True
 
     def _sweep(self, config: LogConfig, delay_ms: int, displaced_since_ms: float) -> Iterator[int]:
         if self._runs_until_sweep > 0:

@@ -10,14 +10,15 @@ which no earlier request can succeed. Until then, nothing is concluded and nothi
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from odradek.log._remote.intent import Held, Intent, Recorded, command_for, load_intent, save_intent
-from odradek.log._remote.manifest import Manifest
+from odradek.log._remote.intent import DECIDING, Held, Intent, Recorded, command_for, load_intent, save_intent
+from odradek.log._remote.manifest import UNCLAIMED, Manifest
 from odradek.log._remote.manifest_format import Loaded, load, save
 from odradek.log._remote.remote_logs import RemoteLog
-from odradek.log._remote.store import Damaged
+from odradek.log._remote.store import Damaged, StoreError
 from odradek.log.partition.partition_log import PartitionLog
 from odradek.timer.chance import Chance
 
@@ -102,7 +103,7 @@ class ManifestWriter:
         store, place = self.remote.store, self.remote.place
         names, recorded = store.folders(place.data_prefix), Recorded(Intent(), None)
         try:
-            recorded = load_intent(store, place)
+            recorded = self._read_intent()
             manifest, version = load(store, place, self.remote.manifest) or (None, None)
         except Damaged as error:
             if self.leadership.log.log_end_offset < recorded.intent.end_offset:
@@ -112,10 +113,29 @@ class ManifestWriter:
             self.remote.saw(manifest)
         return Found(names, recorded, manifest, version)
 
+    def _read_intent(self) -> Recorded:
+        """If it is damaged or refused, the manifest can still show that the log is behind."""
+        store, place = self.remote.store, self.remote.place
+        try:
+            return load_intent(store, place)
+        except StoreError:
+            with suppress(StoreError):
+                loaded = load(store, place, self.remote.manifest)
+                if loaded is not None and self.leadership.log.log_end_offset < loaded.manifest.end_offset:
+                    self.leadership.serve(False)
+            raise
+
     def claim(self, found: Found, manifest: Manifest) -> None:
         """Fence earlier leaders and earlier requests, whose uploads are thereby abandoned."""
         self._recorded = found.recorded
+        if found.recorded.version is None and self._has_other_settings(manifest):
+            self.record(replace(self.intent, doubted={}))  # without an intent, nothing tells which are the later ones
         self._write(manifest, found.version, self.intent.abandoning_uploads())
+
+    def _has_other_settings(self, manifest: Manifest) -> bool:
+        _, configs = self.leadership.describe()
+        is_in_use = manifest.leader_epoch != UNCLAIMED and bool(manifest.segments)
+        return is_in_use and any(configs.get(key) != manifest.configs.get(key) for key in DECIDING)
 
     def commit(self, manifest: Manifest, kept: Collection[str] = ()) -> None:
         """Replace `self.manifest`. What it no longer names is doomed, apart from `kept`."""

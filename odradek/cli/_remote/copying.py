@@ -16,6 +16,7 @@ from odradek.cli._remote.salvage import Salvage
 from odradek.cli._remote.sources import SourcePartition
 from odradek.client.errors import CommandError
 from odradek.log._remote.batches import NO_PRODUCERS, batches_in
+from odradek.log._remote.intent import load_intent, save_intent
 from odradek.log._remote.layout import Place
 from odradek.log._remote.manifest import UNCLAIMED, Manifest, Segment
 from odradek.log._remote.manifest_format import load, save
@@ -92,7 +93,16 @@ class Copier:
         source = salvage.result()
         if source.open_transactions:
             commit(manifest.with_segment(self._markers(source, self._upload(to)), _EPOCHS))
+        self._record_gaps(source, to, manifest)
         return source
+
+    def _record_gaps(self, source: SourcePartition, to: Place, copy: Manifest) -> None:
+        """So that a restore of the copy lists them too. The copy reuses the offsets of a gap at its end."""
+        known = (range(first, last + 1) for first, last in source.gaps if last is not None)
+        intent, version = load_intent(self.to_store, to)
+        changed = intent.with_holes(copy, [each for each in known if each.stop <= source.manifest.end_offset])
+        if changed != intent:
+            save_intent(self.to_store, to, changed, version)
 
     def rehearse(self, source: SourcePartition, to: Place | None = None) -> SourcePartition:
         """Read as `copy` does; the result has the segments that it would write.

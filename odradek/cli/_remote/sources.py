@@ -143,7 +143,8 @@ def read_source(
         if not chosen:
             by = "" if by_epoch is None else f" by leader epoch {by_epoch}"
             raise CommandError(f"the store has no records of topic {found[0].topic} that were displaced{by}")
-    partitions = [_partition(reader, first._replace(partition=n), chosen.get(n)) for n in range(count)]
+    every = (first._replace(partition=n) for n in range(count))
+    partitions = [_partition(reader, each, chosen.get(each.partition), intents.get(each, Intent())) for each in every]
     for number, each in enumerate(partitions):
         why: str | None
         if number not in current and number not in chosen:
@@ -162,9 +163,7 @@ def _rebuilt(reader: Reader, place: Place, why: str) -> SourcePartition:
     """The store is not changed. Only the intent can confirm that no later segment is lost."""
     plan = plan_rebuild(reader.store, place, 0)
     manifest, intent = plan.manifest, plan.recorded.intent
-    holes = {gap.stop: gap for gap in plan.gaps}
-    segments = tuple(part for each in manifest.segments for part in _split(each, holes.get(each.end_offset)))
-    source = _partition(reader, place, replace(manifest, segments=segments))
+    source = _partition(reader, place, manifest, intent.with_holes(manifest, [*intent.holes_in(manifest), *plan.gaps]))
     gaps = [Gap(gap.start, gap.stop - 1) for gap in plan.gaps]
     if not intent.revision or _why_incomplete(reader.store, source, reader.store.folders(place.data_prefix), intent):
         gaps.append(Gap(manifest.end_offset, None))
@@ -173,7 +172,7 @@ def _rebuilt(reader: Reader, place: Place, why: str) -> SourcePartition:
 
 def _split(segment: Segment, hole: range | None) -> Iterator[Segment]:
     """A hole at its end becomes a segment without objects, in which any transaction may have been aborted."""
-    if hole is None:
+    if hole is None or not segment.base_offset <= segment.last_offset < hole.start:
         yield segment
         return
     yield segment._replace(end_offset=hole.start)
@@ -207,11 +206,14 @@ def _displaced(store: Store, place: Place, by_epoch: int | None) -> Manifest | N
     return _newest(matching) if matching else None
 
 
-def _partition(reader: Reader, place: Place, manifest: Manifest | None) -> SourcePartition:
+def _partition(reader: Reader, place: Place, manifest: Manifest | None, intent: Intent) -> SourcePartition:
     if manifest is None:
         return SourcePartition(place, Manifest(), False, [])
-    start = manifest.log_start_offset
-    gaps = [Gap(max(each.base_offset, start), each.end_offset - 1) for each in manifest.segments if not each.size]
+    start, holes = manifest.log_start_offset, {hole.stop: hole for hole in intent.holes_in(manifest)}
+    segments = tuple(part for each in manifest.segments for part in _split(each, holes.get(each.end_offset)))
+    manifest = replace(manifest, segments=segments)
+    empty = (range(max(each.base_offset, start), each.end_offset) for each in segments if not each.size)
+    gaps = sorted({Gap(each.start, each.stop - 1) for each in (*empty, *holes.values())})
     faults = [f"the store has no records at offsets {gap}" for gap in gaps]
     try:
         entries = decode_snapshot(reader.snapshot(place, manifest.segments[-1])) if manifest.segments else []

@@ -1,12 +1,16 @@
 """Whole brokers with tiered topics, after ZooKeeper has gone back to a backup."""
 
+import json
+
 import pytest
 
 from odradek.broker._tiering import deleted_topics
 from odradek.controller.zk import paths
 from odradek.controller.zk.payloads import decode_controller
+from odradek.log._remote.intent import accept_settings, load_intent
 from odradek.log._remote.layout import places
 from odradek.log.topic_partition import TopicPartition
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
     CreatableTopic,
@@ -14,9 +18,14 @@ from odradek.network.protocol.messages.create_topics import (
     CreateTopicsRequest,
 )
 from odradek.network.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
+from odradek.network.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
 from tests.simulation.real.brokers import Cluster
 from tests.simulation.real.client import Client
-from tests.simulation.tiered.backups import restore_znodes, znodes_of
+from tests.simulation.tiered.backups import restore_files, restore_znodes, znodes_of
 from tests.simulation.tiered.run import CONFIG, import_tiering
 from tests.support import wire
 from tests.support.memory_store import MemoryStore
@@ -56,13 +65,13 @@ class Site:
     def controller(self):
         return decode_controller(self.cluster.zookeeper.nodes[paths.CONTROLLER].data).broker_id
 
-    def create(self, topic):
+    def create(self, topic, configs=TIERED):
         wanted = CreatableTopic(
             name=topic,
             num_partitions=-1,
             replication_factor=-1,
             assignments=[CreatableReplicaAssignment(partition_index=0, broker_ids=[2, 3])],
-            configs=[CreatableTopicConfig(name=name, value=value) for name, value in TIERED.items()],
+            configs=[CreatableTopicConfig(name=name, value=value) for name, value in configs.items()],
         )
         assert (
             not self.ask(self.controller(), CreateTopicsRequest(topics=[wanted], timeout_ms=1_000), 4)
@@ -70,11 +79,17 @@ class Site:
             .error_code
         )
         self.produced[topic] = []
-        self.produce(topic)
+        if configs:
+            self.produce(topic)
 
     def delete(self, topic):
         request = DeleteTopicsRequest(topics=[DeleteTopicState(name=topic)], timeout_ms=1_000)
         assert not self.ask(self.controller(), request, 6).responses[0].error_code
+
+    def configure(self, topic, configs):
+        changes = [AlterableConfig(name=name, config_operation=0, value=value) for name, value in configs.items()]
+        resource = AlterConfigsResource(resource_type=2, resource_name=topic, configs=changes)
+        assert not self.ask(1, IncrementalAlterConfigsRequest(resources=[resource]), 1).responses[0].error_code
 
     def leader(self, topic):
         self.cluster.runtime.run_for(500)
@@ -97,15 +112,19 @@ class Site:
             values += [bytes(record.value) for record in wire.records_of(answer)[:1]]
         return values
 
+    def places(self):
+        return places(MemoryStore(self.objects), self.cluster.brokers[1].server.context.cluster_id)
+
     def stored_topics(self):
-        cluster_id = self.cluster.brokers[1].server.context.cluster_id
-        return [place.topic for place in places(MemoryStore(self.objects), cluster_id)]
+        return [place.topic for place in self.places()]
 
     def backup(self):
         return znodes_of(self.cluster)
 
-    def restore(self, backup, order=(1, 2, 3)):
+    def restore(self, backup, order=(1, 2, 3), lost=()):
         self.stop(1, 2, 3)
+        for number in lost:
+            restore_files(self.cluster.brokers[number], {})
         restore_znodes(self.cluster, backup)
         self.start(*order)
 
@@ -145,3 +164,40 @@ def test_leader_epochs_do_not_go_back(site, order):
     assert site.consume("t") == site.produced["t"]
     site.produce("t")
     assert site.consume("t") == site.produced["t"]
+
+
+def test_a_topic_that_is_deleted_under_doubted_settings_stays_until_they_are_accepted(site):
+    site.create("t")
+    backup, store, (place,) = site.backup(), MemoryStore(site.objects), site.places()
+    site.configure("t", {"retention.bytes": "1000000"})
+    site.wait(lambda: load_intent(store, place).intent.generation == 2)
+    site.restore(backup)
+    site.wait(lambda: load_intent(store, place).intent.doubted)
+    site.create("u")
+    site.delete("t")
+    site.delete("u")
+    site.wait(lambda: "u" not in site.stored_topics())
+    site.cluster.runtime.run_for(1_000)
+    assert site.stored_topics() == ["t"]
+    accept_settings(store, place, load_intent(store, place))
+    site.wait(lambda: not site.stored_topics())
+
+
+def test_offsets_are_not_reused_when_the_disks_are_lost_and_zookeeper_has_the_topic_as_not_tiered(site):
+    site.create("t")
+    site.create("plain", {})
+    backup = site.backup() | {"/config/topics/t": json.dumps({"version": 1, "config": {}}).encode()}
+    site.restore(backup, lost=(2, 3))
+
+    def error_of(topic):
+        leader = site.cluster.state_of(TopicPartition(topic, 0)).leader
+        request = wire.produce_request(topic, wire.batch([b"early"], timestamps=[0]), acks=1)
+        return site.ask(max(leader, 2), request, 9).responses[0].partition_responses[0].error_code
+
+    for _ in range(10):
+        assert error_of("t") == ErrorCode.NOT_LEADER_OR_FOLLOWER
+        site.cluster.runtime.run_for(500)
+    assert not error_of("plain")
+    site.configure("t", TIERED)
+    site.produce("t")
+    assert site.consume("t") == [b"0", b"1"]

@@ -15,6 +15,7 @@ from odradek.log._remote.intent import Intent, save_intent
 from odradek.log._remote.manifest import NO_ABORT
 from odradek.log._remote.manifest_format import load, save, save_displaced
 from odradek.log._remote.reader import Reader
+from odradek.log._remote.rebuilding import plan_rebuild
 from odradek.log.records.record import ControlType, iter_records, parse_end_txn_marker
 from odradek.timer.chance import SystemChance
 from odradek.timer.clock import ManualClock
@@ -231,3 +232,34 @@ def test_the_segments_take_the_place_of_a_manifest(seed, fault, lost):
     else:
         assert check(history, to_store, result)[0] == offsets
     assert (source.configs, store.objects) == ({"a": "b"}, before)
+
+
+@pytest.mark.parametrize("lost", [1, 2, 4])
+@pytest.mark.parametrize("seed", range(3))
+def test_what_a_rebuild_has_given_up_is_a_gap(seed, lost):
+    store, to_store, history = MemoryStore(), MemoryStore(), History().grow(seed, 35)
+    manifest = history.upload(store, revision=2)
+    save_intent(store, PLACE, Intent().after(manifest), None)
+    name, first, end, *_ = manifest.segments[lost]
+    store.delete([PLACE.manifest_key, *store.keys(PLACE.key(name))])
+    plan_rebuild(store, PLACE, 0).write(store, SystemChance())
+    assert source_of(store).partitions[0].faults == [f"the store has no records at offsets {first}-{end - 1}"]
+    result = restore(store, to_store)
+    assert result.merged_gaps == [Gap(first, end - 1)]
+    assert lost == 4 or check(history, to_store, result)[0] == [*range(first, end)]
+
+
+@pytest.mark.parametrize("file", ["00000.log", "00001.log", ""])
+def test_a_restore_of_a_copy_lists_its_gaps_until_they_expire(file):
+    (store, segments), to_store = uploaded(History().grow(3, 28)), MemoryStore()
+    store.delete([key for key in store.keys(PLACE.key(segments[1].name)) if key.endswith(file)])
+    gaps = restore(store, to_store).merged_gaps
+
+    def of_copy():
+        return read_source(Reader(to_store), [TO], False, None).partitions[0]
+
+    assert gaps
+    assert (of_copy().merged_gaps, bool(of_copy().faults)) == (gaps, True)
+    manifest, version = load(to_store, TO)
+    save(to_store, TO, manifest.starting_at(gaps[-1].last_offset + 1), version, SystemChance())
+    assert (of_copy().gaps, of_copy().faults) == ([], [])

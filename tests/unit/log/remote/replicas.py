@@ -33,6 +33,7 @@ class Replica:
         self.chance = SeededChance(directory.name)
         self.epoch = None
         self.counts = []
+        self.overrides = {}
         self.zookeeper = store.__dict__.setdefault("zookeeper", {"generation": 0})
         self.is_serving = self.wanted_epoch = None
 
@@ -45,7 +46,7 @@ class Replica:
             epoch,
             lambda: self.epoch == epoch,
             self._adopt,
-            lambda: (1, {}),
+            lambda: (1, dict(self.overrides)),
             partial(setattr, self, "is_serving"),
             partial(setattr, self, "wanted_epoch"),
             self._generation,

@@ -243,3 +243,63 @@ def test_a_vanished_object_is_uploaded_again_from_other_segment_boundaries(repli
     assert b.stored.segments[1]._replace(name=old.name)[:4] == old[:4]
     assert (b.trim(), b.remote_values(), b.unlisted()) == (15, expected, [])
     assert [txn[:3] for txn in b.logs.reader.aborted(b.place, b.stored, 0, 15)] == [(5, 3, 4)]
+
+
+def test_a_rebuild_uses_the_upload_that_was_running_during_the_backup(replica):
+    a, backup = replica().lead(0).write(2).upload(), {}
+    keys = [a.place.manifest_key, a.place.intent_key]
+    a.store.after = lambda _, key: key.endswith(INDEX_FILE) and backup.update({it: a.store.objects[it] for it in keys})
+    a.write(2).upload().store.after = lambda *_: None
+    a.write(2).upload().store.objects.update(backup)
+    assert (rebuild(a).gaps, a.remote_values()) == ([], values(0, 0, 6))
+
+
+@pytest.mark.parametrize("is_local", [False, True])
+def test_giving_up_the_last_segment_does_not_cost_the_others(replica, is_local):
+    a = replica().lead(0).write(2, 2).upload()
+    assert is_local or a.trim() == 4
+    remove_segment(a, 1)
+    a.store.delete([a.place.manifest_key])
+    assert rebuild(a).gaps == [range(2, 4)]
+    assert [*load_intent(a.store, a.place).intent.holes_in(a.stored)] == [range(2, 4)]
+    assert a.lead(1).write(1).upload().remote_values() == values(0, 0, 4 if is_local else 2) + values(1, 4, 5)
+    assert not [*load_intent(a.store, a.place).intent.holes_in(a.stored)]
+
+
+@pytest.mark.parametrize("fault", ["damaged", "refused"])
+@pytest.mark.parametrize("kept", [2, 4])
+def test_without_its_intent_the_manifest_shows_that_a_leader_is_behind(replica, fault, kept):
+    a = replica().lead(0).write(2, 2).upload()
+    a.store.damage(a.place.intent_key) if fault == "damaged" else a.store.fail("get", "intents/")
+    b = replica().follow(a, kept).lead(1)
+    b.is_serving = None
+    with pytest.raises(StoreError, match="intents/"):
+        b.upload()
+    assert b.is_serving is (False if kept == 2 else None)
+
+
+@pytest.mark.parametrize("failing", [None, "manifests/", "intents/"])
+def test_without_an_intent_settings_that_differ_from_the_manifests_are_doubted(replica, failing):
+    a = replica()
+    a.overrides = {"retention.bytes": "-1"}
+    before = data_of(a.lead(0).write(2, 2).upload())
+    a.store.delete([a.place.intent_key])
+    a.zookeeper["generation"], a.overrides = 0, {"retention.bytes": "0"}
+    a.configure(retention_bytes=0)
+    if failing:
+        a.store.lose_response("replace", failing)
+        with pytest.raises(StoreError, match="timed out"):
+            a.lead(1).upload()
+    with pytest.raises(Held, match="odradek remote accept"):
+        a.lead(2).upload()
+    assert (a.expire(), data_of(a)) == (0, before)
+    accept(a)
+    assert a.upload().expire() == 4
+
+
+def test_without_an_intent_the_manifests_own_settings_are_believed(replica):
+    a = replica()
+    a.overrides = {"retention.bytes": "0"}
+    a.configure(retention_bytes=0)
+    a.lead(0).write(2).upload().store.delete([a.place.intent_key])
+    assert a.lead(1).upload().expire() == 2
