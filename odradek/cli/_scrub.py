@@ -7,7 +7,7 @@ import click
 from odradek.cli.client import bootstrap_option, cluster
 from odradek.cli.log_dirs import TIMEOUT_MS, _brokers
 from odradek.cli.option_types import Milliseconds
-from odradek.cli.output import note, rows
+from odradek.cli.output import note, rows, warn
 from odradek.cli.presence import no_topics
 from odradek.client._damage import damaged
 from odradek.client._refusals import check_code
@@ -32,8 +32,8 @@ _LOOK_MS = 250
 def command(bootstrap_server: str, broker_list: str | None, topics: tuple[str, ...], wait_ms: int) -> None:
     """Have running brokers check their replicas for damage now, at odradek.log.scrub.bytes.per.second.
 
-    With --wait-ms, it lists the damage that has not been repaired yet, and exits with 1 if there is any, or if the
-    scrub has not finished. Requires Describe and Alter on the cluster.
+    With --wait-ms, it lists the damage that has not been repaired yet, and exits with 1 if there is any, if the
+    scrub has not finished, or if a log directory has failed or hangs. Requires Describe and Alter on the cluster.
     """
     with cluster(bootstrap_server) as client:
         metadata = client.metadata(list(topics) or None)
@@ -50,6 +50,10 @@ def command(bootstrap_server: str, broker_list: str | None, topics: tuple[str, .
                 del answers[broker]
         if not answers:
             raise CommandError("no broker has started a scrub")
+        if broker_list is None:
+            hosts = {n for topic in metadata.topics.values() for p in topic.partitions.values() for n in p.replicas}
+            for broker in sorted(hosts - metadata.brokers.keys()):
+                warn(f"broker {broker} is not running, so its replicas are not checked")
         if not wait_ms:
             note(f"Started a scrub on {counted(len(answers), 'broker')}; `odradek cluster health` shows what it finds.")
             return
@@ -64,6 +68,9 @@ def command(bootstrap_server: str, broker_list: str | None, topics: tuple[str, .
     if found:
         table = [[*each.partition, each.broker, each.first_offset, each.last_offset, each.reason] for each in found]
         rows(["TOPIC", "PARTITION", "BROKER", "FIRST-OFFSET", "LAST-OFFSET", "REASON"], table)
+    directories = [(broker, each) for broker, answer in answers.items() for each in answer.results]
+    if down := [f"{each.log_dir} of broker {broker}" for broker, each in directories if each.error_code]:
+        raise CommandError(f"the result is not certain for log directories that have failed or hang: {', '.join(down)}")
     if pending := sum(answer.scrub_pending for answer in answers.values()):
         raise CommandError(f"the scrub goes on, with {counted(pending, 'segment')} left")
     if found:
