@@ -77,7 +77,8 @@ class Reader:
         for chunk in chunks:
             found = data[chunk.position - start :][: chunk.size]
             if len(found) != chunk.size or crc32c(found) != chunk.checksum:
-                raise Damaged(f"{key} is truncated or has a wrong checksum at byte {chunk.position}")
+                where = f"bytes {chunk.position} to {chunk.position + chunk.size - 1}"
+                raise Damaged(f"{key} is truncated or has a wrong checksum in {where}")
         return data
 
     def parts(self, place: Place, segment: Segment, start: int = 0, end: int | None = None) -> Iterator[memoryview]:

@@ -44,6 +44,7 @@ from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch
 from odradek.log.records.record import control_type_of, iter_records, record_bytes
 from odradek.log.records.record_walk import walk_records
+from odradek.timer.plurals import counted
 
 
 class Severity(StrEnum):
@@ -180,8 +181,9 @@ class Verifier:
             yield from self._segment(directory, check, following)
             opened, following = check.open_transactions, check.intact[-1][1].stop if check.intact else following
             ends[directory.name] = max(base, following or 0)
+            following = None if check.damage else following
         if self._gaps:
-            text = f"{self._gaps} gap(s) between offsets, which is normal after compaction"
+            text = f"{counted(self._gaps, 'gap')} between offsets, as compaction or `odradek log give-up` leaves"
             yield Finding(Severity.NOTE, str(directory), text)
         yield from self._small_files(directory, set(bases))
 
@@ -214,6 +216,8 @@ class Verifier:
                 self._gaps += following is not None and found.first_offset > following
                 following = found.batch.last_offset + 1
                 yield from self._records(path, found, check.base_offset)
+            else:
+                following = None  # damaged offsets are not a gap
         for damage, positions in zip(check.damage, check.broken, strict=True):
             if damage.last_offset < MAX_INT64 - 1:
                 text = f"offsets {damage.first_offset} to {damage.last_offset} are damaged: {damage.reason}"

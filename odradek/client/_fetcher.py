@@ -51,9 +51,10 @@ class FetchSettings(NamedTuple):
 class FetchError(CommandError):
     """A partition cannot be read."""
 
-    def __init__(self, partition: TopicPartition, cause: Failure) -> None:
+    def __init__(self, partition: TopicPartition, cause: Failure, offset: int | None = None) -> None:
         reason = describe(cause.code, None) if isinstance(cause, ApiError) else cause
-        super().__init__(f"{partition}: {reason}")
+        is_damage = offset is not None and isinstance(cause, ApiError) and cause.code == ErrorCode.CORRUPT_MESSAGE
+        super().__init__(f"{partition}, offset {offset}: {reason}" if is_damage else f"{partition}: {reason}")
         self.partition = partition
         self.cause = cause
 
@@ -353,7 +354,8 @@ class Fetcher(Generic[T]):
             self.needs_leaders, self._retry_at_ms = True, now + self._client.retry_backoff_ms
 
     def _give_up(self, partition: TopicPartition, failure: Failure) -> None:
+        error = FetchError(partition, failure, self.positions.get(partition))
         self.unassign([partition])
         if self._on_error is None:
-            raise FetchError(partition, failure) from failure
-        self._on_error(FetchError(partition, failure))
+            raise error from failure
+        self._on_error(error)

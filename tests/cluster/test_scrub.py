@@ -71,6 +71,7 @@ def test_damage_that_nobody_reads_is_found(cluster):
     assert fetch(cluster, last + 1)[1][0] == last + 1
     health = odradek(cluster, "cluster", "health", "--disk-warning", "100", code=2).out
     assert f"CRITICAL: {TOPIC}-0 is damaged on broker 0 at offsets {first} to {last}" in health
+    assert f"{TOPIC}-0, offset {first}: " in odradek(cluster, "consume", TOPIC, "-e", code=1).err
     other, _ = flip(cluster, 2, 11)
     found = odradek(cluster, "log", "scrub", "--topic", TOPIC, "--wait-ms", "60000", code=1)
     assert [int(line.split()[3]) for line in found.out.splitlines()[1:]] == [first, other]

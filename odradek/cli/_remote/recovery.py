@@ -32,7 +32,9 @@ def find_places(
     choices = sorted({f"--cluster-id={each.cluster_id} --topic-id={id_text(each.topic_id)}" for each in found})
     if not choices:
         advice = "`odradek remote verify` lists the ids, and --topic-id selects a topic that has lost its manifests"
-        raise CommandError(f"the store {store} has no such topic {topic}; {advice}")
+        ids = (("--cluster-id", cluster_id), ("--topic-id", topic_id))
+        given = " and".join(f" {option}={value}" for option, value in ids if value is not None)
+        raise CommandError(f"the store {store} has no such topic {topic}{given and ' with' + given}; {advice}")
     if len(choices) > 1:
         raise CommandError(f"the store holds several topics named {topic}; add one of: {'; '.join(choices)}")
     if absent := sorted({*partitions} - {each.partition for each in found}):
@@ -108,7 +110,8 @@ def displace(store: Store, places: list[Place], force: bool) -> None:
     _confirm("Replace those that differ from the leader's records?", force)
     for place in places:
         allow_displacing(store, place)
-    note("The leader displaces them at its next attempt. `odradek remote restore --displaced` recovers them.")
+    note("At its next attempt, the leader displaces the records from the first difference on, if any.")
+    note("`odradek remote restore --displaced` recovers them.")
 
 
 def _confirm(question: str, force: bool) -> None:

@@ -68,3 +68,12 @@ def test_accept_shows_the_difference(store):
     save_intent(store, PLACE, Intent(settings={"retention.ms": "-1"}, doubted={"retention.ms": "5"}), None)
     assert "retention.ms is 5, and was -1" in remote("accept", PLACE.topic, "--force").out
     assert load_intent(store, PLACE).intent.is_accepted
+
+
+@pytest.mark.parametrize("option", ["--topic-id=wrong", "--cluster-id=wrong"])
+def test_a_wrong_id_is_named(store, option):
+    assert f"no such topic {PLACE.topic} with {option};" in remote("rebuild", PLACE.topic, option).err
+
+
+def test_displace_does_not_announce_the_loss_of_all_offsets(store):
+    assert "from the first difference on" in remote("displace", PLACE.topic, "-p", "0", "--force").err

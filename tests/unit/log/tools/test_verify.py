@@ -109,3 +109,12 @@ def test_a_directory_called_like_a_segment_is_none(directory: Path) -> None:
 def test_a_directory_that_is_none(tmp_path: Path) -> None:
     with pytest.raises((OSError, LogError)):
         list(Verifier().verify(tmp_path / "absent"))
+
+
+def test_damaged_offsets_are_not_called_a_normal_gap(directory: Path) -> None:
+    path = directory / "00000000000000000000.log"
+    data = bytearray(path.read_bytes())
+    data[len(data) // 2] ^= 0xFF
+    path.write_bytes(data)
+    assert _errors(directory)
+    assert [each for each in Verifier().verify(directory) if "gap" in each.message] == []
