@@ -7,7 +7,6 @@ import os
 import sys
 from dataclasses import replace
 from functools import partial
-from itertools import count, islice
 from types import SimpleNamespace
 
 from odradek.broker._tiering import deleted_topics, offset_reads, partition_jobs, record_reads, retries
@@ -39,13 +38,11 @@ from tests.simulation.real.run import freeze_modules
 from tests.simulation.real.runtime import runtime
 from tests.simulation.tiered import store as simulated_store
 from tests.simulation.tiered.recoveries import Recovery
-from tests.simulation.tiered.run import Run, has_one_broker, import_tiering, run
+from tests.simulation.tiered.run import Run, import_tiering, run
 
 MUTATIONS = Mutations()
 RECOVERIES: set[str] = set()
 """Tried on the seeds of `--recoveries`."""
-ON_ONE_BROKER = ("equal_epochs_count_as_equal_records",)
-"""Tried only on the seeds with one broker, which leads on in its epoch after it has lost its disks."""
 
 
 def _is_broker() -> bool:
@@ -84,12 +81,6 @@ def a_new_leader_cuts_at_its_local_start(patch: Patch) -> None:
     patch.setattr(
         task, "align", lambda writer, reader, _: align(writer, reader, writer.leadership.log.local_log_start_offset)
     )
-
-
-@MUTATIONS.add(Invariant.REMOTE_HISTORY)
-def equal_epochs_count_as_equal_records(patch: Patch) -> None:
-    patch.setattr(lineage, "has_batch", lambda *_: True)
-    patch.setattr(alignment, "has_batch", lambda *_: True)
 
 
 @MUTATIONS.add(Invariant.MANIFEST_ORDER)
@@ -224,6 +215,12 @@ def of_recoveries(invariant: Invariant):
     return register
 
 
+@of_recoveries(Invariant.DURABILITY)
+def equal_epochs_count_as_equal_records(patch: Patch) -> None:
+    patch.setattr(lineage, "has_batch", lambda *_: True)
+    patch.setattr(alignment, "has_batch", lambda *_: True)
+
+
 @of_recoveries(Invariant.UNEXPLAINED_STAYS)
 def a_sweep_takes_whatever_the_manifest_does_not_name(patch: Patch) -> None:
     def unlisted(writer, since):
@@ -333,10 +330,9 @@ def main() -> int:
     options = parser.parse_args()
     missed = 0
     for name in options.names or MUTATIONS:
-        seeds = filter(has_one_broker, count()) if name in ON_ONE_BROKER else count()
         try:
             seed, violation = MUTATIONS[name].find(
-                partial(simulate, Recovery if name in RECOVERIES else Run), islice(seeds, options.seeds)
+                partial(simulate, Recovery if name in RECOVERIES else Run), range(options.seeds)
             )
             print(f"{name}: seed {seed}: {violation}", flush=True)
         except MutantSurvived as survived:

@@ -102,11 +102,12 @@ class Recovery:
         for _ in range(rng.choice((1, 1, 2))):
             if not self._strike(before_topic):
                 break
+            before = set(self.produced)
             self._go_on_blindly()
             self._repair()
             self._produce(5)
             self._settle()
-            self._read_all()
+            self._read_all(self.produced.keys() - before)
             self._back_up()
         self.archive.check_objects()
         self.archive.check_restorable()
@@ -292,15 +293,18 @@ class Recovery:
             raise InvariantBroken(Invariant.OFFSETS_NOT_REUSED, "a leader has appended before the store's end")
         allow_displacing(self.archive.store, self.archive.place)
 
-    def _read_all(self) -> None:
-        """Unless it had to be displaced, the leader serves everything that was uploaded."""
+    def _read_all(self, since_strike: set[bytes]) -> None:
+        """The leader serves what it has acknowledged since, and all uploads that did not have to be displaced."""
         offset, read = self._log().log_start_offset, set()
+        acknowledged = {(at, value.rstrip()) for value in since_strike if (at := self.produced[value]) >= offset}
         while offset < self._log().high_watermark:
             records = self._until(f"offset {offset} cannot be read", lambda at=offset: self._fetch(at))
             read.update(records)
             offset = records[-1][0] + 1
         if (hidden := self.archive.owed - read) and not (self.may_differ or self.may_hide):
             raise InvariantBroken(Invariant.TIERED_READS, f"the leader does not serve {sorted(hidden)[:3]}")
+        if lost := acknowledged - read:
+            raise InvariantBroken(Invariant.DURABILITY, f"the acknowledged {sorted(lost)[:3]} are gone")
 
     # -- brokers and clients -------------------------------------------------------------------------------------------
 

@@ -78,16 +78,12 @@ class Outcome:
     error: Exception | None = None
 
 
-def has_one_broker(seed: int) -> bool:
-    return Run(seed, Path()).is_alone
-
-
 class Run:
     """One seed in eight has a single broker. Those and four in ten of the others may lose committed records."""
 
     def __init__(self, seed: int, directory: Path) -> None:
         self.rng = rng = Random(f"{seed} tiered")
-        self.is_alone = is_alone = rng.random() < 1 / 8
+        is_alone = rng.random() < 1 / 8
         is_lossy = is_alone or rng.random() < 0.4
         config = CONFIG | {name: rng.choice(values) for name, values in VARIED.items()}
         self.cluster = cluster = Cluster(seed, directory, 1 if is_alone else 3, config)
