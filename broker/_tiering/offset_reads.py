@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import TypeVar
 
+from odradek.broker._tiering.damaged_objects import noting_damage
 from odradek.broker._tiering.reader_pool import ReaderPool
 from odradek.broker._tiering.remote_view import View, Views
 from odradek.broker.replication._remote_tier import StoreNeededError
@@ -88,24 +90,31 @@ class OffsetReads:
 
     def _in_remote_part(self, log: PartitionLog, may_block: bool, search: Callable[[View, int, int], T]) -> T | None:
         """Call `search` with the offsets that only the store has; None if there are none."""
+        if log.log_start_offset >= log.local_log_start_offset:
+            return None
+        try:
+            if not may_block:
+                return self._search(log, False, search)
+            return noting_damage(self._views.remote_of(log), partial(self._search, log, True, search))
+        except (StoreError, ApiError) as error:
+            raise self._pool.report(log.topic_partition, error) from error
+
+    def _search(self, log: PartitionLog, may_block: bool, search: Callable[[View, int, int], T]) -> T | None:
         start, end = log.log_start_offset, log.local_log_start_offset
         if start >= end:
             return None
-        try:
-            view = self._views.known(log)
-            if view is None or not view.covers(start, end):
-                if not may_block:
-                    raise StoreNeededError
-                view = self._views.refreshed(log, start, end)
-            while True:
-                try:
-                    return search(view, max(start, log.log_start_offset), end)
-                except NotFound as error:
-                    before, view = view, self._views.refreshed(log, start, end)
-                    if _segments(before, start, end) == _segments(view, start, end):  # not because of retention
-                        raise Damaged(f"an object is missing: {error}") from error
-        except (StoreError, ApiError) as error:
-            raise self._pool.report(log.topic_partition, error) from error
+        view = self._views.known(log)
+        if view is None or not view.covers(start, end):
+            if not may_block:
+                raise StoreNeededError
+            view = self._views.refreshed(log, start, end)
+        while True:
+            try:
+                return search(view, max(start, log.log_start_offset), end)
+            except NotFound as error:
+                before, view = view, self._views.refreshed(log, start, end)
+                if _segments(before, start, end) == _segments(view, start, end):  # not because of retention
+                    raise Damaged(f"an object is missing: {error}") from error
 
 
 def _segments(view: View, start: int, end: int) -> tuple[Segment, ...]:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from odradek.broker._tiering.copy_quota import CopyQuota
+from odradek.broker._tiering.damaged_objects import damage_problem, forget_repaired
 from odradek.broker._tiering.jobs import JobPool
 from odradek.broker._tiering.retries import Retries
 from odradek.broker._tiering.settings import TieringSettings
@@ -94,7 +95,10 @@ class PartitionJobs:
 
     @property
     def problem(self) -> str | None:
-        return self._copying.problem or self._expiring.problem
+        log, damage = self.partition.log, None
+        if log is not None and log.topic_id is not None and log.config.remote_storage_enable:
+            damage = damage_problem(self._shared.remote_logs.of(log))
+        return self._copying.problem or self._expiring.problem or damage
 
     def _new_leadership(self, log: PartitionLog, epoch: int) -> Leadership:
         partition, own, tp = self.partition, self.partition._completeness, self.partition.topic_partition
@@ -178,4 +182,5 @@ class PartitionJobs:
                 shared.copiers.schedule(self._copy)
             yield 0
             apply_local_retention(log, remote, lambda: not self._is_closed and self.partition.log is log)
+            forget_repaired(remote)
         shared.expirers.schedule(self._expire, self._expiring.delay_ms)

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from odradek.broker._tiering.chunk_cache import CachedChunk
+from odradek.broker._tiering.damaged_objects import noting_damage
 from odradek.broker._tiering.reader_pool import Download, ReaderPool
 from odradek.broker._tiering.remote_view import View, Views, unless_expired
 from odradek.broker.replication._remote_tier import AwaitedRead, RemoteRead
@@ -261,7 +262,7 @@ class RecordReads:
             return None
 
         sizes = [(key, chunk.size) for key, chunk in chunks.items()]
-        return Download(steps[0].key, log.topic_partition, run, sizes, fetch_bytes)
+        return Download(steps[0].key, log.topic_partition, partial(noting_damage, remote, run), sizes, fetch_bytes)
 
     def _refresh(self, log: PartitionLog, start: int, end: int) -> _Missing:
         def run() -> None:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
+from odradek.broker._tiering.damaged_objects import noting_damage
 from odradek.log._remote.lineage import covered_end
 from odradek.log._remote.manifest import Manifest, Segment
 from odradek.log._remote.remote_logs import RemoteLog, RemoteLogs
@@ -37,6 +38,9 @@ class Views:
         self._ends: WeakKeyDictionary[RemoteLog, tuple[object, int]] = WeakKeyDictionary()
         """Comparing the leader epochs takes as long as there are epochs, so a fetch does not repeat it."""
 
+    def remote_of(self, log: PartitionLog) -> RemoteLog:
+        return self._logs.of(log)
+
     def known(self, log: PartitionLog) -> View | None:
         """From the manifest that was last read. Does not block."""
         remote = self._logs.of(log)
@@ -57,7 +61,8 @@ class Views:
 
     def refreshed(self, log: PartitionLog, start: int, end: int) -> View:
         """Read the manifest again. Raises `StoreError`, and a retriable `ApiError` if it lacks some of the offsets."""
-        self._logs.of(log).refresh()
+        remote = self._logs.of(log)
+        noting_damage(remote, remote.refresh)
         view = self.known(log)
         if view is None or not view.covers(max(start, log.log_start_offset), end):
             has = "is missing" if view is None else f"has offsets {view.manifest.log_start_offset} to {view.end - 1}"
@@ -71,6 +76,10 @@ def unless_expired(remote: RemoteLog, segment: Segment, read: Callable[[], T]) -
     """Read an object of a segment. None if the manifest no longer names it; otherwise a missing object is `Damaged`."""
     try:
         return read()
+    except Damaged:
+        if remote.manifest is None or remote.manifest.segment_at(segment.end_offset - 1) == segment:
+            raise
+        return None
     except NotFound as error:
         manifest = remote.refresh()
         if manifest is not None and manifest.segment_at(segment.end_offset - 1) == segment:

@@ -78,7 +78,7 @@ class RemoteTasks:
             worker.join(max(deadline_ms - self._clock.monotonic_ms(), 10))
 
     def problems(self) -> list[str]:
-        """The last error of each partition whose jobs fail."""
+        """The last error of each partition whose jobs fail, or of which a read has found damage."""
         return [problem for jobs in self._jobs.values() if (problem := jobs.problem) is not None]
 
     def _list_topics(self) -> Iterator[float]:

@@ -56,8 +56,8 @@ def align(writer: ManifestWriter, reader: Reader, common: int) -> None:
         aligned = _bridge(writer, aligned, local_start)
     if aligned != manifest:
         writer.commit(aligned, kept)
-    if writer.intent.may_displace:
-        writer.record(replace(writer.intent, may_displace=False))
+    if writer.intent.divergence is not None:
+        writer.record(replace(writer.intent, divergence=None, may_displace=False))
 
 
 def give_up(writer: ManifestWriter) -> None:

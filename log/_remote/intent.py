@@ -35,6 +35,16 @@ class Hole(NamedTuple):
         return cls(offsets.start, offsets.stop, "" if spanning is None else spanning.name)
 
 
+class Divergence(NamedTuple):
+    """Where a leader's log parts from the store. An election does not change it; another history of either does."""
+
+    offset: int
+    log_epoch: int | None
+    """Of the leader's record at that offset, or of its last one."""
+    last_segment: str
+    """Of the manifest."""
+
+
 @dataclass(frozen=True)
 class Intent:
     """Names are doomed before the manifest drops them. The manifest's position is noted after its commit."""
@@ -54,8 +64,10 @@ class Intent:
     """To be deleted: expired, replaced and abandoned segments."""
     given_up_below: int = 0
     """The highest end offset that a manifest had when it was cut or emptied."""
+    divergence: Divergence | None = None
+    """What a leader waits with, until one has aligned the manifest."""
     may_displace: bool = False
-    """An operator lets the next leader replace the history that differs from its own."""
+    """An operator lets a leader that finds exactly that divergence replace the store's records."""
     generation: int = 0
     """Of `settings`. ZooKeeper has this number or a higher one, unless it has gone back."""
     settings: Mapping[str, str] = field(default_factory=dict)
@@ -118,6 +130,8 @@ def load_intent(store: Store, place: Place) -> Recorded:
         raise Damaged(f"{key} belongs to another partition")
     known = {each.name: content[each.name] for each in fields(Intent) if each.name in content}
     intent = Intent(**known)
+    if intent.divergence is not None:
+        intent = replace(intent, divergence=Divergence._make(intent.divergence))
     uploads, doomed, holes = tuple(intent.uploads), tuple(intent.doomed), tuple(map(Hole._make, intent.holes))
     return Recorded(replace(intent, uploads=uploads, doomed=doomed, holes=holes), stored.version)
 
@@ -168,7 +182,13 @@ def accept_settings(store: Store, place: Place, recorded: Recorded) -> None:
     save_intent(store, place, replace(recorded.intent, is_accepted=True), recorded.version)
 
 
-def allow_displacing(store: Store, place: Place) -> None:
-    """Let the next leader that aligns the manifest replace what differs from its log. Raises `StoreError`."""
+def allow_displacing(store: Store, place: Place, shown: Divergence | None = None) -> bool:
+    """End the recorded divergence in favour of the leader. False if there is none, or another one than `shown`.
+
+    Raises `StoreError`.
+    """
     intent, version = load_intent(store, place)
+    if intent.divergence is None or shown not in (None, intent.divergence):
+        return False
     save_intent(store, place, replace(intent, may_displace=True), version)
+    return True

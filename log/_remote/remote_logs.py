@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Container
+from collections.abc import Callable, Container
 
 from odradek.log._remote.layout import Place
 from odradek.log._remote.manifest import Manifest, Segment
@@ -25,6 +25,8 @@ class RemoteLog:
         """None if it has not been read, or does not exist. Lock-free for readers: it is replaced in one step."""
         self.missing: Segment | None = None
         """A segment that local retention found to lack an object, for the leader to upload again. Lock-free too."""
+        self.damage: dict[str, Callable[[], object]] = {}
+        """By error message: the reads for clients that have found damage. Lock-free: changed and copied in one step."""
         self._lock = threading.Lock()
 
     def refresh(self) -> Manifest | None:

@@ -9,15 +9,17 @@
 | has other records                                          | waits for `displace`                                |
 | lacks records that the log has left to it                  | waits for the right store, or for DeleteRecords     |
 
-While it waits it changes nothing in the store. It takes no requests while the store has offsets beyond its log.
+While it waits it changes nothing in the store, except that it records the divergence which `displace` is to end. It
+takes no requests while the store has offsets beyond its log.
 """
 
 from __future__ import annotations
 
 import logging
+from dataclasses import replace
 
 from odradek.log._remote.alignment import common_end, final_snapshot
-from odradek.log._remote.intent import Held, command_for
+from odradek.log._remote.intent import Divergence, Held, command_for, save_intent
 from odradek.log._remote.layout import base_offset_of, writer_epoch
 from odradek.log._remote.manifest import UNCLAIMED, Manifest
 from odradek.log._remote.manifest_format import load_displaced
@@ -53,13 +55,10 @@ def take_over(writer: ManifestWriter, reader: Reader) -> int:
     is_short = end < manifest.end_offset
     is_behind = is_short and (is_empty or (not is_unclean and (common >= end or _has_expired(log, manifest))))
     differs = not is_behind and max(common, start, manifest.log_start_offset) < manifest.end_offset
-    if differs and not (is_unclean or found.recorded.intent.may_displace):
-        leadership.serve(not is_short)
-        raise Held(
-            f"the store has other records than this leader from offset {max(common, manifest.log_start_offset)} on, "
-            f"and no unclean election explains that; stop any copy of this cluster that uses the store, and then "
-            f"keep the leader's records with {command_for('displace', place)}"
-        )
+    if differs and not is_unclean:
+        offset = max(common, manifest.log_start_offset)
+        log_epoch = log.leader_epoch_cache.epoch_at(min(offset, end - 1))
+        _require_permission(writer, found, Divergence(offset, log_epoch, manifest.segments[-1].name), is_short)
     if not is_behind and manifest.leader_epoch != UNCLAIMED and common >= log.local_log_start_offset:
         _show_front(leadership, manifest)
     leadership.serve(not is_behind)
@@ -75,6 +74,22 @@ def take_over(writer: ManifestWriter, reader: Reader) -> int:
     logger.warning("%s: the log ended at offset %d; continuing after the store, at %d", place, end, manifest.end_offset)
     leadership.serve(True)
     return manifest.end_offset
+
+
+def _require_permission(writer: ManifestWriter, found: Found, divergence: Divergence, is_short: bool) -> None:
+    """Raises `Held` unless an operator has decided this very divergence."""
+    (intent, version), store, place = found.recorded, writer.remote.store, writer.remote.place
+    if intent.divergence == divergence and intent.may_displace:
+        return
+    writer.leadership.serve(not is_short)
+    if intent.divergence != divergence:
+        writer.leadership.check()
+        save_intent(store, place, replace(intent, divergence=divergence, may_displace=False), version)
+    raise Held(
+        f"the store has other records than this leader from offset {divergence.offset} on, "
+        f"and no unclean election explains that; stop any copy of this cluster that uses the store, and then "
+        f"keep the leader's records with {command_for('displace', place)}"
+    )
 
 
 def refuse_outdated(writer: ManifestWriter, found: Found) -> None:

@@ -128,7 +128,7 @@ class ManifestWriter:
     def claim(self, found: Found, manifest: Manifest) -> None:
         """Fence earlier leaders and earlier requests, whose uploads are thereby abandoned."""
         self._recorded = found.recorded
-        if found.recorded.version is None and self._has_other_settings(manifest):
+        if not self.intent.revision and self._has_other_settings(manifest):
             self.record(replace(self.intent, doubted={}))  # without an intent, nothing tells which are the later ones
         self._write(manifest, found.version, self.intent.abandoning_uploads())
 

@@ -16,6 +16,7 @@ from odradek.client.cures import describe
 from odradek.client.errors import CommandError
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.client.connection import ConnectionFailed
+from odradek.network.protocol.errors import ErrorCode
 from odradek.network.protocol.messages.describe_log_dirs import (
     DescribableLogDirTopic,
     DescribeLogDirsRequest,
@@ -31,7 +32,7 @@ TIMEOUT_MS = 10_000
 @click.option("--topic-list", metavar="TOPIC,...", help="Only replicas of these topics.")
 @click.option("--replicas", is_flag=True, help="Show one row for each replica.")
 def command(bootstrap_server: str, broker_list: str | None, topic_list: str | None, replicas: bool) -> None:
-    """Show the size and free space of each log directory, and an error if it has failed.
+    """Show the size and free space of each log directory, and an error if it has failed or hangs.
 
     OFFSET-LAG is how far a replica is behind. For a replica that is moving to another directory, it is relative to the
     original.
@@ -54,8 +55,8 @@ def command(bootstrap_server: str, broker_list: str | None, topic_list: str | No
             except ConnectionFailed as error:
                 problems.append(f"broker {broker} does not respond: {error}")
     listing(facts, lambda: _print_replicas(facts) if replicas else _print_directories(facts))
-    if any(fact["error"] for fact in facts):
-        problems.append("log directories have failed: " + ", ".join(_failed(facts)))
+    for state, names in _out_of_use(facts).items():
+        problems.append(f"log directories {state}: {', '.join(names)}")
     if problems:
         raise CommandError("; ".join(problems))
 
@@ -107,8 +108,13 @@ def _facts(broker: int, result: DescribeLogDirsResult) -> dict[str, object]:
     }
 
 
-def _failed(facts: Collection[dict[str, object]]) -> list[str]:
-    return [f"{fact['log_dir']} of broker {fact['broker']}" for fact in facts if fact["error"]]
+def _out_of_use(facts: Collection[dict[str, object]]) -> dict[str, list[str]]:
+    found: dict[str, list[str]] = {"have failed": [], "do not respond": []}
+    for fact in facts:
+        if fact["error"]:
+            state = "do not respond" if fact["error"] == describe(ErrorCode.REQUEST_TIMED_OUT, None) else "have failed"
+            found[state].append(f"{fact['log_dir']} of broker {fact['broker']}")
+    return {state: names for state, names in found.items() if names}
 
 
 def _print_directories(facts: list[dict[str, object]]) -> None:

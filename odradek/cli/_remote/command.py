@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -17,7 +18,7 @@ from odradek.cli._remote import recovery, verification
 from odradek.cli._remote.copying import Copier
 from odradek.cli._remote.sources import GAPS_ADVICE, Source, SourcePartition, find_topic, read_source
 from odradek.cli._remote.stores import opened, store_settings, target_settings
-from odradek.cli._remote.target import TIERED, Target, check_retention
+from odradek.cli._remote.target import TIERED, Target, check_retention, while_closed
 from odradek.cli._remote.verification import DAMAGED, MISSING, UNLISTED, Report
 from odradek.cli.client import F, bootstrap_option, cluster
 from odradek.cli.config_texts import config_value, key_value
@@ -129,6 +130,7 @@ def _selected(options: Mapping[str, Any]) -> Iterator[tuple[Store, list[Place]]]
 @_partition_options
 @click.option("--allow-gaps", is_flag=True, help="Give up the offsets that no intact segment has. Readers skip them.")
 @click.option("--dry-run", is_flag=True, help="Show the result, without changing anything.")
+@output_option
 def rebuild(allow_gaps: bool, dry_run: bool, **options: Any) -> None:
     """Write the manifests of TOPIC anew from its segments, where they are lost, damaged or outdated.
 
@@ -157,6 +159,7 @@ def displace(force: bool, **options: Any) -> None:
     """Let the leader of a partition replace the uploaded records that differ from its own. Requires --partition.
 
     Their segments stay for retention.ms, and at least 7 days. Stop any other cluster that writes to the store first.
+    It applies only to the difference that a leader has recorded, and fails if there is none.
     """
     if not options["partitions"]:
         raise CommandError("name the partition with --partition", exit_code=2)
@@ -199,7 +202,7 @@ def displace(force: bool, **options: Any) -> None:
     show_default=True,
     help="How long to wait for the brokers after the copy.",
 )
-@click.option("--dry-run", is_flag=True, help="Show what would be restored, without changing anything.")
+@click.option("--dry-run", is_flag=True, help="Read all records and show what would be restored. Changes nothing.")
 @bootstrap_option
 def restore(topic: str, bootstrap_server: str, **options: Any) -> None:
     """Copy the uploaded records of TOPIC into a new tiered topic, with the same offsets, timestamps and configs.
@@ -227,7 +230,9 @@ def restore(topic: str, bootstrap_server: str, **options: Any) -> None:
         is_copied = target_id is not None and target.is_tiered()
         if is_copied and not allows_gaps:
             target.check_restored(source, to_store)
-        elif target_id is not None and not is_copied:
+        elif is_copied:
+            target.check_count(count)
+        elif target_id is not None:
             target.check_empty(count)
         configs, effective = target.plan(source, given, factor, target_id is not None)
         _check_store(target.store_url(), to_settings[SETTING], has_own_store)
@@ -235,21 +240,23 @@ def restore(topic: str, bootstrap_server: str, **options: Any) -> None:
             check_retention(source, effective, given, client.clock.wall_ms())
         copier = Copier(reader, to_store, count, client.clock, SystemChance(), lambda _: None, allows_gaps)
         if options["dry_run"]:
-            if allows_gaps:
-                source = _each_partition("Reading", source, copier, Copier.rehearse, [None] * count)
+            copies: Sequence[Place | None] = [None] * count if target_id is None else target.places()
+            source = _each_partition("Reading", source, copier, partial(Copier.rehearse, mends=False), copies)
             _report(source, [each.manifest.log_start_offset for each in source.partitions], is_displaced)
             note("Nothing was changed.")
             return
         if target_id is None:
             target.create(count, factor)
-        if is_copied:
-            source = _each_partition("Checking", source, copier, Copier.rehearse, target.places())
-            target.check_restored(source, to_store)
-        else:
+        if not is_copied:
             target.close_to_producers()
-            source = _each_partition("Copying", source, copier, Copier.copy, target.places())
-            target.check_empty(count)
-        target.start(source, configs)
+        with nullcontext() if is_copied and target.is_open() else while_closed(target.name):
+            if is_copied:
+                source = _each_partition("Checking", source, copier, Copier.rehearse, target.places())
+                target.check_restored(source, to_store)
+            else:
+                source = _each_partition("Copying", source, copier, Copier.copy, target.places())
+                target.check_empty(count)
+            target.start(source, configs)
         _report(source, target.first_offsets(count), is_displaced)
     note(f"Restored topic {target.name}{' with gaps' if any(each.gaps for each in source.partitions) else ''}.")
 

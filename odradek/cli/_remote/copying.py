@@ -104,10 +104,11 @@ class Copier:
         if changed != intent:
             save_intent(self.to_store, to, changed, version)
 
-    def rehearse(self, source: SourcePartition, to: Place | None = None) -> SourcePartition:
+    def rehearse(self, source: SourcePartition, to: Place | None = None, mends: bool = True) -> SourcePartition:
         """Read as `copy` does; the result has the segments that it would write.
 
-        With `to`, a finished copy that leaders have adopted: its damaged segments are written again in place.
+        `to` has the copy of an earlier run. With `mends`, which is for a finished one that leaders have adopted, its
+        damaged segments are written again in place.
         """
         loaded = None if to is None else load(self.to_store, to)
         finished, to = Manifest() if loaded is None else loaded.manifest, to or source.place
@@ -116,7 +117,7 @@ class Copier:
         copies = []
 
         def mend(planned: Segment, write: Callable[[_Start], Segment]) -> None:
-            copy = finished.segment_at(planned.end_offset - 1)
+            copy = finished.segment_at(planned.end_offset - 1) if mends else None
             if copy is not None and copy.index_checksum == planned.index_checksum and not self._is_intact(to, copy):
                 write(self._upload(to, copy.name))
 

@@ -101,16 +101,23 @@ def accept(store: Store, places: list[Place], force: bool) -> None:
 
 
 def displace(store: Store, places: list[Place], force: bool) -> None:
-    """Raises CommandError and StoreError."""
-    for place in places:
+    """Only the divergences that were shown are decided. Raises CommandError and StoreError."""
+    shown = {place: load_intent(store, place).intent.divergence for place in places}
+    for place, divergence in shown.items():
         if (loaded := load(store, place)) is None:
             raise CommandError(f"{place} has no manifest; run `odradek remote rebuild` first")
-        manifest = loaded.manifest
-        note(f"{place}: the store has offsets {manifest.log_start_offset} to {manifest.end_offset - 1}.")
+        if divergence is None:
+            raise CommandError(
+                f"no leader has recorded that its records of {place} differ from the store's; nothing was changed. "
+                "`odradek cluster health` names this command when it is needed"
+            )
+        held = f"offsets {loaded.manifest.log_start_offset} to {loaded.manifest.end_offset - 1}"
+        note(f"{place}: the store has {held}, which differ from the leader's from offset {divergence.offset} on.")
     _confirm("Replace those that differ from the leader's records?", force)
-    for place in places:
-        allow_displacing(store, place)
-    note("At its next attempt, the leader displaces the records from the first difference on, if any.")
+    for place, divergence in shown.items():
+        if not allow_displacing(store, place, divergence):
+            raise CommandError(f"the records of {place} have changed meanwhile; run the command again")
+    note("At its next attempt, the leader displaces the records from the first difference on.")
     note("`odradek remote restore --displaced` recovers them.")
 
 

@@ -6,12 +6,14 @@ leaders have adopted the manifests: a record at offset 0 in leader epoch 0 would
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
 from odradek.cli._remote.copying import is_copy
 from odradek.cli._remote.sources import Source
+from odradek.cli.output import warn
 from odradek.cli.topics import DYNAMIC_TOPIC_CONFIG
 from odradek.client._configs import TOPIC_RESOURCE, alter_configs, describe_configs
 from odradek.client._refusals import check_code
@@ -21,7 +23,7 @@ from odradek.client.group_offsets import EARLIEST, LATEST, list_offsets
 from odradek.log._remote.layout import Place
 from odradek.log._remote.manifest_format import load
 from odradek.log._remote.opening import SETTING
-from odradek.log._remote.store import Store
+from odradek.log._remote.store import Store, StoreError
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.client.cluster_client import ClusterClient
 from odradek.network.protocol.errors import ErrorCode
@@ -71,6 +73,9 @@ class Target:
 
     def is_tiered(self) -> bool:
         return any(each.name == TIERED and each.value == "true" for each in self._configs())
+
+    def is_open(self) -> bool:
+        return all(each.value != _NO_BATCHES for each in self._configs() if each.name == _BATCH_LIMIT)
 
     def plan(
         self, source: Source, given: Mapping[str, str], replication_factor: int, exists: bool
@@ -133,8 +138,7 @@ class Target:
     def start(self, source: Source, configs: Mapping[str, str]) -> None:
         """Let the leaders adopt the manifests, and then accept records."""
         expected = [each.restored_end for each in source.partitions]
-        is_open = all(each.value != _NO_BATCHES for each in self._configs() if each.name == _BATCH_LIMIT)
-        if is_open and self.is_tiered() and self._ends(len(expected)) == expected:
+        if self.is_open() and self.is_tiered() and self._ends(len(expected)) == expected:
             self._alter(configs)  # an earlier run has finished, and producers may start at any moment
             return
         self._alter({**configs, _BATCH_LIMIT: _NO_BATCHES})
@@ -147,9 +151,12 @@ class Target:
     def first_offsets(self, partitions: int) -> list[int]:
         return self._offsets(partitions, EARLIEST)
 
-    def _ends(self, partitions: int) -> list[int]:
+    def check_count(self, partitions: int) -> None:
         if (count := len(self.client.topic(self.name, refresh=True).partitions)) != partitions:
             raise CommandError(f"topic {self.name} exists with {count} partition(s), and the source has {partitions}")
+
+    def _ends(self, partitions: int) -> list[int]:
+        self.check_count(partitions)
         return self._offsets(partitions, LATEST)
 
     def _offsets(self, partitions: int, mark: int) -> list[int]:
@@ -173,6 +180,21 @@ class Target:
             if clock.monotonic_ms() >= deadline:
                 raise CommandError(f"{self.name}: {problem}; run the command again to continue")
             pause(clock, _POLL_MS)
+
+
+@contextmanager
+def while_closed(name: str) -> Iterator[None]:
+    """Around the steps during which the topic refuses records: a failure says that it stays so."""
+    left = f"topic {name} is left with {_BATCH_LIMIT}={_NO_BATCHES} and rejects records until a restore finishes"
+    try:
+        yield
+    except CommandError as error:
+        raise CommandError(f"{error}; {left}", error.exit_code) from None
+    except StoreError as error:
+        raise StoreError(f"{error}; {left}") from error
+    except BaseException:
+        warn(left)
+        raise
 
 
 def check_retention(source: Source, effective: Mapping[str, str], given: Mapping[str, str], now_ms: int) -> None:

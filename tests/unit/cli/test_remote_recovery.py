@@ -1,8 +1,10 @@
 """`odradek remote rebuild`, `accept` and `displace`, on a store without intents."""
 
+import json
+
 import pytest
 
-from odradek.log._remote.intent import Intent, load_intent, save_intent
+from odradek.log._remote.intent import Divergence, Intent, load_intent, save_intent
 from odradek.log._remote.layout import id_text, part_file
 from odradek.log._remote.manifest_format import load
 from tests.support.commands import run
@@ -53,7 +55,7 @@ def test_verify_reports_a_manifest_that_is_older_than_its_intent(store):
     [
         (["accept", PLACE.topic], 0, "nothing was changed"),
         (["displace", PLACE.topic], 2, "--partition"),
-        (["displace", PLACE.topic, "-p", "0"], 130, "--force"),
+        (["displace", PLACE.topic, "-p", "0", "--force"], 1, "no leader has recorded"),
         (["displace", PLACE.topic, "-p", "7", "--force"], 1, "nothing of partition 7"),
         (["rebuild", "other", BY_ID[1]], 1, "no such topic other"),
         (["rebuild", "../.."], 1, "no such topic"),
@@ -75,5 +77,15 @@ def test_a_wrong_id_is_named(store, option):
     assert f"no such topic {PLACE.topic} with {option};" in remote("rebuild", PLACE.topic, option).err
 
 
-def test_displace_does_not_announce_the_loss_of_all_offsets(store):
+def test_rebuild_writes_json(store):
+    (row,) = json.loads(remote("rebuild", PLACE.topic, "--json").out)
+    assert (row["partition"], row["end_offset"], row["result"]) == (0, store.manifest.end_offset, "up to date")
+
+
+def test_displace_allows_the_recorded_conflict_after_a_confirmation(store):
+    save_intent(store, PLACE, Intent(divergence=Divergence(7, 1, "last")), None)
+    unconfirmed = remote("displace", PLACE.topic, "-p", "0")
+    assert (unconfirmed.code, load_intent(store, PLACE).intent.may_displace) == (130, False)
+    assert "from offset 7 on" in unconfirmed.err
     assert "from the first difference on" in remote("displace", PLACE.topic, "-p", "0", "--force").err
+    assert load_intent(store, PLACE).intent.may_displace

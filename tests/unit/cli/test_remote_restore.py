@@ -1,7 +1,11 @@
 """The parts of `odradek remote restore` that need no broker. tests/tiering/test_restore.py has the rest."""
 
+from contextlib import nullcontext
+from unittest.mock import Mock, create_autospec
+
 import pytest
 
+from odradek.cli._remote import command, stores
 from odradek.cli._remote.command import _check_store
 from odradek.cli._remote.copying import Copier
 from odradek.cli._remote.sources import find_topic, read_source
@@ -10,7 +14,7 @@ from odradek.cli._remote.target import Target, check_retention
 from odradek.cli.progress import ByteProgress
 from odradek.client.errors import CommandError
 from odradek.log._remote.batches import NO_PRODUCERS, batches_in
-from odradek.log._remote.layout import Place, id_text
+from odradek.log._remote.layout import Place, id_text, part_file
 from odradek.log._remote.manifest import UNCLAIMED
 from odradek.log._remote.manifest_format import load, save_displaced
 from odradek.log._remote.reader import Reader
@@ -18,6 +22,7 @@ from odradek.log._remote.store import StoreError
 from odradek.log.records.record import iter_records
 from odradek.timer.chance import SystemChance
 from odradek.timer.clock import ManualClock
+from tests.support.commands import run
 from tests.support.memory_store import MemoryStore
 from tests.support.uploaded_history import PLACE, History, change_manifest, expire
 
@@ -198,3 +203,52 @@ def test_an_empty_tiered_topic_counts_as_restored_only_with_the_copy(has_expired
         target.check_restored(source, store)
     copy(store, store)
     target.check_restored(source, store)
+
+
+@pytest.fixture
+def site(monkeypatch):
+    """A store with a topic, and a cluster without it."""
+    store, target = MemoryStore(), create_autospec(Target, instance=True)
+    store.part = PLACE.key(History().grow(0, 28).upload(store).segments[1].name, part_file(0))
+    target.name, target.topic_id.return_value, target.places.return_value = "t", None, [TO]
+    target.plan.return_value, target.store_url.return_value = ({}, {}), "file:///made-up"
+    target.is_tiered.return_value = False
+    monkeypatch.setattr(stores, "open_store", lambda *_, **__: store)
+    monkeypatch.setattr(command, "cluster", lambda _: nullcontext(Mock(clock=ManualClock())))
+    monkeypatch.setattr(command, "Target", lambda *_: target)
+    return store, target
+
+
+def restore(*words):
+    return run("remote", "restore", "t", "--store", "file:///made-up", "--bootstrap-server", "mocked.invalid:1", *words)
+
+
+def test_a_dry_run_finds_damaged_records(site):
+    store, target = site
+    assert restore("--dry-run").code == 0
+    store.damage(store.part)
+    done = restore("--dry-run")
+    assert (done.code, store.part in done.err, "max.message.bytes" in done.err) == (1, True, False)
+    assert not target.create.called
+
+
+def test_a_dry_run_counts_an_earlier_copy_and_does_not_repair_it(site):
+    store, target = site
+    copied, target.topic_id.return_value = copy(store, store), TO.topic_id
+    store.damage(store.part)
+    store.damage(TO.key(copied.segments[0].name, part_file(0)))
+    before = dict(store.objects)
+    assert (restore("--dry-run").code, store.objects) == (0, before)
+
+
+@pytest.mark.parametrize("cause", ["damage", "store", "brokers"])
+def test_a_failed_restore_says_what_it_leaves(site, cause, monkeypatch):
+    store, target = site
+    if cause == "damage":
+        store.damage(store.part)
+    elif cause == "store":
+        monkeypatch.setattr(store, "put", Mock(side_effect=StoreError("it is full")))
+    else:
+        target.start.side_effect = CommandError("not adopted")
+    done = restore()
+    assert (done.code, "topic t is left with max.message.bytes=0" in done.err) == (1, True), done.err

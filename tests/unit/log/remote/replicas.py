@@ -1,10 +1,11 @@
 """Replicas of one partition on a store in memory, led and replicated by hand."""
 
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
 from odradek.log._remote.batches import batches_in
-from odradek.log._remote.intent import allow_displacing
+from odradek.log._remote.intent import Held, allow_displacing
 from odradek.log._remote.manifest_format import load
 from odradek.log._remote.reader import Reader
 from odradek.log._remote.remote_logs import RemoteLogs
@@ -102,6 +103,8 @@ class Replica:
 
     def displace(self):
         """Upload, with the operator's consent."""
+        with suppress(Held):
+            self.upload()
         allow_displacing(self.store, self.place)
         return self.upload()
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.log._remote.intent import Held, accept_settings, load_intent
+from odradek.log._remote.intent import Held, accept_settings, allow_displacing, load_intent
 from odradek.log._remote.layout import INDEX_FILE, SNAPSHOT_FILE, part_file
 from odradek.log._remote.manifest_format import load_displaced
 from odradek.log._remote.rebuilding import plan_rebuild
@@ -203,10 +203,52 @@ def test_another_history_is_displaced_only_by_the_command_and_only_once(replica,
     b, before = replica().follow(a, 2).lead(1).write(written), dict(a.store.objects)
     with pytest.raises(Held, match=r"from offset 2 on.*odradek remote displace"):
         b.upload()
+    before[a.place.intent_key] = a.store.objects[a.place.intent_key]  # which records the conflict
     assert (b.is_serving, b.wanted_epoch, a.store.objects) == (is_serving, None, before)
+    with pytest.raises(Held):
+        b.upload()
+    assert a.store.objects == before
     assert b.displace().remote_values() == values(0, 0, 2) + values(1, 2, 2 + written)
     with pytest.raises(Held):
         a.lead(2).upload()
+
+
+def held_by_conflict(leader):
+    with pytest.raises(Held, match="odradek remote displace"):
+        leader.upload()
+    return leader
+
+
+def test_displacing_cannot_be_allowed_in_advance(replica):
+    a = replica().lead(0).write(2, 2).upload()
+    allow_displacing(a.store, a.place)
+    held_by_conflict(replica().follow(a, 2).lead(1).write(3))
+
+
+@pytest.mark.parametrize("later", ["offset", "records", "upload"])
+def test_the_permission_does_not_cover_another_conflict(replica, later):
+    a = replica().lead(0).write(2, 2, 2).upload()
+    b = held_by_conflict(replica().follow(a, 2).lead(1).write(3))
+    allow_displacing(a.store, a.place)
+    if later == "upload":
+        a.lead(0).write(2).upload()
+    else:
+        b = replica().follow(a, 4 if later == "offset" else 2).lead(2).write(3)
+    held_by_conflict(held_by_conflict(b))
+
+
+def test_the_permission_outlasts_an_election(replica):
+    a = replica().lead(0).write(2, 2).upload()
+    b = held_by_conflict(replica().follow(a, 2).lead(1).write(3))
+    allow_displacing(a.store, a.place)
+    assert b.lead(2).upload().remote_values() == values(0, 0, 2) + values(1, 2, 5)
+
+
+def test_a_conflict_ends_when_a_leader_agrees_with_the_store(replica):
+    a = replica().lead(0).write(2, 2).upload()
+    held_by_conflict(replica().follow(a, 2).lead(1).write(3))
+    a.lead(2).upload()
+    assert allow_displacing(a.store, a.place) is False
 
 
 def test_a_cut_does_not_excuse_a_later_gap(replica):
