@@ -138,7 +138,22 @@ def locate(
             first, end = log_edges(metadata, options)
             position = _by_rows(spark, metadata, options, table.read_at(head), note.position or checkpoint, first, end)
         note = replace(note, position=position, letters=Letters(NOWHERE, end) if is_stale else note.letters)
-    return head, replace(note, position=note.position or checkpoint, is_open=False)
+    note = replace(note, position=note.position or checkpoint, is_open=False)
+    return head, _with_returned_topics(spark, table, head, options, note)
+
+
+def _with_returned_topics(spark: Any, table: Table, head: Head, options: ReadOptions, note: Note) -> Note:
+    """Earlier releases dropped the offsets of a topic that left the job. When it returns, its rows show them."""
+    if note.position is None:
+        return note
+    known = {topic for topic, _ in note.position._whole().offsets}
+    with ClusterMetadata(options) as metadata:
+        new = {topic for topic, _ in metadata.partitions(options, tolerate_missing=True)} - known
+        if not new:
+            return note
+        rows, (first, end) = table.read_at(head).where(f.col(c.TOPIC).isin(sorted(new))), log_edges(metadata, options)
+        position = _by_rows(spark, metadata, options, rows, note.position, first, end)
+    return note if position == note.position else replace(note, position=position, letters=Letters(NOWHERE, end))
 
 
 def is_witnessed(table: Table, head: Head, note: Note) -> bool:
