@@ -6,6 +6,7 @@ the table through crashes and rollbacks.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
@@ -18,6 +19,7 @@ from odradek.timer.clock import SystemClock
 
 DIRECTORY = "_odradek_keys"
 _MERGE_AT = 8
+_PART = re.compile(r"(\d+)-\d+-")
 
 
 class Memory:
@@ -53,7 +55,8 @@ class Memory:
 
 def expired(present: Collection[str], current: Collection[str], cutoff_ms: int) -> list[str]:
     """The parts that no version since that time names: a part of a higher level had replaced them by then."""
-    old = sorted(name for name in present if int(name.partition("-")[0]) <= cutoff_ms)
+    parts = filter(None, map(_PART.match, present))
+    old = sorted(part.string for part in parts if int(part[1]) <= cutoff_ms)
     found, highest = [], 0
     for name in reversed(old):
         if _level(name) < highest and name not in current:

@@ -386,4 +386,5 @@ def test_the_positions_of_sql_server():
 def test_only_parts_that_were_replaced_before_the_retention_expire():
     parts = ["010-0-a", "020-0-b", "030-1-c", "040-0-d", "050-1-e"]
     assert sorted(expired(parts, parts[2:3] + parts[4:], 45)) == parts[:2]
+    assert sorted(expired([".DS_Store", "2026-backup", *parts], parts[2:3] + parts[4:], 45)) == parts[:2]
     assert expired(parts, parts[:2], 45) == expired(parts, [], 25) == []
