@@ -46,6 +46,7 @@ _OVERHEAD_BYTES = 4 * REASON_CHARACTERS + 1024
 _COMPRESS_BYTES = 1024 * 1024
 _ATTEMPTS, _RETRY_MS = 5, 1000
 _FAILURES = (ApiError, OSError, ProduceError, TransactionError)
+_OVERTAKEN = "another run of this table has written to it meanwhile. Run one job per table, and start it again"
 
 
 def record_bytes() -> Any:
@@ -168,3 +169,5 @@ def _send(options: WriteOptions, place: once.Place, batches: Iterator[Any]) -> I
             once.commit(client, clock, options, [prepared])
     except _FAILURES as error:
         yield pa.RecordBatch.from_pydict({"failure": [str(error)]})
+    except once.ReplayError:
+        yield pa.RecordBatch.from_pydict({"failure": [_OVERTAKEN]})

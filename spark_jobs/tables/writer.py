@@ -28,6 +28,8 @@ from odradek.spark_jobs.tables.formats import Table, _overtaken, _sound
 from odradek.spark_jobs.tables.sql import _caching
 
 COMPACT_EVERY_BATCHES = 100
+_BATCHES = "batches"
+"""In the state: the batches of all runs, since a continuous job may be restarted before its hundredth."""
 
 
 @dataclass
@@ -62,9 +64,9 @@ class BatchWriter:
         """Write a micro-batch of the streaming query that has the checkpoint."""
         checkpoint = Checkpoint(Files(frame.sparkSession, self.path), self.checkpoint)
         previous = checkpoint.position(batch_id - 1) if batch_id else None
-        return self._write(frame, previous, checkpoint.position(batch_id), batch_id)
+        return self._write(frame, previous, checkpoint.position(batch_id))
 
-    def _write(self, frame: Any, previous: Position | None, end: Position, number: int) -> dict[str, int]:
+    def _write(self, frame: Any, previous: Position | None, end: Position) -> dict[str, int]:
         """Write the records from ``previous`` to ``end``, unless another run has. Raises click.ClickException."""
         table = self.open_table(frame.sparkSession)
         head = _sound(table.head())
@@ -83,7 +85,12 @@ class BatchWriter:
             # Before the letters, so that a repeated batch meets the same columns and rejects the same records.
             rows, head = _make_columns(table, head, batch, note)
             note = self._write_letters(table, head, batch, note, end)
-            state = {**note.state, WITNESS: batch.first} if batch.first else note.state
+            count = note.state.get(_BATCHES, 0) + 1
+            state: Mapping[str, Any] = {
+                **note.state,
+                _BATCHES: count,
+                **({WITNESS: batch.first} if batch.first else {}),
+            }
             matching = BY_KEY
             if self.keyed is not None:
                 files, rejected = Files(frame.sparkSession, self.path), batch.rejected if batch.failed else None
@@ -94,7 +101,7 @@ class BatchWriter:
                 ordered = rows.repartition(c.TOPIC, c.PARTITION).sortWithinPartitions(*c.RECORD.names[:3])
                 table._commit(head, end, state, lambda: table.add_rows(ordered, head))
             _save(table, Note(replace(end, query_start=None), False, note.letters, state))
-        if number % COMPACT_EVERY_BATCHES == COMPACT_EVERY_BATCHES - 1:
+        if count % COMPACT_EVERY_BATCHES == 0:
             self.maintain(table)
         return {"records": batch.accepted, "dead_letters": batch.failed}
 

@@ -169,8 +169,8 @@ MOMENTS = ("decoded", "lettered", "committing")
 
 @contextlib.contextmanager
 def _interrupting(moment, other):
-    """The moment "committing" is after the job's last look at the table."""
-    from odradek.spark_jobs.tables import formats, writer
+    """The moment "committing" is after the job's last look at the table, and "lettering" after that at its letters."""
+    from odradek.spark_jobs.tables import _letters, formats, writer
 
     waiting = [other]
 
@@ -192,8 +192,12 @@ def _interrupting(moment, other):
             stack.enter_context(at(formats.DeltaTable, "append"))
             stack.enter_context(at(formats.DeltaTable, "upsert"))
         else:
-            place = (writer, "decode_batch") if moment == "decoded" else (writer.BatchWriter, "_write_letters")
-            stack.enter_context(at(*place, is_after=True))
+            places = {
+                "decoded": (writer, "decode_batch"),
+                "lettering": (_letters.DeadLetterTopic, "_make_room"),
+                "lettered": (writer.BatchWriter, "_write_letters"),
+            }
+            stack.enter_context(at(*places[moment], is_after=True))
         yield
     assert not waiting, "the command had no batch"
 

@@ -1,5 +1,8 @@
 """Operators' slips: runs that overlap, rollbacks at bad moments, and topics that leave the job and return."""
 
+import contextlib
+from unittest import mock
+
 from confluent_kafka import Consumer, TopicPartition
 
 from tests.spark.table_driver import MOMENTS
@@ -20,6 +23,15 @@ def test_a_second_run_starts_during_a_batch(job, kind, cluster, tmp_path, mode):
         assert "another job writes to it" in first.stderr
         pipeline.check()
     assert job.run(*pipeline.command)["batches"] == 0
+
+
+def test_a_second_run_writes_other_dead_letters_first(job, kind, cluster, tmp_path):
+    pipeline = Pipeline(cluster, kind, tmp_path)
+    pipeline.produce(-1, 0, -2)
+    first = job.interrupted("lettering", pipeline.command, *pipeline.command, "--option", "maxOffsetsPerTrigger=2")
+    assert "another run of this table has written to it" in first.stderr
+    assert "Traceback" not in first.stderr
+    pipeline.check()
 
 
 def test_others_commit_while_the_job_does(job, kind, cluster, tmp_path):
@@ -75,6 +87,29 @@ def test_a_topic_is_removed_from_the_job_and_added_again(job, kind, cluster, tmp
     assert run(first, second) == run(first) == [b"a", b"b"]
     send(cluster, second, [Record(None, b"c")])
     assert run(first, second) == [b"a", b"b", b"c"]
+
+
+def compactions_of_a_short_run(spark, kind, path, source):
+    """Runs in the driver: a continuous job that compacts every two batches, and is stopped after its first."""
+    from odradek.spark_jobs.jobs import table
+    from odradek.spark_jobs.tables import _batches, decoding, writer
+
+    with (
+        mock.patch.object(writer, "COMPACT_EVERY_BATCHES", 2),
+        mock.patch.object(writer.BatchWriter, "maintain") as maintain,
+        mock.patch.object(_batches, "pause", side_effect=KeyboardInterrupt),
+        contextlib.suppress(KeyboardInterrupt),
+    ):
+        table.run(spark, path, source, decoding.RawValues(), kind=kind, every="1 hour")
+    return maintain.call_count
+
+
+def test_a_job_that_is_restarted_often_still_compacts(job, kind, cluster, tmp_path):
+    topic, path = make_topic(cluster, 1), tmp_path / "t"
+    job.run(*table_command(cluster, kind, path, topic))
+    send(cluster, topic, [Record(None, b"a")])
+    source = {"kafka.bootstrap.servers": cluster.bootstrap, "subscribe": topic}
+    assert job.call(compactions_of_a_short_run, kind, path, source) == 1
 
 
 def test_a_backlog_in_steps_with_a_group_and_little_copying(job, kind, cluster, tmp_path):
