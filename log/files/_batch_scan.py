@@ -9,10 +9,11 @@ from __future__ import annotations
 import os
 import zlib
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import NamedTuple
 
 from odradek.log.config import MAX_INT64
-from odradek.log.errors import CorruptRecordError
+from odradek.log.errors import CorruptRecordError, LogError
 from odradek.log.files.file_records import FileRecords
 from odradek.log.records.batch import (
     ATTRIBUTES_OFFSET,
@@ -23,7 +24,9 @@ from odradek.log.records.batch import (
     MIN_SIZE_FOR_MAGIC,
     RecordBatch,
 )
+from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
 from odradek.log.records.old_formats import LegacyBatch
+from odradek.log.records.record import iter_keys
 from odradek.timer._disk import watched
 
 READ_BYTES = 1 << 18
@@ -37,7 +40,7 @@ EpochAt = Callable[[int], int | None]
 class Intact(NamedTuple):
     position: int
     first_offset: int
-    """Of an old format's wrapper, its last offset."""
+    """Of an old format's wrapper, its last offset, unless damage precedes it."""
     batch: RecordBatch | LegacyBatch
 
     @property
@@ -73,6 +76,8 @@ class BatchScan:
                 reason = reason or found
                 continue
             if reason:
+                with suppress(LogError, StopIteration):
+                    found = found._replace(first_offset=max(following, first_offset_of(found.batch)))
                 yield Broken(range(position, found.position), range(following, found.first_offset), reason)
             self.headers = zlib.crc32(found.batch.view[:ATTRIBUTES_OFFSET], self.headers)
             yield found
@@ -190,6 +195,11 @@ def intact_in(records: FileRecords, base_offset: int) -> Iterator[Intact]:
     file = records.open()
     scan = BatchScan(lambda size, at: watched(os.pread, file.fd, size, at), records.size, range(base_offset, MAX_INT64))
     return (found for found in scan if isinstance(found, Intact))
+
+
+def first_offset_of(batch: RecordBatch | LegacyBatch) -> int:
+    """An old format's wrapper has it only inside."""
+    return batch.base_offset if batch.magic == 2 else next(iter_keys(batch, STORED_DECOMPRESSION_LIMIT))[0]
 
 
 def _size_of(head: memoryview) -> int:

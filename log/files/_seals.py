@@ -23,7 +23,7 @@ UNKNOWN = -1
 
 class Seal(NamedTuple):
     size: int
-    """Of the `.log` file; `UNKNOWN` for a segment that was lost together with its seal."""
+    """Of the `.log` file; `UNKNOWN` for a segment that was lost together with its seal, or cut after damage."""
     end_offset: int
     """The next segment's base offset."""
     aborts: int

@@ -7,7 +7,7 @@ reads may come from any thread at any time.
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -15,6 +15,7 @@ from threading import RLock
 
 from odradek.log.config import MAX_INT64, LogConfig
 from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
+from odradek.log.files._batch_scan import Intact, intact_in
 from odradek.log.files.checkpoint import replace_file
 from odradek.log.files.file_range import LogFileRange
 from odradek.log.files.file_records import BatchPosition, FileRecords
@@ -337,6 +338,25 @@ class LogSegment:
         if walk(offset)[0] != position:
             raise CorruptRecordError(f"{self.path} is damaged, or its index is wrong, near offset {offset}")
 
+    def _size_below(self, offset: int) -> int:
+        """What a truncation to `offset` keeps. It never ends in damaged bytes."""
+        if self.broken:
+            return max((each.end for each in self._intact() if each.batch.last_offset < offset), default=0)
+        found = self.translate_offset(offset)
+        return self.size if found is None else found.position
+
+    def _batches_from(self, position: int) -> Iterator[memoryview]:
+        """In a damaged segment, all intact ones; some may then come twice."""
+        if not self.broken:
+            with suppress(CorruptRecordError):
+                yield from (data for _, data in self.records.batches(position, read_bytes=65536))
+                return
+        yield from (each.batch.view for each in self._intact())
+
+    def _intact(self) -> Iterator[Intact]:
+        batches = intact_in(self.records, self.base_offset)
+        return (each for each in batches if not any(each.position in positions for positions in self.broken))
+
     def intact_around(self, position: int) -> range:
         """The positions between the known damage before and after `position`."""
         start = max((each.stop for each in self.broken if each.stop <= position), default=0)
@@ -390,7 +410,7 @@ class LogSegment:
 
     def truncate_to(self, offset: int) -> int:
         """Drop every batch with last offset >= `offset` and return the bytes cut."""
-        found = self.translate_offset(offset)
+        position = self._size_below(offset)
         self.offset_index.truncate_to(offset)
         self.time_index.truncate_to(offset)
         self.txn_index.truncate_to(offset)
@@ -398,7 +418,7 @@ class LogSegment:
         self.offset_index.grow_to_maximum()
         self.time_index.grow_to_maximum()
         self._recent, self._window = None, _CLOSED
-        cut = 0 if found is None else self.records.truncate(found.position)
+        cut = self.records.truncate(position) if position < self.size else 0
         self.broken = [each for each in self.broken if each.start < self.size]
         if self.records.size == 0:
             self._rolling_timestamp = self._first_write_ms = None
@@ -410,7 +430,7 @@ class LogSegment:
         """The largest timestamp after a truncation: the index's last entry, or a batch behind it."""
         largest = self.time_index.last_entry()
         start = self.offset_index.lookup(largest.offset).position
-        for _, data in self.records.batches(start, read_bytes=65536):
+        for data in self._batches_from(start):
             timestamp = _max_timestamp_of(data)
             if timestamp > largest.timestamp:
                 largest = TimestampOffset(timestamp, _last_offset_of(data))

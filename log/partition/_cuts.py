@@ -18,8 +18,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from odradek.log.config import LogConfig
-from odradek.log.errors import CorruptRecordError, LogError
-from odradek.log.files._seals import unseal
+from odradek.log.errors import CorruptIndexError, CorruptRecordError, LogError
+from odradek.log.files._seals import UNKNOWN, Seal, read_seal, unseal, write_seal
 from odradek.log.files.checkpoint import _remove_start, _write_start, fsync_directory
 from odradek.log.files.names import DELETED_SUFFIX
 from odradek.log.files.salvage import is_torn_write, salvage_segment, salvage_tail
@@ -28,6 +28,7 @@ from odradek.log.files.segments import LogSegments
 from odradek.log.files.time_index import TimestampOffset
 from odradek.log.partition._damage import drop_damage_from
 from odradek.log.partition._producer_replay import rebuild_producer_state
+from odradek.log.partition._scrubbing import scrub_segment
 from odradek.log.partition.leader_epoch import EpochEntry, LeaderEpochCache
 from odradek.log.partition.local_log import LogEnvironment
 from odradek.log.partition.partition_log import PartitionLog
@@ -49,6 +50,7 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False) -> range
     3. Remove the later producer snapshots, and write one at `offset`.
     4. Sync the segment and the directory.
     5. Drop the later leader epochs.
+    6. If damage is left in the segment, seal and close it again, so that it is repaired.
 
     A crash leaves a prefix of the log. Below the first segment, the log starts over. Raises `ValueError` on a negative
     offset, and `StorageError`.
@@ -67,12 +69,15 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False) -> range
             # A tiered log cannot end among remote segments. Empty, it is rebuilt from them by its next fetch.
             start = min(offset, log.log_start_offset) if log.config.remote_storage_enable else offset
             return _start_over(log, start, salvages=salvages)
-        first_batch = segment.translate_offset(offset)
+        keeps_damage = _has_damage_below(log, segment, offset)
+        seal = read_seal(log.directory, segment.base_offset) if keeps_damage else None
+        knows_aborts = seal is not None and seal.aborts == segment.txn_index.checksum
+        first_batch = None if segment.broken else segment.translate_offset(offset)
         _lower_recorded_start(log, offset)
         unseal(log.directory, (each.base_offset for each in local.segments.from_floor(offset)))
+        if (salvages or keeps_damage) and (size := segment._size_below(offset)) < segment.size:
+            salvage_tail(segment.records, size)
         if salvages:
-            if first_batch is not None:
-                salvage_tail(segment.records, first_batch.position)
             _salvage(log, local.segments.from_floor(offset)[1:])
         discard_snapshots_of(log, local.truncate_to(offset))
         log.log_start_offset = min(offset, log.log_start_offset)
@@ -86,7 +91,24 @@ def cut_tail(log: PartitionLog, offset: int, *, salvages: bool = False) -> range
             log.update_high_watermark(local.end)
         else:
             log.update_first_unstable_offset()
+        if keeps_damage:
+            aborts = segment.txn_index.checksum if knows_aborts else UNKNOWN
+            largest = -1 if seal is None else seal.max_timestamp
+            write_seal(log.directory, segment.base_offset, Seal(UNKNOWN, offset, aborts, largest))
+            log.roll()
+            scrub_segment(log, segment.base_offset)
         return range(offset if first_batch is None else min(offset, first_batch.offset), end)
+
+
+def _has_damage_below(log: PartitionLog, segment: LogSegment, offset: int) -> bool:
+    """Checks the segment if it is damaged, or if the search for `offset` fails."""
+    base = segment.base_offset
+    with suppress(CorruptRecordError, CorruptIndexError):
+        segment.position_of(offset)
+        if not any(each.segment == base for each in log.damage):
+            return False
+    check = scrub_segment(log, base)
+    return check is not None and any(each.first_offset < offset for each in check.damage)
 
 
 def keep_gap(log: PartitionLog) -> None:

@@ -101,9 +101,8 @@ class SegmentCheck:
                     aborts.add(found)
                 self._note_intact(found)
             yield found
-        if not self.damage:
-            self._compare(size, scan.headers)
-            undecided = [aborts.first_open] * len(self.damage)
+        self._compare(size, scan.headers)
+        undecided += [aborts.first_open] * (len(self.damage) - len(undecided))
         self.open_transactions = aborts.open
         aborts_sum = zlib.crc32(stored[TXN_INDEX_SUFFIX] or b"")
         is_vouched = seal is not None and seal.aborts == aborts_sum
@@ -157,19 +156,21 @@ class SegmentCheck:
         self.damage.append(Damage(self.base_offset, min(offsets.start, last), last, reason))
 
     def _compare(self, size: int, headers: int) -> None:
-        """Every batch is intact, but they may not be all, or not the right ones."""
+        """The intact batches may not be all, or not the right ones."""
         seal, offsets = self.expected.seal, self.expected.offsets
         written = self.expected.size if seal is None else seal.size
         following = self.intact[-1][1].stop if self.intact else offsets.start
-        if written is not None and written != size:
-            reason = f"the file has {size} bytes, but had {written}" if size else "the file is missing or empty"
-            if size < written and following < offsets.stop:
-                self._note_damage(range(following, offsets.stop), reason)
-                self.broken.append(range(size, MAX_FILE_SIZE))
-                return
-        elif seal is not None and seal.headers not in (UNKNOWN, headers):
-            reason = "an offset or leader epoch has changed since the segment was closed"
-        else:
+        had = "more" if written == UNKNOWN else written
+        reason = f"the file has {size} bytes, but had {had}" if size else "the file is missing or empty"
+        is_short = written is not None and (written == UNKNOWN or size < written) and following < offsets.stop
+        if is_short and not any(size in positions for positions in self.broken):
+            self._note_damage(range(following, offsets.stop), reason)
+            self.broken.append(range(size, MAX_FILE_SIZE))
+        if self.damage:
             return
+        if written in (None, UNKNOWN, size):
+            if seal is None or seal.headers in (UNKNOWN, headers):
+                return
+            reason = "an offset or leader epoch has changed since the segment was closed"
         self._note_damage(offsets, reason)
         self.intact, self.broken, self.has_wrong_epochs = [], [range(MAX_FILE_SIZE)], False

@@ -1,13 +1,17 @@
 """The check of a segment finds any change of its files, and the record of damage follows it."""
 
+import os
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from odradek.log.management._splice import holes_of
 from odradek.log.partition._cuts import cut_tail
 from odradek.log.partition._damage import Damage, damage_of, report_damage
 from odradek.log.partition._scrubbing import inspect_segment, scrub_segment
+from odradek.log.records.compression import Codec
+from odradek.log.records.old_formats import encode_wrapper
 from odradek.log.records.record import ControlType, Record
 from tests.support.batches import build_batch
 from tests.unit.log.harness import TP, Harness
@@ -139,3 +143,61 @@ def test_a_changed_offset_of_the_last_batch_does_not_become_the_log_end(harness,
     log = _open(harness, recovery_point=3 if is_checkpointed else 0)
     assert (log.log_end_offset, log.is_shortened) == (2, True)
     assert next(harness.partition_dir.glob("*.salvaged")).read_bytes() == data[third:]
+
+
+def harm(segment, how):
+    """To the second batch, or from there on. Returns the damaged offsets."""
+    batches, path = list(segment.records.walk()), Path(segment.path)
+    second, data = batches[1], bytearray(path.read_bytes())
+    if how == "shortened":
+        path.write_bytes(data[: second.position])
+        return range(second.offset, batches[-1].last_offset + 1)
+    data[second.position + {"length": 8, "offset": 5}[how]] ^= 0x80
+    path.write_bytes(data)
+    return range(second.offset, second.last_offset + 1)
+
+
+def damaged_offsets(log):
+    return [offset for each in damage_of(log) for offset in range(each.first_offset, each.last_offset + 1)]
+
+
+@pytest.mark.parametrize("is_known", [True, False])
+@pytest.mark.parametrize("how", ["length", "offset", "shortened"])
+@pytest.mark.parametrize("kept", [1, 2, 3])
+def test_a_cut_in_a_damaged_segment_keeps_its_intact_batches_and_its_damage(harness, log, how, kept, is_known):
+    scrub(log)
+    segment = log.segments[1]
+    base, batches = segment.base_offset, list(segment.records.walk())
+    offset, damaged = batches[kept].offset, harm(segment, how)
+    if is_known:
+        scrub_segment(log, base)
+    cut_tail(log, offset)
+    _put(log, (b"k", b"after the cut"))
+    for _ in range(2):
+        intact = [each for check in scrub(log) if check for _, run in check.intact for each in run]
+        assert damaged_offsets(log) == [each for each in damaged if each < offset]
+        assert sorted(intact + damaged_offsets(log)) == list(range(offset + 1))
+        harness.stop(log)
+        log = _open(harness)
+
+
+def test_a_lost_end_is_found_beside_other_damage(log):
+    scrub(log)
+    segment = log.segments[1]
+    last, damaged = list(segment.records.walk())[-1], harm(segment, "offset")
+    os.truncate(segment.path, last.position)
+    scrub_segment(log, segment.base_offset)
+    assert damaged_offsets(log) == [*damaged, *range(last.offset, last.last_offset + 1)]
+
+
+@pytest.mark.parametrize("magic", [0, 1])
+def test_a_repair_does_not_ask_for_the_intact_wrapper_after_damage(harness, magic):
+    records = [Record(offset, 1000, b"k", b"v") for offset in range(12)]
+    wrappers = [encode_wrapper(magic, records[at : at + 4], Codec.GZIP) for at in (0, 4, 8)]
+    harness.partition_dir.mkdir(exist_ok=True)
+    path = harness.partition_dir / f"{0:020d}.log"
+    path.write_bytes(b"".join(wrappers))
+    log = _open(harness)
+    with flipped(path, len(wrappers[0]) - 1, 0x01):
+        assert holes_of(scrub_segment(log, 0), 0) == [range(4)]
+        assert log.read(4, 9_000).records.read() == b"".join(wrappers[1:])
