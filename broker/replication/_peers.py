@@ -84,7 +84,8 @@ class Peers:
                     if position >= offsets.stop:
                         return
                 if position == start:
-                    raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, f"it returns no batch at offset {start}")
+                    self._fetch(connection, partition, broker, start + 1, 1)  # out of range if its log ends here
+                    raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, f"it has offset {start}, but not as committed")
                 max_bytes = min(2 * len(data), self._config.get_int("replica.fetch.max.bytes"))
 
     def _fetch(self, connection: Connection, partition: Partition, broker: int, offset: int, max_bytes: int) -> Buffer:

@@ -12,6 +12,7 @@ So a crash leaves the damaged segments with their record, or the repaired ones.
 
 from __future__ import annotations
 
+import errno
 import logging
 import os
 from collections.abc import Iterable, Iterator
@@ -102,7 +103,10 @@ def record_loss(log: PartitionLog, offset: int) -> None:
 
 
 class Splice:
-    """Of consecutive segments below the checkpointed recovery point. Use it once."""
+    """Of consecutive segments below the checkpointed recovery point. Use it once.
+
+    Raises `LogChangedError`, and `OSError` if the new segments would not fit on the disk.
+    """
 
     def __init__(self, logs: LogManager, log: PartitionLog, first_base_offset: int, end_offset: int) -> None:
         self._logs = logs
@@ -113,6 +117,9 @@ class Splice:
         self.offsets = range(first_base_offset, end_offset)
         self._new: list[LogSegment] = []
         self._check_unchanged()
+        space, needed = watched(os.statvfs, log.parent_dir), sum(each.size for each in self.old)
+        if space.f_bavail * space.f_frsize < needed:  # a full disk would take the other partitions offline
+            raise OSError(errno.ENOSPC, f"the repair needs {needed} bytes of free space", log.parent_dir)
 
     def run(
         self, batches: Iterable[Batch], swapping: AbstractContextManager[object], *, is_mixed: bool = False

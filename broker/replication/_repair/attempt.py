@@ -20,8 +20,9 @@ from operator import attrgetter
 from tempfile import SpooledTemporaryFile
 from typing import IO
 
-from odradek.broker.replication._repair.copies import UNREADABLE, Copies, Copy, NoCopyError, Waiver, first_offset_of
+from odradek.broker.replication._repair.copies import UNREADABLE, Copies, Copy, NoCopyError, Waiver
 from odradek.broker.replication.partition import Partition
+from odradek.log.files._batch_scan import first_offset_of
 from odradek.log.files.file_records import parse_batch
 from odradek.log.management._lost_markers import with_lost_markers
 from odradek.log.management._splice import Batch, Splice, holes_of, intact_batches, record_loss
@@ -35,13 +36,14 @@ logger = logging.getLogger("broker.replication.repair")
 
 _SPOOLED_BYTES = 16 << 20
 
+Checks = dict[tuple[int, int], SegmentCheck]
+"""By the segment's base offset and the number of the log's truncations."""
+
 
 class Attempt:
     """Its methods block, and raise `NoCopyError`, `LogError` and `OSError`."""
 
-    def __init__(
-        self, partition: Partition, log: PartitionLog, copies: Copies, checks: dict[int, SegmentCheck]
-    ) -> None:
+    def __init__(self, partition: Partition, log: PartitionLog, copies: Copies, checks: Checks) -> None:
         """`checks` are those of earlier attempts, so that one which finds no copy does not read the segment."""
         self._checks = checks
         self._partition = partition
@@ -111,12 +113,13 @@ class Attempt:
 
     def _repair_segment(self, base_offset: int, copies: Sequence[Copy]) -> None:
         log = self._log
-        check = self._checks.get(base_offset)
+        key = base_offset, log.local.truncations
+        check = self._checks.get(key)
         if check is None or check.damage != [each for each in log.damage if each.segment == base_offset]:
             check = scrub_segment(log, base_offset)
         if check is None or not check.damage:
             return
-        self._checks[base_offset] = check
+        self._checks[key] = check
         splice, lost = Splice(self._logs, log, base_offset, check.expected.offsets.stop), list[range]()
         self._copies.used.clear()
         with SpooledTemporaryFile(_SPOOLED_BYTES, dir=log.directory) as spool:
@@ -128,7 +131,7 @@ class Attempt:
             def kept() -> Iterable[Batch]:
                 return heapq.merge(intact_batches(splice.old[0], check), _spooled(spool), key=attrgetter("last_offset"))
 
-            del self._checks[base_offset]
+            del self._checks[key]
             batches = with_lost_markers(log, check, lost, kept) if lost else kept()
             splice.run(batches, self._swapping(), is_mixed=log.config.compact)
         sources = " and ".join(self._copies.used) or "no other copy"

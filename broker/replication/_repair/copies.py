@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from bisect import bisect_left
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from enum import Enum
@@ -11,14 +12,13 @@ from functools import partial
 from odradek.broker.replication._peers import NO_ANSWER, Batches, Peers
 from odradek.broker.replication.partition import Partition
 from odradek.log.errors import CorruptRecordError
+from odradek.log.files._batch_scan import first_offset_of
 from odradek.log.management._splice import Batch
 from odradek.log.partition.partition_log import PartitionLog
-from odradek.log.records.compression import STORED_DECOMPRESSION_LIMIT
-from odradek.log.records.record import iter_keys
 from odradek.network.protocol.errors import ErrorCode
 
 UNREADABLE = (*NO_ANSWER, CorruptRecordError)
-_LACKING = ErrorCode.CORRUPT_MESSAGE, ErrorCode.OFFSET_OUT_OF_RANGE, ErrorCode.OFFSET_NOT_AVAILABLE
+_LACKING = ErrorCode.CORRUPT_MESSAGE, ErrorCode.OFFSET_OUT_OF_RANGE
 
 
 class NoCopyError(Exception):
@@ -111,7 +111,7 @@ class Copies:
             else:
                 position = self._pass(range(start, offsets.stop), copies, gaps, lost)
 
-    def _read(self, copy: Copy, offsets: range) -> Iterator[Batch | int]:
+    def _read(self, copy: Copy, offsets: range) -> Generator[Batch | int, None, None]:
         """The batches as far as they are without a gap; after a gap, the offset at which the copy goes on."""
         position = offsets.start
         try:
@@ -144,15 +144,30 @@ class Copies:
         is_agreed = not self.unreached and len(gaps) == len(copies) > 0
         if is_agreed or any(copy.is_decisive or self._log.config.compact for copy, _ in gaps):
             return min(ends)
-        if lost is None or self.waiver is Waiver.NONE or (self.unreached and self.waiver is not Waiver.ALSO_UNREACHED):
-            reasons = {**dict.fromkeys(self.unreached, "cannot be reached"), **self.failures}
-            details = "".join(f"; {name}: {why}" for name, why in reasons.items())
-            raise NoCopyError(f"no intact copy of offset {start} was found{details}")
-        end = min([*ends, *(each.stop for copy in copies if (each := copy.damage_at(start)) is not None)])
-        lost.append(range(start, end))
-        return end
+        if lost is not None and self._may_give_up():
+            end = min(ends)
+            for copy in (each for each in copies if all(each is not other for other, _ in gaps)):
+                end = self._next_in(copy, range(start, end))
+            if self._may_give_up():  # a copy may have gone during the search
+                lost.append(range(start, end))
+                return end
+        reasons = {**dict.fromkeys(self.unreached, "cannot be reached"), **self.failures}
+        details = "".join(f"; {name}: {why}" for name, why in reasons.items())
+        raise NoCopyError(f"no intact copy of offset {start} was found{details}")
 
+    def _may_give_up(self) -> bool:
+        return self.waiver is Waiver.ALSO_UNREACHED or (self.waiver is Waiver.DAMAGED_EVERYWHERE and not self.unreached)
 
-def first_offset_of(batch: Batch) -> int:
-    """An old format's wrapper has it only inside."""
-    return batch.base_offset if batch.magic == 2 else next(iter_keys(batch, STORED_DECOMPRESSION_LIMIT))[0]
+    def _next_in(self, copy: Copy, offsets: range) -> int:
+        """Where a copy that lacks the first offset goes on. Unless it has said so, it is asked in doubling steps."""
+        if (damage := copy.damage_at(offsets.start)) is not None:
+            return min(damage.stop, offsets.stop)
+
+        def responds(offset: int) -> bool:
+            with closing(self._read(copy, range(offset, offsets.stop))) as found:
+                return next(found, None) is not None
+
+        lacking, step = offsets.start, 1
+        while (ahead := min(lacking + step, offsets.stop)) < offsets.stop and not responds(ahead):
+            lacking, step = ahead, 2 * step
+        return lacking + 1 + bisect_left(range(lacking + 1, ahead), True, key=responds)

@@ -9,13 +9,12 @@ from contextlib import suppress
 from functools import partial
 
 from odradek.broker.replication._peers import NO_ANSWER, Peers
-from odradek.broker.replication._repair.attempt import Attempt
+from odradek.broker.replication._repair.attempt import Attempt, Checks
 from odradek.broker.replication._repair.copies import Copies, NoCopyError, Waiver
 from odradek.broker.replication.partition import Partition
 from odradek.broker.replication.partitions import Partitions
 from odradek.log.errors import LogError
 from odradek.log.partition._damage import damage_of
-from odradek.log.partition._segment_check import SegmentCheck
 from odradek.log.topic_partition import TopicPartition
 from odradek.network.protocol._replica_tags import GivenUp, GiveUp, Offsets
 from odradek.network.protocol.errors import ErrorCode
@@ -90,7 +89,7 @@ class Repairs:
         self._lock = threading.Lock()
         self._asked: list[tuple[GiveUp, Callable[[GivenUp], None]]] = []
         """Each holds up a connection, which bounds them."""
-        self._checks: dict[TopicPartition, dict[int, SegmentCheck]] = {}  # only for the thread of the repairs
+        self._checks: dict[TopicPartition, Checks] = {}  # only for the thread of the repairs
         self._resignations = _Rounds("damaged-leaders", self._resign, clock, workers)
         self._repairs = _Rounds("replica-repair", self._repair, clock, workers)
 

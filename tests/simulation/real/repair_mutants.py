@@ -13,6 +13,7 @@ from odradek.broker.replication._repair.copies import Copies, Waiver
 from odradek.broker.replication._repair.repairs import Repairs
 from odradek.broker.replication.follower._cuts import FollowerCuts
 from odradek.broker.replication.log_dirs import _doubts
+from odradek.broker.transactions.state_manager import TransactionStateManager
 from odradek.log.config import MAX_INT64
 from odradek.log.management._splice import Splice
 from odradek.log.partition._damage import damage_of
@@ -66,6 +67,11 @@ def compactions_are_mixed(patch):
         self._repair_segment(damage_of(self._log)[0].segment, copies)
 
     patch.setattr(Attempt, "_fetch_again", fetch_again)
+
+
+@mutation(Invariant.GOOD_REPLICAS_LEAD, repairs.coordinators_load_again_after_a_repair_in_place)
+def a_failed_load_of_transactions_is_final(patch):
+    patch.setattr(TransactionStateManager, "resume_load", lambda *_: False)
 
 
 @mutation(Invariant.ISOLATION, repairs.producers_are_rebuilt_with_the_repaired_batches)

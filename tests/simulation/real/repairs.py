@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import os
+from contextlib import contextmanager
+from types import SimpleNamespace
+
 from odradek.broker.replication._peers import Peers
 from odradek.controller.config import ControllerConfig
 from odradek.log.partition._damage import damage_of
@@ -15,6 +19,7 @@ from tests.simulation.real.crash_points import crash_in
 from tests.simulation.real.ledger import BROKERS, EVENTS, OFFSETS, TABLE, TRANSACTIONS, ledger
 from tests.simulation.real.readers import fetch_request
 from tests.simulation.tiered.run import CONFIG as TIERED
+from tests.support import wire
 from tests.support.batches import iter_batches
 from tests.support.memory_store import MemoryStore
 
@@ -132,6 +137,17 @@ def _scrub(site, tp, *numbers):
         site.cluster.brokers[number].server.log_manager.scrubber.suspect(tp, None)
 
 
+@contextmanager
+def _no_copies(site):
+    def refuse(*_):
+        raise ConnectionError
+
+    connection = Peers._connection
+    site.patch(Peers, "_connection", refuse)
+    yield
+    site.patch(Peers, "_connection", connection)
+
+
 def _batches(site, number=1):
     return list(iter_batches(site.content(number)))
 
@@ -216,9 +232,12 @@ def coordinators_load_again_after_a_repair_in_place(site):
         leader = site.cluster.state_of(tp).leader
         site.stop(leader)
         site.flip(leader, tp, 0)
-        site.start(leader)
-        site.wait_in_sync()
-        site.elect_preferred()
+        with _no_copies(site):
+            site.start(leader)
+            site.wait_in_sync()
+            site.elect_preferred()
+            site.cluster.runtime.run_for(500)
+            assert damage_of(site.log(leader, tp))
         site.write(2)
         site.check_offsets()
         assert site.cluster.state_of(tp).leader == leader
@@ -297,6 +316,39 @@ def a_changed_character_of_the_topic_id_is_corrected(site):
     site.start(1)
     site.check_all([1])
     assert path.read_bytes() == content
+
+
+@script
+def a_repair_waits_for_free_space(site):
+    _begin(site)
+    free = SimpleNamespace(f_bavail=100, f_frsize=1)
+    site.patch(os, "statvfs", lambda path: free)
+    site.flip(2, EVENTS, 0)
+    _scrub(site, EVENTS, 2)
+    site.cluster.runtime.run_for(1_000)
+    assert damage_of(site.log(2))
+    free.f_bavail = 10_000
+    site.check_all([2])
+
+
+@script
+def a_segment_that_waits_for_its_repair_is_truncated(site):
+    site.begin(segment_bytes="100000", segment_ms=str(2**60))
+    site.write(2)
+    site.cluster.runtime.run_for(600)
+    for follower in (2, 3):
+        site.cluster.cut(f"broker-{follower}", "broker-1")
+        site.cluster.cut("broker-1", f"broker-{follower}")
+    site.cluster.runtime.run_for(600)
+    site.ask(1, wire.produce_request(EVENTS.topic, wire.batch([b"never committed"] * 8), acks=1), 9)
+    with _no_copies(site):
+        site.flip(1, EVENTS, 0)
+        _scrub(site, EVENTS, 1)
+        site.cluster.zookeeper.expire(site.cluster.brokers[1].session.session_id)
+        site.wait(lambda: site.log(2).latest_epoch > 0)
+        site.cluster.heal()
+        site.wait(lambda: site.log(1).local.truncations)
+    site.check_all()
 
 
 def crash_in_a_repair(site, tp, calls):
@@ -379,3 +431,19 @@ def nothing_is_given_up_that_an_absent_replica_may_have(site):
     _damage_everywhere(site, 0, (1, 2))
     assert _give_up(site, is_forced=True) == (ErrorCode.NONE, [range(_batches(site, 3)[1].base_offset)])
     site.wait(lambda: not damage_of(site.log(1)) and not damage_of(site.log(2)))
+
+
+@script
+def nothing_is_given_up_that_a_follower_has_above_its_high_watermark(site):
+    _begin(site, 2)
+    site.stop(3)
+    stuck = site.log(1).log_end_offset
+    site.write(2)
+    site.cluster.runtime.run_for(2_500)
+    for offset in (0, stuck):
+        _damage_everywhere(site, offset, (1, 2))
+    _forget(site, 3, EVENTS, "../replication-offset-checkpoint")
+    site.start(3)
+    site.cluster.runtime.run_for(1_000)
+    if _give_up(site) != (ErrorCode.REPLICA_NOT_AVAILABLE, []):
+        raise InvariantBroken(Invariant.DURABILITY, "records that broker 3 has are given up")

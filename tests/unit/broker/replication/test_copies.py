@@ -6,16 +6,18 @@ import pytest
 
 from odradek.broker.replication._repair.copies import Copies, NoCopyError, Waiver
 from odradek.log.config import LogConfig
+from odradek.log.errors import CorruptRecordError
 from odradek.log.records.batch import RecordBatch
 from odradek.log.records.record import Record
 from odradek.network.protocol._replica_tags import Holding
 from tests.support.batches import build_batch
 
 OFFSETS = range(2, 5)
+DAMAGED = object()
 
 
 def copies_of(logs, isr=(1, 2, 3), policy="delete", waiver=Waiver.NONE):
-    """For the leader, which has only epoch 0. `logs` has each offset's epoch, or None for an absent broker."""
+    """For a leader with only epoch 0. `logs` has each offset's epoch or `DAMAGED`, or None for an absent broker."""
 
     def holding(partition, broker):
         if logs[broker] is None:
@@ -25,6 +27,8 @@ def copies_of(logs, isr=(1, 2, 3), policy="delete", waiver=Waiver.NONE):
     def batches(partition, broker, offsets):
         for offset, epoch in logs[broker].items():
             if offset >= offsets.start:
+                if epoch is DAMAGED:
+                    raise CorruptRecordError("wrong checksum")
                 yield RecordBatch(build_batch([Record(offset, 0, b"k", b"v")], partition_leader_epoch=epoch))
 
     peers = SimpleNamespace(isr=lambda _: isr, others=lambda _: list(logs), holding=holding, batches=batches)
@@ -64,3 +68,11 @@ def test_a_compacted_copy_outside_the_isr_is_neither_spliced_nor_given_up_withou
     copies = copies_of(logs, (1,), "compact", Waiver.ALSO_UNREACHED)
     assert not list(copies.fetch(OFFSETS, copies.mixable(), lost))
     assert lost == [OFFSETS]
+
+
+@pytest.mark.parametrize("bad", [range(1), range(3, 4), range(3, 20), range(5, 39), range(30, 40)], ids=str)
+def test_only_what_a_copy_lacks_is_given_up_if_it_does_not_report_its_damage(bad):
+    copies = copies_of({2: {at: DAMAGED if at in bad else 0 for at in range(40)}}, waiver=Waiver.DAMAGED_EVERYWHERE)
+    lost = []
+    kept = [each.base_offset for each in copies.fetch(range(40), copies.all, lost)]
+    assert (kept, lost) == ([at for at in range(40) if at not in bad], [bad])
