@@ -132,6 +132,7 @@ def _prepare(table: Table, checkpoint: Checkpoint, kind: str, mode: str, setting
             )
         settings.create(table, mode)
         table.save_note(Note().text())
+        files.write(f"{checkpoint.name}/created", "")  # until the first commit, only this tells it from an archive
         return
     found = table.mode()
     if found is None:

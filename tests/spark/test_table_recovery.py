@@ -89,6 +89,9 @@ def test_crashes_between_the_steps_of_a_batch(job, kind, cluster, tmp_path, mode
     pipeline = Pipeline(cluster, kind, tmp_path, mode)
     pipeline.produce(-1)
     job.crash("letters", *pipeline.command)
+    assert "is not an archive" in job.fail(
+        "archive", pipeline.path, "--topics", pipeline.topic, "-b", cluster.bootstrap
+    )
     shutil.rmtree(pipeline.checkpoint)
     pipeline.produce(0, -2, 1, -3)
     job.crash("commit", *pipeline.command)
