@@ -363,6 +363,7 @@ def test_a_stored_last_stable_offset_beyond_the_marker_hides_no_abort_where_the_
     index = log.active_segment.txn_index
     with open(index.path, "r+b") as file:
         file.write(ENTRY.pack(0, *index.entries()[0]._replace(last_stable_offset=4)))
+    index.reopen()
     upload = Upload(broker.store, broker.remote.place, 0, 1, broker.chance)
     upload.add(below(b"".join(each.records.range(0, each.size).read() for each in log.segments), 4))
     segment = upload.finish(4, index.entries(), producer_snapshot_at(log, 4), TIME)
