@@ -47,7 +47,8 @@ class KnownTopics:
                 unknown.update(name for name, known in served.items() if name == topic.name or known == topic.topic_id)
                 continue
             unknown.discard(topic.name)
-            if topic.partitions:  # older versions have no id in the response
+            # Older versions have no id in the response, whose broker may have been started again since.
+            if topic.partitions and broker.broker.process is broker:
                 served[topic.name] = broker.broker.server.context.metadata_cache.topic_id(topic.name)
         nodes = self._cluster.zookeeper.nodes
         for name in sorted(unknown):
